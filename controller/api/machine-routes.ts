@@ -122,6 +122,7 @@ export class MachineRoutes {
     forNodes(paths.volumes, (caller, body) => this.#volumeDeleted(caller, body));
     forNodes(paths.images, (caller, body) => this.#images(caller, body), { bodyLimit: bodies.imagesBytes });
     forSecrets(paths.instanceSecrets, bodies.readInstanceSecretsRequest, (node, asked) => secrets.ofInstance(node, asked));
+    forSecrets(paths.backupKeys, bodies.readBackupKeysRequest, (node, asked) => secrets.ofOrder(node, asked));
     forSecrets(paths.login, bodies.readLoginRequest, (node, asked) => secrets.loginOf(node, asked));
     forSecrets(paths.routeSecrets, bodies.readRouteSecretRequest, (node, asked) => secrets.ofRoute(node, asked));
   };
@@ -193,7 +194,7 @@ export class MachineRoutes {
       if (error.code === 'internal') throw error;
       const isDenied = error.code === 'api_denied';
       if (isDenied) refusals.note({ actor, action: 'secret_refused', subject: `node/${nodeId}`, reason: 'not assigned' });
-      log.warn({ node_id: nodeId, ...asked, err: error }, 'could not give a node the secrets of an instance or a route');
+      log.warn({ node_id: nodeId, ...asked, err: error }, 'could not give a node the secrets of an instance, a route or an order');
       return { status: isDenied ? 403 : 503, body: { code: error.code, message: error.describe(), next: error.next } };
     }
   }

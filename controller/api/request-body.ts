@@ -4,6 +4,7 @@ import { isIp } from '#model/address.ts';
 import { PhotonError } from '#model/errors.ts';
 import { maxCsrBytes } from '#pki/x509/csr.ts';
 import {
+  type BackupKeysRequest,
   type CertificateRequest,
   type DebugReport,
   type InstanceSecretsRequest,
@@ -93,6 +94,10 @@ export function readLoginRequest(body: unknown): LoginRequest {
   const user = Object.hasOwn(Object(body), 'order_id') ? 'order_id' : 'instance_id';
   const fields = { service: name, [user]: name, registry: text(longestImage) };
   return check(body, fields, Object.keys(fields)) as unknown as LoginRequest;
+}
+
+export function readBackupKeysRequest(body: unknown): BackupKeysRequest {
+  return check(body, { order_id: name }, ['order_id']) as unknown as BackupKeysRequest;
 }
 
 const secretFields: Record<keyof SecretsRequest, Check> = {

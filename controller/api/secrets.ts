@@ -1,7 +1,9 @@
 // Gives secrets to people, and to the nodes of the instances that use them.
-// Guarantees: a node gets exactly the versions that one of its assignments or its routes names, as the store itself has it now, and the login
+// Guarantees: a node gets exactly the versions that one of its assignments, routes or orders names, as the store itself has it now, and the login
 // for its image. A person's reads, changes and refused requests are audited, and so is each internal certificate.
 import {
+  type BackupKeysAnswer,
+  type BackupKeysRequest,
   type InstanceSecretsAnswer,
   type InstanceSecretsRequest,
   type PublicKeyRequest,
@@ -28,6 +30,7 @@ import { blocksOf, deployerRate } from '#plan/secrets/space.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { Clock, ClusterLogin, Log, Store } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
+import { openRepository } from '#store/secrets/backups.ts';
 import { openLogin } from '#store/secrets/logins.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import type { Refusals } from './handshake-refusals.ts';
@@ -64,10 +67,25 @@ export class SecretsApi {
 
   /** The caller must authenticate the node. Throws `api_denied`, and as `Vault.value`. */
   async ofInstance(nodeId: string, request: InstanceSecretsRequest): Promise<InstanceSecretsAnswer> {
+    return this.#ofApp(await this.#assignment(nodeId, request));
+  }
+
+  /** As `ofInstance`. */
+  async ofOrder(nodeId: string, { order_id: id }: BackupKeysRequest): Promise<BackupKeysAnswer> {
+    const { clusterId, store, vault } = this.#options;
+    const [node, { kv }] = await Promise.all([
+      store.get(keyOf(clusterId, 'node', nodeId)),
+      store.get(keyOf(clusterId, 'volume-order', nodeId, id)),
+    ]);
+    const parsed = node.kv && kv && parseEntry(clusterId, kv);
+    const { app = {}, repository } = parsed?.ok && parsed.kind === 'volume-order' ? parsed.entry.record : {};
+    if (!repository) throw denied(`the node ${nodeId} has no order ${id} with a repository`);
+    return { keys: await openRepository(vault, repository), ...(await this.#ofApp(app)) };
+  }
+
+  async #ofApp(app: Pick<Assignment, 'run' | 'stack'>): Promise<InstanceSecretsAnswer> {
     const { vault } = this.#options;
-    const used = secretsOf(await this.#assignment(nodeId, request)).flatMap(({ version, ...id }) =>
-      version === undefined ? [] : [{ ...id, version }],
-    );
+    const used = secretsOf(app).flatMap(({ version, ...id }) => (version === undefined ? [] : [{ ...id, version }]));
     const secrets: InstanceSecretsAnswer['secrets'] = [];
     // One after another: the answers to hundreds of reads would arrive together, and block the event loop.
     for (const id of used) secrets.push({ name: id.name, version: id.version, value: (await vault.value(id)).toString('base64') });

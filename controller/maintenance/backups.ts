@@ -4,6 +4,8 @@ import { join } from 'node:path';
 import { PhotonError } from '#model/errors.ts';
 import type { Controller } from '#model/generated.ts';
 import { timestamp } from '#model/time.ts';
+import { targetSecret } from '#model/backups.ts';
+import { secretKey } from '#model/secrets.ts';
 import { readBackupKeys } from '#pki/ca/recovery-file.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import { type Backup, type BackupBasis, backupName, backupsIn, isBackupDue, surplusBackups } from '#plan/recovery/backups.ts';
@@ -97,9 +99,15 @@ async function check(options: BackupOptions, facts: ReturnType<BackupOptions['ba
 }
 
 /** The basis of a backup in these records. */
-export function basisIn({ masterKeys, nodes, revoked }: ClusterTables, caIds: string[]): Omit<BackupBasis, 'recipient'> {
+export function basisIn(
+  { backupTargets, masterKeys, nodes, revoked, secrets }: ClusterTables,
+  caIds: string[],
+): Omit<BackupBasis, 'recipient'> {
   const certificates = [...revoked].flatMap(([fingerprint, { record }]) => (record.reason === 'service_removed' ? [] : fingerprint));
-  return { caIds, keyIds: masterKeys ? keysInUse(masterKeys.record) : [], nodeIds: [...nodes.keys()], certificates };
+  const targets = [...backupTargets].map(
+    ([name, { record }]) => `${record.storage.location} ${secrets.get(secretKey(targetSecret(name)))?.record.versions[0]?.version}`,
+  );
+  return { targets, caIds, keyIds: masterKeys ? keysInUse(masterKeys.record) : [], nodeIds: [...nodes.keys()], certificates };
 }
 
 /** Undefined without a CA or a state directory. Another process writes the file, so that the controller needs no memory for it. */

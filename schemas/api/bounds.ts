@@ -17,7 +17,7 @@ const port = { ...count, maximum: 65_535 };
 const byName: Readonly<Record<'string' | 'number', readonly (readonly [RegExp, Bounds])[]>> = {
   string: [
     [/^(services?|job|stacks?|nodes|node_id|instance_id|replicas\.key)$/, id],
-    [/^(text|value|base64|password|certificate|roots|command|entrypoint|grep|match|message|next|notes|.*\.\*)$/, text],
+    [/^(text|value|base64|password|privateKey|certificate|roots|command|entrypoint|grep|match|message|next|notes|.*\.\*)$/, text],
     [/./, line],
   ],
   number: [

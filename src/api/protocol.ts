@@ -12,11 +12,14 @@
 //   POST /v1/instance-secrets  InstanceSecretsRequest; with a node's certificate → 200 InstanceSecretsAnswer
 //   POST /v1/registry-login LoginRequest; with a node's certificate → 200 ClusterLogin
 //   POST /v1/route-secrets  RouteSecretRequest; with a node's certificate → 200 RouteSecretAnswer
+//   POST /v1/backup-keys    BackupKeysRequest; with a node's certificate → 200 BackupKeysAnswer
 //   POST /v1/secrets        SecretsRequest or PublicKeyRequest; with a person's certificate → 200 SecretsAnswer
 //   POST /v1/master-key     KeyRequest (src/plan/secrets/master-keys.ts); with a person's certificate → 200 KeyAnswer
 //   POST /v1/peer-key       {id}; with a controller's certificate → 200 {key}, in hex
 // An error is {code, message, request_id}. 400 and 413 explain the fault; 401 and 403 do not, except `identity_revoked`, for a node with a
 // revoked certificate.
+import type { TargetKeys } from '#model/backups.ts';
+
 export const paths = {
   health: '/v1/health',
   ca: '/v1/ca',
@@ -31,6 +34,7 @@ export const paths = {
   instanceSecrets: '/v1/instance-secrets',
   login: '/v1/registry-login',
   routeSecrets: '/v1/route-secrets',
+  backupKeys: '/v1/backup-keys',
   secrets: '/v1/secrets',
   masterKey: '/v1/master-key',
   keyOfPeer: '/v1/peer-key',
@@ -145,6 +149,16 @@ export interface InstanceSecretsRequest {
 /** The versions that its assignment names now. Values are in base64. */
 export interface InstanceSecretsAnswer {
   secrets: { name: string; version: string; value: string }[];
+}
+
+/** An order of the calling node that names a repository. */
+export interface BackupKeysRequest {
+  order_id: string;
+}
+
+/** `secrets`: those of the order's app. */
+export interface BackupKeysAnswer extends InstanceSecretsAnswer {
+  keys: TargetKeys & { password: string };
 }
 
 /** The node gets a login only for the registry of this instance's image. */

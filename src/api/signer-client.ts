@@ -11,6 +11,8 @@ import { readCsr } from '#pki/x509/csr.ts';
 import { askForRoots } from './find-root.ts';
 import { publicKeyInfo } from '#pki/x509/keys.ts';
 import {
+  type BackupKeysAnswer,
+  type BackupKeysRequest,
   type CertificateRequest,
   type ClusterFacts,
   type DebugReport,
@@ -96,6 +98,18 @@ function readSecrets(api: string, answer: ApiAnswer): Awaited<ReturnType<Signer[
   if (answer.status === 200 && Array.isArray(secrets)) return secrets.map((one) => ({ ...one, value: Buffer.from(one.value, 'base64') }));
   const { code, message } = refusalOf(api, answer);
   throw new PhotonError(code, message, { where: api, ...(typeof next === 'string' && { next: next.slice(0, 500) }) });
+}
+
+/** What an order of this node needs to open its repository, and the secrets of its app. */
+export function askBackupKeys(
+  options: SignerOptions,
+  orderId: string,
+): Promise<Pick<BackupKeysAnswer, 'keys'> & { secrets: ReturnType<typeof readSecrets> }> {
+  const body: BackupKeysRequest = { order_id: orderId };
+  return ask({ ...options, largestAnswer: (mostSecrets + 1) * secretMessageBytes }, paths.backupKeys, body, (api, answer) => ({
+    secrets: readSecrets(api, answer),
+    keys: (answer.fields as unknown as BackupKeysAnswer).keys,
+  }));
 }
 
 function askForRoute(options: SignerOptions, body: RouteSecretRequest): Promise<Buffer> {

@@ -20,6 +20,7 @@ import { addClusterCommands } from './commands/cluster/index.ts';
 import { type Context, type DirectContext, limitStore, type OutputFormat, type StoreContext, type Terminal } from './context.ts';
 import { allKinds } from '#ops/records/kinds.ts';
 import { addAuditCommands } from './commands/audit/index.ts';
+import { addBackupCommands } from './commands/backup/index.ts';
 import { addAuthCommands } from './commands/auth.ts';
 import { addNodeCommands } from './commands/node/index.ts';
 import { clusterOf, configFileFor, type Environment, type GlobalFlags, resolveSettings, type Settings, stateDirectory } from './options.ts';
@@ -294,6 +295,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addPortForwardCommand(program, action);
   addTopCommand(program, action);
   addVolumeCommands(program, action);
+  addBackupCommands(program, action, host.stdin);
   addImageCommands(program, action, host.env);
   addRegistryCommands(program, action, host.stdin);
   addAlertCommands(program, action, host.stdin);

@@ -1636,6 +1636,22 @@ export interface Backup {
     verified_at?: string;
   }[];
   /**
+   * When the last successful backup started.
+   */
+  saved_at?: string;
+  /**
+   * When the next backup is due; absent without a schedule.
+   */
+  due_at?: string;
+  /**
+   * When the next verification is due.
+   */
+  verify_due_at?: string;
+  /**
+   * Why an attempt that is due does not start.
+   */
+  obstacle?: string;
+  /**
    * The attempt that runs now.
    */
   running?: {
@@ -1660,18 +1676,18 @@ export interface Backup {
      */
     requests?: DnsLabel[];
     /**
-     * All users of the volumes are stopped for it.
+     * Since when all users of the volumes are stopped for it.
      */
-    holds?: boolean;
+    held_at?: string;
+    /**
+     * The id that restic gave to a backup, or its first digits.
+     */
+    snapshot?: string;
   };
   /**
    * The last attempt to make a backup.
    */
   backup?: {
-    /**
-     * When it started.
-     */
-    started_at: string;
     /**
      * When it ended.
      */
@@ -1684,15 +1700,15 @@ export interface Backup {
      * Failed attempts in a row.
      */
     failures?: number;
+    /**
+     * Why it could not delete old backups.
+     */
+    warning?: string;
   };
   /**
    * The last attempt to verify one.
    */
   verify?: {
-    /**
-     * When it started.
-     */
-    started_at: string;
     /**
      * When it ended.
      */
@@ -4941,6 +4957,7 @@ export interface VolumeOrder {
    * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
    */
   marked_by?: string;
+  repository?: BackupRepository;
   /**
    * For `backup`, `verify` and `restore`: the app of the slot, as in its assignment. Dumps, loads and hooks run in containers like its own.
    */
@@ -5022,6 +5039,14 @@ export interface VolumeOrder {
    */
   at?: string;
   status?: OrderStatus1;
+}
+/**
+ * For `backup`, `verify` and `restore`. The node gets its password while it has the order.
+ */
+export interface BackupRepository {
+  target: DnsLabel;
+  storage: BackupStorage;
+  path: RepositoryPath;
 }
 /**
  * How far the agent is with one step of an order.
@@ -5202,7 +5227,7 @@ export interface RouteHeaders4 {
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "backup_repository".
  */
-export interface BackupRepository {
+export interface BackupRepository1 {
   target: DnsLabel;
   storage: BackupStorage;
   path: RepositoryPath;

@@ -3,6 +3,7 @@
 // details that `reasonOf` made fit into a record.
 import type { ErrorFacts } from './errors.ts';
 import type { Condition, ReasonDetails, ServiceInstance } from './generated.ts';
+import { backupReasons } from './reasons/backup.ts';
 import { clusterReasons } from './reasons/cluster.ts';
 import { diagnosisReasons } from './reasons/diagnosis.ts';
 import { eventReasons } from './reasons/event.ts';
@@ -30,6 +31,7 @@ const reasons = {
   ...moveReasons,
   ...instanceReasons,
   ...jobReasons,
+  ...backupReasons,
 } as const;
 
 export type ReasonCode = keyof typeof reasons;

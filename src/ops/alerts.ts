@@ -2,12 +2,11 @@
 import { encodeRecord } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { AlertChannel, AlertState } from '#model/generated.ts';
-import { keyOf, leaderKey } from '#model/keys.ts';
+import { leaderKey } from '#model/keys.ts';
 import { nextStep } from '#model/reasons/advice.ts';
 import { alertSecret } from '#model/secrets.ts';
-import { changeOf, commitAudited, retryOnConflict } from './audit/commit.ts';
 import type { OpContext } from './context.ts';
-import { changeRecord, validated } from './records/change.ts';
+import { changeRecord, validated, writeNamed } from './records/change.ts';
 import { idOf } from './records/kinds.ts';
 import { checkExists, entryOf, listKind, notFound, readOne } from './records/read.ts';
 import { type SecretsContext, withSecrets } from './secrets/context.ts';
@@ -43,26 +42,15 @@ export async function addAlertChannel(context: SecretsContext, input: NewAlertCh
   validated('alert-channel', { ...fields, url_version: '0'.repeat(16) });
   await checkExists(context);
   const { version } = await withSecrets(context, (secrets) => secrets.put({ ...alertSecret(name), value: Buffer.from(url.href) }));
-  await writeChannel(context, name, encodeRecord({ ...fields, url_version: version }));
+  await writeNamed(context, 'alert-channel', name, encodeRecord({ ...fields, url_version: version }));
   return { name, host: url.host };
-}
-
-/** Without `value` it deletes the record. Returns whether there was one. */
-function writeChannel(context: OpContext, name: string, value?: string): Promise<boolean> {
-  const key = keyOf(context.clusterId, 'alert-channel', name);
-  return retryOnConflict(async () => {
-    const { kv } = await context.store.get(key);
-    const write = { key, expect: kv?.modRevision ?? 0, ...(value !== undefined && { value }) };
-    if (kv || value !== undefined) await commitAudited(context, { writes: [write] }, [changeOf(context, write, kv?.value)]);
-    return kv !== undefined;
-  });
 }
 
 /** Deletes its URL too. Throws `not_found`. */
 export async function deleteAlertChannel(context: SecretsContext, input: { name: string }): Promise<{ name: string }> {
   const name = idOf('alert-channel', input.name);
   const secret = alertSecret(name);
-  const existed = await writeChannel(context, name);
+  const existed = await writeNamed(context, 'alert-channel', name);
   if (await readOne(context, 'secret', [secret.scope, secret.name])) await withSecrets(context, (secrets) => secrets.delete(secret));
   else if (!existed) throw notFound(context, 'alert-channel', [name], await listKind(context, 'alert-channel'));
   return { name };

@@ -42,6 +42,10 @@ export { diagnoseCluster } from './doctor/diagnose.ts';
 export { clusterStatus, listProblems } from './status.ts';
 export { explainSubject } from './why.ts';
 
+// Backups of volumes
+export { listBackups, readBackupAccess, runBackup, waitBackup } from './backups/backups.ts';
+export { addBackupTarget, listBackupTargets, removeBackupTarget } from './backups/targets.ts';
+
 // Alerts
 export { addAlertChannel, deleteAlertChannel, listAlertChannels, testAlertChannel } from './alerts.ts';
 

@@ -138,6 +138,7 @@ export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [neve
   watchUsage: endless,
   listUsage: () => ({ interrupted: () => [] }),
   leaveNode: wait,
+  waitBackup: wait,
   waitDeployed: wait,
   waitDrained: wait,
   waitGone: wait,

@@ -19,7 +19,7 @@ export function addVolumeCommands(program: Command, action: Action): void {
   volume
     .command('list')
     .description('list the volumes of all nodes')
-    .action(action((context) => print(context, context.ops.listVolumes(), (rows) => tableOf(rows, context.terminal.colour))));
+    .action(action((context) => print(context, context.ops.listVolumes(), (rows) => tableOf(rows, context))));
   volume
     .command('show <name>')
     .description('show where a volume has data, and what uses it')
@@ -63,11 +63,16 @@ export function addVolumeCommands(program: Command, action: Action): void {
     );
 }
 
-function tableOf(rows: readonly VolumeRow[], colour: boolean): string {
+function tableOf(rows: readonly VolumeRow[], { clock, terminal: { colour } }: Context): string {
+  const hasBackups = rows.some((row) => row.backup_at !== undefined);
+  const agesOf = (row: VolumeRow): string[] =>
+    hasBackups ? [row.backup_at, row.verified_backup_at].map((at) => ageOf(at, clock.now())) : [];
   return renderTable(
-    ['VOLUME', 'NODE', 'SIZE', 'SERVICES', 'IN USE'],
+    ['VOLUME', 'NODE', 'SIZE', 'SERVICES', 'IN USE', ...(hasBackups ? ['BACKUP', 'VERIFIED'] : [])],
     rows.map((row) =>
-      [row.volume, row.node_id, bytesText(row.size_bytes), row.services.join(','), row.in_use ? 'yes' : 'no'].map((text) => ({ text })),
+      [row.volume, row.node_id, bytesText(row.size_bytes), row.services.join(','), row.in_use ? 'yes' : 'no', ...agesOf(row)].map(
+        (text) => ({ text }),
+      ),
     ),
     colour,
   );
@@ -79,12 +84,19 @@ function textOf({ data_of: dataOf, in_use: isUsed, is_own: isOwn, ...row }: Volu
     [false, 'another program: PhotonCloud never deletes it'],
   ]);
   const size = row.size_bytes === undefined ? 'unknown' : `${bytesText(row.size_bytes)}, measured ${ageOf(row.measured_at, nowMs)} ago`;
+  const oldOf = (at: string | undefined): string => (at === undefined ? 'none' : `from ${at}, ${ageOf(at, nowMs)} old`);
   const lines = [
     ['Node', row.node_id],
     ...(row.pool === undefined ? [] : [['Pool', row.pool]]),
     ['Size', size],
     ['Services', `${row.services.join(', ') || 'none'}${isUsed ? '' : '; no instance uses it now'}`],
     ['Data of', dataOf.join(', ') || 'no service'],
+    ...(row.backup_at === undefined
+      ? []
+      : [
+          ['Backup', oldOf(row.backup_at)],
+          ['Verified', oldOf(row.verified_backup_at)],
+        ]),
     ['Created by', (isOwn === undefined ? undefined : creators.get(isOwn)) ?? 'unknown'],
   ];
   return lines.map(([name = '', text = '']) => `${`${name}:`.padEnd(12)}${visible(text)}\n`).join('');

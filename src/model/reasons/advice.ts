@@ -353,6 +353,14 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   share_crowded: ({ node }) =>
     `if the machine is compromised: photoncloud-ctl node delete ${node} --force. To free the history now: photoncloud-ctl store compact. For larger shares, raise --quota of the store`,
   store_open: 'photoncloud-ctl store secure',
+  held_for_backup: 'nothing: it starts again after the last pass of the backup',
+  data_backup_failed: (_, { slot }) => `fix that; the controller retries, or run photoncloud-ctl backup run ${slot}`,
+  data_verify_failed: (_, { slot }) =>
+    `do not rely on this backup. Fix the cause; for a damaged repository, set another backup.target. Then: photoncloud-ctl backup run ${slot}`,
+  data_backup_waits: (_, { slot }) => `fix that; to see the last backups: photoncloud-ctl backup list ${slot}`,
+  data_backup_overdue: (_, { slot }) => `to start it now, or to see why it does not: photoncloud-ctl backup run ${slot}`,
+  data_verify_overdue: (_, { slot }) => `to start it now, or to see why it does not: photoncloud-ctl backup verify ${slot}`,
+  data_backups_kept: 'if the target forbids deletions, delete old backups with restic: photoncloud-ctl backup access SERVICE',
   backup_failed: 'read why on its machine: journalctl -u photoncloud-controller --grep backup',
   backup_old: 'a controller writes backups only of a store that it reaches and trusts: photoncloud-ctl doctor store',
   sealed: 'give three shares: photoncloud-ctl cluster unseal',

@@ -8,6 +8,9 @@ const rollout = row({ service: 'text', revision: 'text', previous: 'text?' }, ({
 const authorities = row({ changes: 'texts' }, ({ changes }) => changes.join('; '));
 
 export const eventReasons = {
+  // Backups.
+  data_backed_up: row({ slot: 'text', snapshot: 'text' }, ({ slot, snapshot }) => `saved the backup ${snapshot} of ${slot}`),
+  data_verified: row({ slot: 'text', snapshot: 'text' }, ({ slot, snapshot }) => `restored and checked the backup ${snapshot} of ${slot}`),
   // Instances.
   image_ready: row({ image: 'text' }, ({ image }) => `the image ${image} is on the node`),
   started: row({}, () => 'started'),

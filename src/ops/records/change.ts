@@ -8,7 +8,7 @@ import { describeProblem } from '#model/validation/problem.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { type UpdateOptions, updateRecord } from '#store/update.ts';
 import type { OpContext } from '#ops/context.ts';
-import { commitChange } from '#ops/audit/commit.ts';
+import { changeOf, commitAudited, commitChange, retryOnConflict } from '#ops/audit/commit.ts';
 import { sameJson } from '#model/json.ts';
 import { nameOf } from './kinds.ts';
 import { entryOf, type Found, listKind, notFound, readOne } from './read.ts';
@@ -80,4 +80,15 @@ export async function changeRecord<K extends Kind>(
     { write },
   );
   return { kind, id: ids.join('/'), changed, mod_revision: changed ? revision : (before?.modRevision ?? revision) };
+}
+
+/** Creates or replaces a record; without `value` it deletes the record. Returns whether there was one. */
+export function writeNamed(context: OpContext, kind: Kind, name: string, value?: string): Promise<boolean> {
+  const key = keyOf(context.clusterId, kind, name);
+  return retryOnConflict(async () => {
+    const { kv } = await context.store.get(key);
+    const write = { key, expect: kv?.modRevision ?? 0, ...(value !== undefined && { value }) };
+    if (kv || value !== undefined) await commitAudited(context, { writes: [write] }, [changeOf(context, write, kv?.value)]);
+    return kv !== undefined;
+  });
 }

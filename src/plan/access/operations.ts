@@ -48,6 +48,15 @@ export const operationRules = {
   listAlertChannels: { role: 'viewer' },
   testAlertChannel: { role: 'operator', changes: true },
 
+  // Backups of volumes
+  addBackupTarget: { role: 'operator', changes: true, isSecret: true },
+  listBackupTargets: { role: 'viewer', forStacks: true },
+  removeBackupTarget: { role: 'operator', changes: true },
+  listBackups: { role: 'viewer', forStacks: true },
+  readBackupAccess: { role: 'operator', isSecret: true },
+  runBackup: { role: 'deployer', forStacks: true, changes: true },
+  waitBackup: { role: 'viewer', forStacks: true },
+
   // Grants
   addGrant: { role: 'operator', changes: true },
   listGrants: { role: 'viewer', forStacks: true },

@@ -1,7 +1,19 @@
 // Requests for a backup or a verification now. Pure.
-import type { BackupRequest } from '#model/generated.ts';
-import { timestamp } from '#model/time.ts';
-import { planAction, type PlanContext } from '#plan/cluster/context.ts';
+// Guarantees: a request is answered only by an attempt that started after it, and ends when each of its slots has a result.
+import type { BackupRequest, Volume } from '#model/generated.ts';
+import { parseTimestamp, timestamp } from '#model/time.ts';
+import { planAction, type PlanContext, remove, replace } from '#plan/cluster/context.ts';
+import type { RecordWrite } from '#plan/cluster/state/actions.ts';
+import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+
+type Slot = Pick<Volume, 'service' | 'slot'>;
+
+export interface RequestResult {
+  snapshot?: string | undefined;
+  problem?: string;
+}
+
+const kept = { requests: 10, withoutServiceMs: 3_600_000 };
 
 /** The request with this id; if there is none, it plans one. With `ended_at`, it has succeeded unless a result has a problem. */
 export function requestBackup(context: PlanContext, service: string, id: string, reason: string): BackupRequest | undefined {
@@ -11,4 +23,57 @@ export function requestBackup(context: PlanContext, service: string, id: string,
   const record: BackupRequest = { service, request_id: id, task: 'backup', created_at: timestamp(nowMs) };
   if (!found) planAction(context, 'backup_request', key, reason, [{ key, record, expect: tables.invalid.get(key)?.modRevision ?? 0 }]);
   return found;
+}
+
+const isOlder = (a: BackupRequest, b: BackupRequest): number =>
+  `${a.created_at} ${a.request_id}` < `${b.created_at} ${b.request_id}` ? -1 : 1;
+
+function lacksResult({ ended_at: endedAt, results = [], slot: only }: BackupRequest, slot: string): boolean {
+  return endedAt === undefined && (only ?? slot) === slot && !results.some((one) => one.slot === slot);
+}
+
+/** The oldest first. */
+export function openRequests({ backupRequests }: ClusterTables, { service, slot }: Slot): BackupRequest[] {
+  const all = [...(backupRequests.get(service)?.values() ?? [])].map(({ record }) => record);
+  return all.filter((one) => lacksResult(one, slot)).sort(isOlder);
+}
+
+/** Undefined if another slot writes one of the requests in this plan. */
+export function resultWrites(
+  context: PlanContext,
+  { service, slot }: Slot,
+  ids: readonly string[],
+  { problem, snapshot }: RequestResult,
+): RecordWrite[] | undefined {
+  const result = { slot, ...(snapshot !== undefined && { snapshot }), ...(problem !== undefined && { problem }) };
+  const writes = ids.flatMap((id) => {
+    const entry = context.snapshot.tables.backupRequests.get(service)?.get(id);
+    if (!entry || !lacksResult(entry.record, slot)) return [];
+    return replace(entry, { ...entry.record, results: [...(entry.record.results ?? []).slice(-999), result] });
+  });
+  return writes.some(({ key }) => isWritten(context, key)) ? undefined : writes;
+}
+
+function isWritten({ actions }: PlanContext, key: string): boolean {
+  return actions.some(({ writes }) => writes.some((one) => one.key === key));
+}
+
+/** Ends the requests that have all results, and deletes old ones. `slots`: all that have data. */
+export function endRequests(context: PlanContext, slots: readonly Slot[]): void {
+  const { nowMs, tables } = context.snapshot;
+  for (const service of [...tables.backupRequests.keys()].sort()) {
+    if (context.invalid.services.has(service)) continue;
+    const entries = [...(tables.backupRequests.get(service)?.values() ?? [])].sort((a, b) => isOlder(b.record, a.record));
+    let ended = 0;
+    for (const entry of entries) {
+      const { key, record } = entry;
+      if (record.ended_at !== undefined) {
+        const isStale = !tables.services.has(service) && nowMs - (parseTimestamp(record.ended_at) ?? 0) > kept.withoutServiceMs;
+        if (++ended > kept.requests || isStale) planAction(context, 'backup_request', key, 'it is old', [remove(entry)]);
+      } else if (!slots.some((one) => one.service === service && lacksResult(record, one.slot)) && !isWritten(context, key)) {
+        const results = record.results ?? [{ problem: 'it has no data in a local volume' }];
+        planAction(context, 'backup_request', key, 'it has ended', [replace(entry, { ...record, results, ended_at: timestamp(nowMs) })]);
+      }
+    }
+  }
 }

@@ -25,6 +25,7 @@ import { reportStatus, type ServiceReport, sharedConditions, unknownFieldConditi
 import { planBroken, planRemoved, planUngranted, planUnmanaged, withdrawUngranted } from './services/unmanaged.ts';
 import { hasHeldInstance } from '#plan/volumes/holds.ts';
 import { planMoves } from '#plan/volumes/moves/moves.ts';
+import { planBackups } from '#plan/backups/plan.ts';
 import { forgetVolumes } from '#plan/volumes/placement.ts';
 
 /** A plan, and what the controller must remember for the next one. */
@@ -61,6 +62,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
       reportFault(context, name, thrown);
     }
   }
+  planBackups(context);
   forgetVolumes(context);
   context.actions.sort((a, b) => rank[a.kind] - rank[b.kind]);
   const { actions, blocked, images, nodes } = context;

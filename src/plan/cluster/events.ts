@@ -5,6 +5,7 @@ import type { CertificateAuthorities, IngressTable, Move, Node, ServiceInstance,
 import { parseKey } from '#model/keys.ts';
 import type { AnyRecord } from '#model/kinds.ts';
 import { explain, type Explained, explainReason, type ReasonCode } from '#model/reasons.ts';
+import { backupEvents } from '#plan/backups/findings.ts';
 import { describeVersions } from '#plan/secrets/versions.ts';
 import type { ClusterAction, ClusterActionKind, RecordWrite } from './state/actions.ts';
 import { caAuditEntries } from '#plan/security/ca-record.ts';
@@ -37,6 +38,9 @@ const rows: Record<ClusterActionKind, Row> = {
   order_close: { none: 'bookkeeping: the end of the move has an event' },
   job_schedule: runEvents,
   job_advance: (done) => [...withoutDigest(done), ...runEvents(done), ...madeInstances(done), ...deleted(done)],
+  backup_start: { none: 'its end has an event' },
+  backup_advance: backupEvents,
+  backup_schedule: { none: 'bookkeeping: an overdue backup is a problem' },
   backup_request: { none: 'bookkeeping: the backup has its events' },
   job_forget: { none: 'bookkeeping: the end of the run has an event' },
   grant_pin: { none: 'bookkeeping: the record of the revision has the same image' },

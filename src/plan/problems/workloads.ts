@@ -5,6 +5,7 @@ import { explain, type ReasonCode } from '#model/reasons.ts';
 import type { About } from '#model/reasons/advice.ts';
 import { editCommand, outputPlace } from '#model/reasons/commands.ts';
 import { parseTimestamp } from '#model/time.ts';
+import { backupFindings } from '#plan/backups/findings.ts';
 import { faultsOf } from '#plan/cluster/nodes/faults.ts';
 import { failedUpdateOf } from '#plan/cluster/services/requested-revision.ts';
 import { isOneOff } from '#plan/stacks/one-off.ts';
@@ -122,6 +123,16 @@ export function jobProblems({ all }: ProblemFacts): ClusterProblem[] {
 export function moveProblems({ all }: ProblemFacts): ClusterProblem[] {
   return failedMoves(recordsOf(all, 'move')).map((move) =>
     problemOf(`service/${move.service} slot ${move.slot}`, { ...explainMove({ orders: new Map() }, move), since: move.ended_at }),
+  );
+}
+
+/** Backups that have failed or are overdue. They have their own subject, so that their alerts hide none about the service. */
+export function dataProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
+  return recordsOf(all, 'backup').flatMap((backup) =>
+    backupFindings(backup, nowMs).map((one) => ({
+      ...problemOf(`backup/${backup.service}/${backup.slot}`, one),
+      ...(backup.stack !== undefined && { stack: backup.stack }),
+    })),
   );
 }
 

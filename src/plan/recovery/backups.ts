@@ -19,6 +19,8 @@ export interface BackupBasis {
   nodeIds: readonly string[];
   /** Fingerprints of revoked certificates. */
   certificates: readonly string[];
+  /** Of the targets for the backups of volumes, with the versions of their keys. */
+  targets?: readonly string[];
 }
 
 export interface Backup {
@@ -26,8 +28,11 @@ export interface Backup {
   atMs: number;
 }
 
-const digestOf = ({ caIds, certificates, keyIds, nodeIds, recipient }: BackupBasis): string =>
-  sha256Hex([recipient, ...[caIds, keyIds, nodeIds, certificates].map((ids) => ids.toSorted().join())].join(' ')).slice(0, 8);
+const digestOf = ({ caIds, certificates, keyIds, nodeIds, recipient, targets = [] }: BackupBasis): string =>
+  sha256Hex([recipient, ...[caIds, keyIds, nodeIds, [...certificates, ...targets]].map((ids) => ids.toSorted().join())].join(' ')).slice(
+    0,
+    8,
+  );
 
 /** The name of a backup's file. With a basis, it is that of a controller's own backup. */
 export function backupName(clusterId: string, nowMs: number, basis?: BackupBasis): string {

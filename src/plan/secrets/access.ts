@@ -1,4 +1,5 @@
 // Decides what a person may do with a secret, and which secrets a record uses. Pure.
+import { isTargetSecret, repositoryPathIn } from '#model/backups.ts';
 import type { Assignment, Service } from '#model/generated.ts';
 import { clusterScope, isAlertSecret, scopeOf, type SecretId } from '#model/secrets.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
@@ -10,6 +11,10 @@ export function secretRefusal(role: PersonRole, { name, scope }: SecretId, isCha
     if (!isChange) return 'the URL of an alert channel is only for controllers';
     return role === 'viewer' || role === 'deployer' ? `an alert channel needs the role operator, and you have ${role}` : undefined;
   }
+  const isTarget = isTargetSecret({ name, scope });
+  if (isTarget && !isChange) return 'the keys of a backup target are only for controllers and nodes';
+  if (isTarget || (!isChange && repositoryPathIn({ name, scope }) !== undefined))
+    return role === 'viewer' || role === 'deployer' ? `the keys of backups need the role operator, and you have ${role}` : undefined;
   if (scope === clusterScope) return "the cluster's own keys are only for controllers";
   const login = loginIn({ name, scope });
   if (login && !isChange) return 'a registry login is only for controllers and nodes';

@@ -2,7 +2,7 @@
 // Guarantees: a hold follows from records alone, so a new controller has the same ones. It also covers instances that begin to use the data
 // later. Tasks of jobs are never stopped; new ones wait. After a hold, a slot starts where its data is.
 import { runOfSlot, shareableVolumes } from '#model/defaults.ts';
-import type { Move } from '#model/generated.ts';
+import type { Backup, Move } from '#model/generated.ts';
 import { normalizePath } from '#model/path.ts';
 import { type Explained, explain } from '#model/reasons.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/cluster/state/snapshot.ts';
@@ -36,7 +36,14 @@ interface User {
 /** All holds of a cluster. */
 export function holdsOf(tables: ClusterTables): Hold[] {
   const moves = [...tables.moves.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
-  return moves.flatMap(({ record }) => holdOfMove(record) ?? []);
+  const backups = [...tables.backups.values()].flatMap((row) => [...row.values()].filter(({ record }) => record.running?.held_at));
+  const ofBackups = backups.sort((a, b) => (a.key < b.key ? -1 : 1)).map(({ record }) => holdOfBackup(record));
+  return [...moves.flatMap(({ record }) => holdOfMove(record) ?? []), ...ofBackups];
+}
+
+/** For the last pass of a backup with `stop`. */
+export function holdOfBackup({ node_id: node, service, slot, sources }: Backup): Hold {
+  return { slots: [{ service, slot: Number(slot) }], node, volumes: sources, reason: explain('held_for_backup', { service }) };
 }
 
 function holdOfMove({ from, phase, slots = [], to, volumes = [] }: Move): Hold | undefined {

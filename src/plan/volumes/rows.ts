@@ -2,11 +2,12 @@
 import { mountedVolumes, runOfSlot, slotSuffix } from '#model/defaults.ts';
 import type { Run } from '#model/generated.ts';
 import { isImageVolume, volumePrefixOf } from '#model/slot-volumes.ts';
+import { agesOf, type BackupAges } from '#plan/backups/findings.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import type { NodeVolume } from './report.ts';
 
 /** One volume on one node. */
-export interface VolumeRow extends Partial<Pick<NodeVolume, 'measured_at' | 'pool' | 'size_bytes'>> {
+export interface VolumeRow extends BackupAges, Partial<Pick<NodeVolume, 'measured_at' | 'pool' | 'size_bytes'>> {
   /** Its name, or the path of a directory of the machine. */
   volume: string;
   node_id: string;
@@ -19,7 +20,7 @@ export interface VolumeRow extends Partial<Pick<NodeVolume, 'measured_at' | 'poo
   is_own?: boolean;
 }
 
-type Tables = Pick<ClusterTables, 'assignments' | 'revisions' | 'services' | 'statuses' | 'volumes'>;
+type Tables = Pick<ClusterTables, 'assignments' | 'backups' | 'revisions' | 'services' | 'statuses' | 'volumes'>;
 
 /** `reports`: by node; absent for a node that has not answered. */
 export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly NodeVolume[]>): VolumeRow[] {
@@ -65,9 +66,12 @@ export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly
       // A service that has never run there may start beside the data.
       for (const row of rows.values()) if (withoutSlot(row.volume) === source && (nodes?.has(row.node_id) ?? true)) row.services.push(name);
     }
+  const backupsBySlot = new Map(recordsIn(tables.backups).map((one) => [`${one.service}/${one.slot}`, one]));
   for (const row of rows.values()) {
     row.services.sort();
     row.data_of.sort();
+    const backups = row.data_of.flatMap((id) => backupsBySlot.get(id) ?? []);
+    Object.assign(row, agesOf(backups.filter(({ sources }) => sources.includes(row.volume))));
   }
   return [...rows.values()].sort((a, b) => compare(a.volume, b.volume) || compare(a.node_id, b.node_id));
 }

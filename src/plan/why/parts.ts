@@ -104,6 +104,7 @@ export function followPlan(why: Why, concerns: (key: string) => boolean): void {
     'certificate_delete',
     'instance_ports',
     'cluster_uid',
+    'backup_schedule',
   ]);
   for (const action of why.plan.actions) {
     if (silent.has(action.kind) || !concerns(action.key)) continue;

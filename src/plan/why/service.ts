@@ -6,6 +6,7 @@ import { failedUpdateOf } from '#plan/cluster/services/requested-revision.ts';
 import { isAbsent } from '#plan/cluster/nodes/node-health.ts';
 import { explain } from '#model/reasons.ts';
 import { editCommand } from '#model/reasons/commands.ts';
+import { explainBackups } from './backups.ts';
 import { capabilityRemedy } from './capabilities.ts';
 import { followInstance } from './follow.ts';
 import { grantLines } from './grant.ts';
@@ -81,6 +82,7 @@ export function explainService(why: Why, name: string): boolean {
   for (const record of instances) blockInstance(why, record);
   for (const run of runs) followRun(why, run);
   followService(why, name, status, entry?.record, instances);
+  explainBackups(why, name);
   return true;
 }
 

@@ -4,6 +4,7 @@
 // Callers must: check who asks.
 import { createHmac, randomBytes } from 'node:crypto';
 import PQueue from 'p-queue';
+import { isTargetSecret, repositoryPathIn } from '#model/backups.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Secret } from '#model/generated.ts';
@@ -72,6 +73,8 @@ export class Vault {
 
   /** Makes a value the current version. Throws as `spaceRefusal`, and with `isNew` `already_exists`. */
   async put(content: SecretContent, actor: string, isNew = false): Promise<Stored> {
+    // From the first target on, each backup of the cluster has the key of all passwords.
+    if (isTargetSecret(content)) await this.repositoryPassword('');
     const [version = ''] = await this.versionsOf([content]);
     return { version, changed: await this.#puts.add(() => this.#put({ ...content, version }, actor, isNew)) };
   }
@@ -99,9 +102,10 @@ export class Vault {
 
   /** A version for a person, by default the current one. The read is in the audit before it is returned. Throws as `value`. */
   async read(id: SecretId, asked: string | undefined, actor: string): Promise<{ version: string; value: Buffer }> {
-    const version = asked ?? (await this.current(id));
+    const path = repositoryPathIn(id);
+    const version = path === undefined ? (asked ?? (await this.current(id))) : 'derived';
     if (version === undefined) throw missing(id);
-    const value = await this.value({ ...id, version });
+    const value = path === undefined ? await this.value({ ...id, version }) : Buffer.from(await this.repositoryPassword(path));
     await this.#retry(id, () => this.#commit([], { actor, action: 'secret_read', subject: secretTitle(id), reason: `version ${version}` }));
     return { version, value };
   }
@@ -124,6 +128,13 @@ export class Vault {
       const writes = [{ key, expect }, ...kvs.map((kv) => ({ key: kv.key, expect: kv.modRevision }))];
       return this.#commit(writes, { actor, action: 'secret_deleted', subject: secretTitle(id) });
     });
+  }
+
+  /** Derived from one key, so that a backup of the cluster also opens repositories that are created after it (ADR 22). */
+  async repositoryPassword(path: string): Promise<string> {
+    return createHmac('sha256', await this.own('backup-key', () => randomBytes(32)))
+      .update(path)
+      .digest('hex');
   }
 
   /** A key of the cluster itself. The first controller that needs it creates it. */

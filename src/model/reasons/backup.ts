@@ -1,0 +1,19 @@
+// Reasons that are about the backups of volumes. `slot`: `SERVICE/SLOT`.
+import { row } from './row.ts';
+
+const failed = (verb: string) => row({ slot: 'text', problem: 'text' }, ({ problem, slot }) => `could not ${verb} ${slot}: ${problem}`);
+const overdue = (noun: string) =>
+  row(
+    { slot: 'text', due: 'text', problem: 'text?' },
+    ({ due, problem, slot }) => `the ${noun} of ${slot} is due since ${due}${problem === undefined ? '' : `: ${problem}`}`,
+  );
+
+export const backupReasons = {
+  held_for_backup: row({ service: 'text' }, ({ service }) => `it is stopped for a backup of ${service}`),
+  data_backup_failed: failed('back up'),
+  data_verify_failed: failed('verify the backup of'),
+  data_backups_kept: failed('delete the old backups of'),
+  data_backup_waits: failed('start a backup or a verification of'),
+  data_backup_overdue: overdue('backup'),
+  data_verify_overdue: overdue('verification'),
+} as const;

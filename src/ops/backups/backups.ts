@@ -1,0 +1,143 @@
+// Lists the backups of volumes, requests a backup or a verification, and waits for it.
+import { passwordSecret } from '#model/backups.ts';
+import { bytesText } from '#model/bytes.ts';
+import { encodeRecord, parseEntry } from '#model/entry.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { Backup, BackupRequest } from '#model/generated.ts';
+import { keyOf, prefixOf } from '#model/keys.ts';
+import type { Kind, RecordByKind } from '#model/kinds.ts';
+import { statusOfStep } from '#model/orders.ts';
+import { timestamp } from '#model/time.ts';
+import { commitChange } from '#ops/audit/commit.ts';
+import type { OpContext } from '#ops/context.ts';
+import { forEverMs } from '#ops/jobs/runs.ts';
+import { readValid, validated } from '#ops/records/change.ts';
+import { parseIds, parseWholeIds } from '#ops/records/kinds.ts';
+import { checkExists, entryOf, listKind } from '#ops/records/read.ts';
+import { completeName } from '#ops/records/short-names.ts';
+import { readSnapshot } from '#ops/records/snapshot.ts';
+import { type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
+import type { Progress } from '#ops/wait/rollout-progress.ts';
+import { type Wait, waitRows } from '#ops/wait/rows.ts';
+import { agesOf, type BackupAges, backupFindings } from '#plan/backups/findings.ts';
+import { repositoryOf, resticLocation } from '#plan/backups/repository.ts';
+import { backupSettingsOf } from '#plan/backups/settings.ts';
+import type { Mirror } from '#store/mirror.ts';
+
+export interface ListedBackups extends Backup, BackupAges {
+  /** Failed and overdue attempts, in words. */
+  problems: string[];
+}
+
+/** Parses `SERVICE` or `SERVICE/SLOT`, also with the short name of a service. */
+async function slotsNamed(context: OpContext, text: string): Promise<{ service: string; slot?: string }> {
+  const [name = '', slot] = parseIds('backup', text);
+  return { service: await completeName(context, { name }), ...(slot !== undefined && { slot }) };
+}
+
+/** `slots`: `SERVICE` or `SERVICE/SLOT`, also of a deleted service; absent: all. Asks no node. Throws `not_found`. */
+export async function listBackups(context: OpContext, { slots }: { slots?: string | undefined }): Promise<ListedBackups[]> {
+  await checkExists(context);
+  const only = slots === undefined ? undefined : await slotsNamed(context, slots);
+  const all = (await listKind(context, 'backup')).flatMap((found) => (entryOf(found)?.record as Backup | undefined) ?? []);
+  const records = all.filter(({ service, slot }) => !only || (only.service === service && (only.slot ?? slot) === slot));
+  if (only && records.length === 0)
+    throw new PhotonError('not_found', `there are no backups of ${slots}`, { next: `To make one: photoncloud-ctl backup run ${slots}` });
+  const nowMs = context.clock.now();
+  return records.map((one) => ({ ...one, ...agesOf([one]), problems: backupFindings(one, nowMs).map(({ message }) => message) }));
+}
+
+export interface BackupAccess {
+  /** For `restic --repo`. */
+  repository: string;
+  password: string;
+}
+
+/** What restic needs to open a repository, besides the keys of its target. The read is audited. Throws `not_found`. */
+export async function readBackupAccess(
+  context: SecretsContext,
+  input: { slots: string; target?: string | undefined },
+): Promise<BackupAccess> {
+  const { service, slot = '0' } = await slotsNamed(context, input.slots);
+  const { record } = await readValid(context, 'backup', [service, slot]);
+  const { tables } = (await readSnapshot(context)).snapshot;
+  const name =
+    input.target ?? record.snapshots[0]?.target ?? backupSettingsOf(tables.services.get(service)?.record ?? {}, tables).target?.name;
+  const { record: target } = await readValid(context, 'backup-target', [name ?? 'default']);
+  const { value } = await withSecrets(context, (secrets) => secrets.read(passwordSecret(record.repository)));
+  return { repository: resticLocation(repositoryOf(record, target)), password: value.toString() };
+}
+
+export interface BackupRun {
+  /** `SERVICE` or `SERVICE/SLOT`. */
+  slots: string;
+  /** Default: `backup`. */
+  task?: BackupRequest['task'] | undefined;
+  /** The backup to verify. Default: the newest one. */
+  snapshot?: string | undefined;
+}
+
+/** Requests a backup or a verification now. `request` is for `waitBackup`. Throws `not_found` and `invalid_argument`. */
+export async function runBackup(context: OpContext, { slots, snapshot, task = 'backup' }: BackupRun): Promise<{ request: string }> {
+  const { clock, clusterId, random } = context;
+  const named = await slotsNamed(context, slots);
+  await readValid(context, 'service', [named.service]);
+  let only = {};
+  if (snapshot !== undefined) {
+    const owner =
+      task === 'verify' && (await listBackups(context, { slots })).find((one) => one.snapshots.some(({ id }) => id === snapshot));
+    if (!owner)
+      throw new PhotonError('not_found', `${slots} has no backup ${snapshot} to verify`, {
+        next: `See: photoncloud-ctl backup list ${slots}`,
+      });
+    only = { slot: owner.slot, snapshot };
+  }
+  const record = validated('backup-request', { ...named, ...only, request_id: random.hex(8), task, created_at: timestamp(clock.now()) });
+  const key = keyOf(clusterId, 'backup-request', record.service, record.request_id);
+  const outcome = await commitChange(context, { key, value: encodeRecord(record), expect: 0 }, undefined);
+  if (outcome.status === 'failed') throw outcome.error;
+  return { request: `${record.service}/${record.request_id}` };
+}
+
+/** Waits until each slot of a request has a result; without `timeoutMs`, for any time. */
+export function waitBackup(
+  context: OpContext,
+  { request, timeoutMs = forEverMs }: { request: string; timeoutMs?: number | undefined },
+): Wait {
+  const { clusterId } = context;
+  const [service = '', id = ''] = parseWholeIds('backup-request', request);
+  const watched = [
+    keyOf(clusterId, 'backup-request', service, id),
+    prefixOf(clusterId, 'backup', service),
+    prefixOf(clusterId, 'volume-order'),
+  ];
+  const evaluate = (mirror: Mirror): Progress => progressOf(clusterId, mirror, service, id);
+  return waitRows(context, { rows: [{ name: service, about: `service/${service}`, evaluate }], watched }, timeoutMs);
+}
+
+function progressOf(clusterId: string, mirror: Mirror, service: string, id: string): Progress {
+  const recordsBelow = <K extends Kind>(kind: K, first: string): RecordByKind[K][] =>
+    [...mirror.entries(prefixOf(clusterId, kind, first))].flatMap((kv) => {
+      const parsed = parseEntry(clusterId, kv);
+      return parsed?.ok ? [parsed.entry.record as RecordByKind[K]] : [];
+    });
+  const [request] = recordsBelow('backup-request', service);
+  if (!request) return { state: 'failed', text: 'the request is deleted' };
+  const { ended_at: endedAt, results = [], slot: only, task } = request;
+  const [doing, done] = task === 'backup' ? ['saving', 'saved'] : ['restoring and checking', 'verified'];
+  if (endedAt !== undefined) {
+    const texts = results.map(
+      ({ problem, slot, snapshot }) =>
+        `${results.length > 1 ? `slot ${slot}: ` : ''}${problem === undefined ? `${done} ${snapshot}` : `failed: ${problem}`}`,
+    );
+    return { state: results.some(({ problem }) => problem !== undefined) ? 'failed' : 'done', text: texts.join('; ') };
+  }
+  const open = recordsBelow('backup', service).filter(({ slot }) => (only ?? slot) === slot && !results.some((one) => one.slot === slot));
+  const { obstacle, running } = open[0] ?? {};
+  if (!running) return { state: 'waiting', text: obstacle ?? 'waiting for a controller' };
+  if (!running.requests?.includes(id)) return { state: 'waiting', text: 'waiting for an earlier backup or verification' };
+  const order = recordsBelow('volume-order', running.node_id).find((one) => one.order_id === running.order_id);
+  const { bytes, problem, total_bytes: total } = (order && statusOfStep(order)) ?? {};
+  const detail = problem ?? (bytes && total ? `${bytesText(bytes)} of ${bytesText(total)}` : undefined);
+  return { state: 'waiting', text: `${doing} on ${running.node_id}${running.held_at ? ', stopped' : ''}${detail ? `: ${detail}` : ''}` };
+}

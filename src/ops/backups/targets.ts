@@ -1,0 +1,84 @@
+// Adds, lists and removes the targets of backups. No operation returns their keys, or deletes a backup.
+import { type TargetKeys, targetSecret } from '#model/backups.ts';
+import { count } from '#model/count.ts';
+import { encodeRecord } from '#model/entry.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { BackupStorage } from '#model/generated.ts';
+import { timestamp } from '#model/time.ts';
+import type { OpContext } from '#ops/context.ts';
+import { validated, writeNamed } from '#ops/records/change.ts';
+import { idOf } from '#ops/records/kinds.ts';
+import { checkExists, listKind, notFound, readOne } from '#ops/records/read.ts';
+import { readSnapshot } from '#ops/records/snapshot.ts';
+import { type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
+import { backupSettingsOf } from '#plan/backups/settings.ts';
+import { keysOf, type NewStorage, storageOf } from '#plan/backups/targets.ts';
+import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+
+export interface NewBackupTarget extends NewStorage {
+  name: string;
+}
+
+export interface ListedBackupTarget extends BackupStorage {
+  name: string;
+  /** For services that name no target. */
+  is_default: boolean;
+  /** The number of backups in it. */
+  backups: number;
+  /** Those whose schedule uses it. */
+  services: string[];
+}
+
+/** Replaces the location and the keys of a target of the same name. Throws `invalid_argument`. */
+export async function addBackupTarget(context: SecretsContext, input: NewBackupTarget): Promise<{ name: string }> {
+  const { name } = input;
+  const storage = storageOf(input);
+  const keys: TargetKeys = keysOf(storage.type, input);
+  const record = validated('backup-target', { name, storage, created_at: timestamp(context.clock.now()) });
+  await checkExists(context);
+  const before = await readOne(context, 'backup-target', [name]);
+  const { created_at: createdAt } = before?.ok && before.kind === 'backup-target' ? before.entry.record : record;
+  await withSecrets(context, (secrets) => secrets.put({ ...targetSecret(name), value: Buffer.from(JSON.stringify(keys)) }));
+  await writeNamed(context, 'backup-target', name, encodeRecord({ ...record, created_at: createdAt }));
+  return { name };
+}
+
+export async function listBackupTargets(context: OpContext): Promise<ListedBackupTarget[]> {
+  await checkExists(context);
+  return targetsIn((await readSnapshot(context)).snapshot.tables);
+}
+
+function targetsIn(tables: ClusterTables): ListedBackupTarget[] {
+  const snapshots = [...tables.backups.values()].flatMap((row) => [...row.values()].flatMap(({ record }) => record.snapshots));
+  const scheduled = [...tables.services].flatMap(([name, { record }]) => {
+    const { schedule, target } = backupSettingsOf(record, tables);
+    return schedule && tables.volumes.has(name) ? [{ name, target: target?.name }] : [];
+  });
+  return [...tables.backupTargets].map(([name, { record }]) => ({
+    name,
+    ...record.storage,
+    is_default: backupSettingsOf({}, tables).target?.name === name,
+    backups: snapshots.filter(({ target }) => target === name).length,
+    services: scheduled.filter(({ target }) => target === name).map((one) => one.name),
+  }));
+}
+
+/** Deletes its keys too. Throws `not_found`, and without `force` `conflict` if it has backups or users. */
+export async function removeBackupTarget(context: SecretsContext, input: { name: string; force?: boolean }): Promise<{ name: string }> {
+  const name = idOf('backup-target', input.name);
+  const { backups = 0, services = [] } = (await listBackupTargets(context)).find((one) => one.name === name) ?? {};
+  if (!input.force && backups + services.length > 0)
+    throw new PhotonError(
+      'conflict',
+      `has ${count(backups, 'backup')}${services.length > 0 ? `, and is in use by ${services.join(', ')}` : ''}`,
+      {
+        where: `backup-target/${name}`,
+        next: 'The files stay, but a restore needs the target. To remove it anyway, use --force',
+      },
+    );
+  const secret = targetSecret(name);
+  const existed = await writeNamed(context, 'backup-target', name);
+  if (await readOne(context, 'secret', [secret.scope, secret.name])) await withSecrets(context, (secrets) => secrets.delete(secret));
+  else if (!existed) throw notFound(context, 'backup-target', [name], await listKind(context, 'backup-target'));
+  return { name };
+}

@@ -1,0 +1,65 @@
+import assert from 'node:assert/strict';
+import { keyOf } from '#model/keys.ts';
+import { collect, putAs, settle } from '#ops/testing/context.ts';
+import type { Tour } from '#ops/testing/tour.ts';
+
+const at = '2026-12-01T00:00:00Z';
+
+export const tour: Tour = async (ops, context) => {
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: at });
+  const target = { name: 'far', location: 'https://s3.example/bucket/', accessKeyId: 'id', secretAccessKey: 'swordfish' };
+  const sftp = { location: 'sftp://u@nas/data', hostKey: 'nas ssh-ed25519 AAAAC3Nz' };
+  const before = await context.store.list('');
+  for (const wrong of [
+    { location: 'https://id:swordfish@s3.example/bucket' },
+    { location: '/backups/../etc' },
+    { location: 'sftp://-oProxyCommand=x@nas/data', hostKey: sftp.hostKey, privateKey: '-----BEGIN PRIVATE KEY-----\nx' },
+    { secretAccessKey: undefined },
+    { location: sftp.location, privateKey: '-----BEGIN PRIVATE KEY-----\nswordfish' },
+    { ...sftp, privateKey: '-----BEGIN OPENSSH PRIVATE KEY-----\nswordfish' },
+  ])
+    await assert.rejects(ops.addBackupTarget(context, { ...target, ...wrong }), (error: Error & { code: string }) => {
+      return error.code === 'invalid_argument' && !`${error.message}${JSON.stringify(error)}`.includes('swordfish');
+    });
+  assert.deepEqual(await context.store.list(''), before);
+  await ops.addBackupTarget(context, target);
+  assert.ok(!JSON.stringify(await context.store.list('')).includes('swordfish'));
+
+  await putAs(context, keyOf('demo', 'service', 'db'), { name: 'db', ports: {}, protocol: 'tcp', run: { image: 'db:1' } });
+  const snapshots = [{ id: '4bba301e', target: 'far', at, verified_at: at }];
+  for (const service of ['db', 'deleted']) {
+    const record = { service, slot: '0', node_id: 'lost', sources: ['data'], repository: `demo/_/${service}/0`, created_at: at, snapshots };
+    await putAs(context, keyOf('demo', 'backup', service, '0'), record);
+  }
+  const [listed, ...others] = await ops.listBackups(context, { slots: 'deleted/0' });
+  assert.deepEqual([listed?.snapshots, listed?.verified_backup_at, others], [snapshots, at, []]);
+  const [own, other] = [await ops.readBackupAccess(context, { slots: 'db' }), await ops.readBackupAccess(context, { slots: 'deleted' })];
+  assert.equal(own.repository, 's3:https://s3.example/bucket/demo/_/db/0');
+  assert.notEqual(own.password, other.password);
+  assert.ok(!JSON.stringify(await context.store.list('')).includes(own.password));
+
+  await assert.rejects(ops.runBackup(context, { slots: 'db', task: 'verify', snapshot: '00000000' }), { code: 'not_found' });
+  for (const [result, outcome] of [
+    [{ snapshot: '4bba301e' }, 'done'],
+    [{ problem: 'it is damaged' }, 'failed'],
+  ] as const) {
+    const { request } = await ops.runBackup(context, { slots: 'db', task: 'verify', snapshot: '4bba301e' });
+    const waiting = collect(ops.waitBackup(context, { request }));
+    const key = keyOf('demo', 'backup-request', ...request.split('/'));
+    await putAs(context, key, {
+      ...JSON.parse((await context.store.get(key)).kv?.value ?? ''),
+      results: [{ slot: '0', ...result }],
+      ended_at: at,
+    });
+    assert.equal((await settle(context, waiting)).result.outcome, outcome);
+  }
+
+  assert.deepEqual(
+    (await ops.listBackupTargets(context)).map((one) => [one.name, one.is_default, one.backups]),
+    [['far', true, 2]],
+  );
+  await assert.rejects(ops.removeBackupTarget(context, { name: 'far' }), { code: 'conflict' });
+  await ops.removeBackupTarget(context, { name: 'far', force: true });
+  await assert.rejects(ops.removeBackupTarget(context, { name: 'far' }), { code: 'not_found' });
+  assert.equal((await ops.listBackups(context, {})).length, 2);
+};

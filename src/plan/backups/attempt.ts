@@ -1,0 +1,132 @@
+// Advances a running backup or verification, and records its end. Pure.
+// Guarantees: each end deletes the order and releases the hold, in one transaction. A backup counts only if the agent has reported its id.
+import type { Entry } from '#model/entry.ts';
+import type { Backup, VolumeOrder } from '#model/generated.ts';
+import { type OrderStatus, statusOfStep } from '#model/orders.ts';
+import { parseTimestamp, timestamp } from '#model/time.ts';
+import { planAction, type PlanContext, remove, replace } from '#plan/cluster/context.ts';
+import type { RecordWrite } from '#plan/cluster/state/actions.ts';
+import { holdOfBackup, holdOn, runningUsers } from '#plan/volumes/holds.ts';
+import type { Snapshot } from './keep.ts';
+import { type RequestResult, resultWrites } from './requests.ts';
+import { assignmentOf, isMoving } from './subject.ts';
+
+const hourMs = 3_600_000;
+const longest = { attemptMs: 24 * hourMs, holdMs: hourMs };
+/** Limits of the schemas. */
+const most = { reported: 100, recorded: 300 };
+
+interface Attempt {
+  context: PlanContext;
+  entry: Entry<Backup>;
+  running: NonNullable<Backup['running']>;
+  order: Entry<VolumeOrder> | undefined;
+}
+
+export function advanceAttempt(context: PlanContext, entry: Entry<Backup>, running: Attempt['running']): void {
+  const { nowMs, tables } = context.snapshot;
+  const { record } = entry;
+  const order = tables.orders.get(running.node_id)?.get(running.order_id);
+  const attempt = { context, entry, running, order };
+  const status = order && statusOfStep(order.record);
+  const step = order?.record.step;
+  if (status?.state === 'failed') return fail(attempt, status.problem ?? 'the agent reported no reason');
+  if (running.task === 'backup' && running.revision === undefined && !running.held_at && !running.snapshot && assignmentOf(context, record))
+    return cancel(attempt, 'an instance has started, and changes the files');
+  if (order && status?.state === 'done' && step !== 'prepare') return succeed(attempt, order, status);
+  if (isMoving(context, record) || tables.volumes.get(record.service)?.get(record.slot)?.record.node_id !== running.node_id)
+    return cancel(attempt, 'the data is moved, restored or released');
+  const isOver = (since: string | undefined, limitMs: number): boolean => nowMs - (parseTimestamp(since ?? '') ?? nowMs) > limitMs;
+  if (['lost', 'failed'].includes(context.nodes.get(running.node_id).health)) return fail(attempt, `the node ${running.node_id} is lost`);
+  if (isOver(running.held_at, longest.holdMs)) return fail(attempt, 'timed out after a stop of 1 hour');
+  if (isOver(running.started_at, longest.attemptMs)) return fail(attempt, 'timed out after 24 hours');
+  if (!order) return fail(attempt, 'its order is deleted or invalid');
+  if (status?.state === 'done') stopUsers(attempt, order);
+}
+
+function write({ context, entry }: Attempt, reason: string, record: Backup | undefined, more: RecordWrite[] = []): void {
+  planAction(context, 'backup_advance', entry.key, reason, [...(record ? [replace(entry, record)] : []), ...more]);
+}
+
+/** Tasks of jobs are never stopped, so the services run until those have ended. */
+function stopUsers(attempt: Attempt, order: Entry<VolumeOrder>): void {
+  const { context, entry, running } = attempt;
+  const { nowMs, tables } = context.snapshot;
+  const hold = holdOfBackup(entry.record);
+  if (running.held_at === undefined) {
+    const tasks = [...tables.assignments.values()].flatMap((row) => [...row.values()].filter(({ record }) => record.job));
+    if (!tasks.some(({ record }) => holdOn({ holds: [hold] }, record)))
+      write(attempt, 'the first pass is done: stop the users of the data', {
+        ...entry.record,
+        running: { ...running, held_at: timestamp(nowMs) },
+      });
+  } else if (runningUsers(tables, hold).length === 0)
+    write(attempt, 'the users have stopped: run the last pass', undefined, [replace(order, { ...order.record, step: 'final' })]);
+}
+
+function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatus): void {
+  const { context, entry, running } = attempt;
+  const now = timestamp(context.snapshot.nowMs);
+  if (running.task === 'verify') return end(attempt, withVerified(attempt, now), { snapshot: order.record.snapshot });
+  const snapshot = running.snapshot ?? status.snapshot?.id;
+  if (snapshot === undefined) return fail(attempt, 'the agent reported no backup');
+  const record = { ...entry.record, saved_at: running.started_at, snapshots: snapshotsAfter(attempt, order.record, status) };
+  if (order.record.step !== 'final') return end(attempt, record, { snapshot }, status.problem);
+  const { held_at: _held, ...rest } = running;
+  write(attempt, 'the backup is saved: start the users again', { ...record, running: { ...rest, snapshot } }, [
+    replace(order, { ...order.record, step: 'delete' }),
+  ]);
+}
+
+function withVerified({ entry: { record }, order }: Attempt, at: string | undefined): Backup {
+  const mark = ({ verified_at: _before, ...one }: Snapshot): Snapshot => ({ ...one, ...(at !== undefined && { verified_at: at }) });
+  return { ...record, snapshots: record.snapshots.map((one) => (one.id === order?.record.snapshot ? mark(one) : one)) };
+}
+
+/** The repository knows better than the record, which may be from a restored store. */
+function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder, status: OrderStatus): Snapshot[] {
+  const [target, { nowMs }] = [order.repository?.target ?? '', context.snapshot];
+  const { snapshot: saved, snapshots: listed, total_bytes: bytes } = status;
+  const isForgotten = (id: string): boolean => order.step !== 'final' && status.problem === undefined && !!order.forget?.includes(id);
+  const isMissing = (id: string): boolean => !!listed && listed.length < most.reported && !listed.some((one) => one.id === id);
+  const known = entry.record.snapshots.filter((one) => one.target !== target || !(isForgotten(one.id) || isMissing(one.id)));
+  for (const { at, content, id } of [...(saved ? [saved] : []), ...(listed ?? [])]) {
+    if (known.some((one) => one.id === id && one.target === target)) continue;
+    const own = id === saved?.id && { ...(bytes !== undefined && { bytes }), ...(running.revision && { revision: running.revision }) };
+    // A time in the future would stay the newest one.
+    known.unshift({ id, target, at: timestamp(Math.min(parseTimestamp(at) ?? 0, nowMs)), content, ...own });
+  }
+  return known.sort((a, b) => (parseTimestamp(b.at) ?? 0) - (parseTimestamp(a.at) ?? 0)).slice(0, most.recorded);
+}
+
+function fail(attempt: Attempt, problem: string): void {
+  const { entry, order, running } = attempt;
+  if (running.snapshot !== undefined) return end(attempt, entry.record, { snapshot: running.snapshot }, problem);
+  const isRefuted = running.task === 'verify' && order?.record.status?.state === 'failed';
+  end(attempt, isRefuted ? withVerified(attempt, undefined) : entry.record, { problem });
+}
+
+/** It is no failure: the attempt stays due, and its requests stay open. */
+function cancel(attempt: Attempt, reason: string): void {
+  const { running, ...record } = attempt.entry.record;
+  if (running?.snapshot !== undefined) return end(attempt, record, { snapshot: running.snapshot });
+  write(attempt, reason, record, attempt.order ? [remove(attempt.order)] : []);
+}
+
+function end(attempt: Attempt, { running: _running, ...record }: Backup, result: RequestResult, warning?: string): void {
+  const { context, order, running } = attempt;
+  const { problem, snapshot } = result;
+  const outcome = {
+    ended_at: timestamp(context.snapshot.nowMs),
+    ...(problem !== undefined && { problem, failures: (record[running.task]?.failures ?? 0) + 1 }),
+    ...(warning !== undefined && { warning }),
+  };
+  const results = resultWrites(context, record, running.requests ?? [], result);
+  if (results)
+    write(
+      attempt,
+      problem ?? `${running.task === 'backup' ? 'saved' : 'verified'} ${snapshot ?? ''}`,
+      { ...record, [running.task]: outcome },
+      [...(order ? [remove(order)] : []), ...results],
+    );
+}

@@ -1,0 +1,56 @@
+// What people learn about backups: their ages, what is wrong with them, and their events. Pure.
+import type { Backup } from '#model/generated.ts';
+import { parseKey } from '#model/keys.ts';
+import { explain } from '#model/reasons.ts';
+import { parseTimestamp } from '#model/time.ts';
+import type { ClusterAction } from '#plan/cluster/state/actions.ts';
+import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import type { EventNote } from '#plan/shared/event.ts';
+import type { ExplainedReason } from '#plan/why/explained-reason.ts';
+
+/** An attempt may wait for those of its stack, for a rollout, or for a node that reboots. */
+const graceMs = 3_600_000;
+
+export interface BackupAges {
+  /** When the newest backup was made. */
+  backup_at?: string;
+  /** When the newest of the verified backups was made. */
+  verified_backup_at?: string;
+}
+
+export function agesOf(backups: readonly Backup[]): BackupAges {
+  const all = backups.flatMap(({ snapshots }) => snapshots).sort((a, b) => (a.at < b.at ? 1 : -1));
+  const [last, verified] = [all[0], all.find((one) => one.verified_at !== undefined)];
+  return { ...(last && { backup_at: last.at }), ...(verified && { verified_backup_at: verified.at }) };
+}
+
+/** A failure counts as long as the controller plans another attempt. */
+export function backupFindings(record: Backup, nowMs: number): ExplainedReason[] {
+  const slot = `${record.service}/${record.slot}`;
+  const found = (['backup', 'verify'] as const).flatMap((task): ExplainedReason[] => {
+    const due = task === 'backup' ? record.due_at : record.verify_due_at;
+    const { ended_at: since, problem } = record[task] ?? {};
+    if (due === undefined) return [];
+    if (problem !== undefined) return [{ ...explain(`data_${task}_failed`, { slot, problem }), since }];
+    if (record.running?.task === task || nowMs - (parseTimestamp(due) ?? nowMs) <= graceMs) return [];
+    return [{ ...explain(`data_${task}_overdue`, { slot, due, problem: record.obstacle }), since: due }];
+  });
+  const { ended_at: since, warning: problem } = (record.due_at !== undefined && record.backup) || {};
+  return problem === undefined ? found : [...found, { ...explain('data_backups_kept', { slot, problem }), since }];
+}
+
+/** The event of an attempt that the action ends. `tables`: those that the action was planned with. */
+export function backupEvents({ action, tables }: { action: ClusterAction; tables: ClusterTables }): EventNote[] {
+  const after = action.writes.find(({ key }) => parseKey(tables.clusterId, key)?.kind === 'backup')?.record as Backup | undefined;
+  const before = after && tables.backups.get(after.service)?.get(after.slot)?.record;
+  const task = before?.running?.task;
+  if (!after || !before || task === undefined || after[task] === before[task]) return [];
+  const [slot, problem] = [`${after.service}/${after.slot}`, after[task]?.problem];
+  const order = tables.orders.get(before.node_id)?.get(before.running?.order_id ?? '')?.record;
+  const snapshot = before.running?.snapshot ?? order?.snapshot ?? order?.status?.snapshot?.id ?? '';
+  const explained =
+    problem === undefined
+      ? explain(task === 'backup' ? 'data_backed_up' : 'data_verified', { slot, snapshot })
+      : explain(`data_${task}_failed`, { slot, problem });
+  return [{ kind: 'service', id: after.service, ...explained }];
+}

@@ -1,0 +1,29 @@
+// Decides which backups of a slot stay. Pure.
+// Guarantees: the last verified backup stays, whatever `keep` says. Periods count only if they have a backup, so a pause deletes nothing.
+import type { Backup, BackupSettings } from '#model/generated.ts';
+import { parseTimestamp, timestamp } from '#model/time.ts';
+
+export type Snapshot = Backup['snapshots'][number];
+type Keep = NonNullable<BackupSettings['keep']>;
+
+const [hourMs, dayMs] = [3_600_000, 86_400_000];
+
+/** In UTC. Weeks begin on Monday, and 1970 began on a Thursday. */
+const periodOf: Record<keyof Keep, (atMs: number, index: number) => number | string> = {
+  last: (_, index) => index,
+  hourly: (atMs) => Math.floor(atMs / hourMs),
+  daily: (atMs) => Math.floor(atMs / dayMs),
+  weekly: (atMs) => Math.floor((atMs + 3 * dayMs) / (7 * dayMs)),
+  monthly: (atMs) => timestamp(atMs).slice(0, 7),
+};
+
+/** The backups to delete after one more has been saved now. `snapshots`: of one target, newest first. */
+export function surplusSnapshots(snapshots: readonly Snapshot[], keep: Keep, nowMs: number): Snapshot[] {
+  const times = [nowMs, ...snapshots.map(({ at }) => parseTimestamp(at) ?? 0)];
+  const kept = new Set([1 + snapshots.findIndex((one) => one.verified_at !== undefined)]);
+  for (const [name, period] of Object.entries(periodOf)) {
+    const periods = Map.groupBy(times.keys(), (index) => period(times[index] ?? 0, index));
+    for (const [newest = 0] of [...periods.values()].slice(0, keep[name as keyof Keep] ?? 0)) kept.add(newest);
+  }
+  return snapshots.filter((_, index) => !kept.has(index + 1));
+}

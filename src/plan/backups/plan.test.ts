@@ -1,0 +1,317 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { parseEntry } from '#model/entry.ts';
+import type { Backup, BackupRequest, Service, VolumeOrder } from '#model/generated.ts';
+import type { OrderStatus } from '#model/orders.ts';
+import { timestamp } from '#model/time.ts';
+import { workloadOfService } from '#plan/access/grants.ts';
+import { nothingReserved } from '#plan/access/reserved.ts';
+import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
+import { findProblems } from '#plan/problems/problems.ts';
+import { volumeRows } from '#plan/volumes/rows.ts';
+import { backupEvents } from './findings.ts';
+import { surplusSnapshots } from './keep.ts';
+import { backupSettingsOf } from './settings.ts';
+
+const hourS = 3600;
+const run = { image: 'app:1', volumes: [{ source: 'data', target: '/data' }] };
+
+class Cluster extends ModelCluster {
+  events: string[] = [];
+  #saved = 0;
+
+  constructor(more: Partial<Service> = {}) {
+    super();
+    this.addNode('n1');
+    this.addTarget('far');
+    this.put('service', serviceOf('db', { run, backup: { schedule: String(hourS) }, ...more }));
+    this.run();
+  }
+
+  addTarget(name: string): void {
+    this.put('backup-target', { name, storage: { type: 'directory', location: `/${name}` }, created_at: timestamp(this.nowMs) }, name);
+  }
+
+  run(seconds = 0): void {
+    this.pass(seconds);
+    for (const action of this.plan().actions)
+      if (action.kind === 'backup_advance')
+        this.events.push(...backupEvents({ action, tables: this.tables }).map(({ message }) => message));
+    this.settle();
+  }
+
+  orders(): VolumeOrder[] {
+    return [...this.tables.orders.values()].flatMap((row) => [...row.values()].map(({ record }) => record));
+  }
+
+  tasks(): string[] {
+    return this.orders().map(({ step, task }) => (step ? `${task}:${step}` : task));
+  }
+
+  record(service = 'db'): Backup {
+    return this.tables.backups.get(service)?.get('0')?.record ?? assert.fail('no record');
+  }
+
+  /** The agent ends the step of the first order. */
+  report(more: Partial<OrderStatus> = {}): void {
+    const [order = assert.fail('no order')] = this.orders();
+    const saves = order.task === 'backup' && more.state !== 'failed' && (order.step ?? 'final') === 'final';
+    const snapshot = saves && { id: String(++this.#saved).padStart(8, '0'), at: timestamp(this.nowMs), content: order.content ?? 'files' };
+    const status: OrderStatus = { ...(order.step && { step: order.step }), state: 'done', ...(snapshot && { snapshot }), ...more };
+    this.put('volume-order', { ...order, status }, order.node_id, order.order_id);
+    this.run();
+  }
+
+  finish(): void {
+    while (this.orders().length > 0) this.report();
+  }
+
+  request(id: string, more: Partial<BackupRequest> = {}): () => BackupRequest['results'] {
+    const record: BackupRequest = { service: 'db', request_id: id, task: 'backup', created_at: timestamp(this.nowMs), ...more };
+    this.put('backup-request', record, record.service, id);
+    this.run();
+    return () => {
+      const { ended_at: endedAt, results } = this.tables.backupRequests.get(record.service)?.get(id)?.record ?? {};
+      return endedAt === undefined ? undefined : results;
+    };
+  }
+
+  problems(): string[] {
+    const all = [...this.store].flatMap(([key, stored]) => parseEntry('test', { key, ...stored, lease: '1' }) ?? []);
+    const found = findProblems({ all, leader: 'c', nowMs: this.nowMs, strays: [], waiting: 0, previousMeta: undefined, access: undefined });
+    return found.filter(({ subject }) => subject.startsWith('backup/')).map(({ reason }) => reason);
+  }
+}
+
+test('a new slot is backed up at once, and its backup counts as verified only after its own order', () => {
+  const cluster = new Cluster();
+  const [order] = cluster.orders();
+  assert.deepEqual(
+    [order?.content, order?.volumes, order?.repository?.path],
+    ['files', [{ source: 'data', service: 'db' }], 'test-uid00000/_/db/0'],
+  );
+  cluster.report();
+  const ages = () => volumeRows(cluster.tables, new Map()).map((row) => [!!row.backup_at, !!row.verified_backup_at]);
+  assert.deepEqual([cluster.tasks(), cluster.orders()[0]?.snapshot, ages()], [['verify'], '00000001', [[true, false]]]);
+  cluster.report();
+  assert.deepEqual([cluster.tasks(), ages(), cluster.problems()], [[], [[true, true]], []]);
+  assert.deepEqual(cluster.events, ['saved the backup 00000001 of db/0', 'restored and checked the backup 00000001 of db/0']);
+});
+
+test('missed times of a schedule give one backup, and verification follows its own schedule', () => {
+  const cluster = new Cluster({ backup: { schedule: String(hourS), verify: String(24 * hourS) } });
+  cluster.finish();
+  cluster.run(hourS / 2);
+  assert.deepEqual(cluster.tasks(), []);
+  cluster.run(5 * hourS);
+  cluster.finish();
+  assert.deepEqual(
+    cluster.record().snapshots.map((one) => !!one.verified_at),
+    [false, true],
+  );
+  cluster.run(20 * hourS);
+  cluster.finish();
+  assert.deepEqual(
+    cluster.record().snapshots.map((one) => !!one.verified_at),
+    [true, false, true],
+  );
+});
+
+test('a failed backup is a problem, and is retried with growing pauses until one succeeds', () => {
+  const cluster = new Cluster();
+  for (const pauseS of [60, 120, 240]) {
+    cluster.report({ state: 'failed', problem: 'no bucket' });
+    cluster.run(pauseS - 10);
+    assert.deepEqual([cluster.tasks(), cluster.problems(), cluster.record().snapshots], [[], ['data_backup_failed'], []]);
+    cluster.run(10);
+  }
+  cluster.finish();
+  assert.deepEqual([cluster.problems(), cluster.events[0]], [[], 'could not back up db/0: no bucket']);
+});
+
+test('a backup that fails a later verification no longer counts as verified', () => {
+  const cluster = new Cluster();
+  cluster.finish();
+  const results = cluster.request('a', { task: 'verify' });
+  cluster.report({ state: 'failed', problem: 'damaged' });
+  assert.deepEqual([results(), cluster.record().snapshots[0]?.verified_at], [[{ slot: '0', problem: 'damaged' }], undefined]);
+  assert.deepEqual(cluster.problems(), ['data_verify_failed']);
+});
+
+test('a request is answered by a backup that starts after it, also without a schedule', () => {
+  const cluster = new Cluster({ backup: { enabled: false } });
+  assert.deepEqual(cluster.tasks(), []);
+  const [first, second] = [cluster.request('a'), cluster.request('b')];
+  cluster.report();
+  assert.deepEqual([first(), second()], [[{ slot: '0', snapshot: '00000001' }], undefined]);
+  cluster.finish();
+  assert.deepEqual(second(), [{ slot: '0', snapshot: '00000002' }]);
+  assert.deepEqual(cluster.request('c', { service: 'none' })(), [{ problem: 'it has no data in a local volume' }]);
+});
+
+test('a request for several slots ends with the last one, and scheduled backups of a stack on a node run in turn', () => {
+  const cluster = new Cluster({ replicas: 2, run: { ...run, volumes: [{ source: 'data', target: '/data', per_slot: true }] } });
+  assert.deepEqual(cluster.tasks(), ['backup']);
+  cluster.finish();
+  const results = cluster.request('a');
+  cluster.report();
+  assert.equal(results(), undefined);
+  cluster.finish();
+  assert.deepEqual(
+    results()?.map(({ slot }) => slot),
+    ['0', '1'],
+  );
+});
+
+test('without a target a request fails at once, and the schedule is overdue after an hour', () => {
+  const cluster = new Cluster({ backup: { schedule: String(hourS), target: 'other' } });
+  assert.match(cluster.request('a')()?.[0]?.problem ?? '', /no backup target other/);
+  assert.deepEqual(cluster.problems(), []);
+  cluster.run(hourS + 1);
+  assert.deepEqual(cluster.problems(), ['data_backup_overdue']);
+  cluster.addTarget('other');
+  cluster.run();
+  assert.deepEqual([cluster.orders()[0]?.repository?.target, cluster.problems()], ['other', []]);
+});
+
+test('with stop, all users of the volume stop only for the last pass', () => {
+  const cluster = new Cluster({ backup: { schedule: String(hourS), stop: true } });
+  cluster.put('service', serviceOf('cron', { run }));
+  cluster.run();
+  const running = () => [...cluster.instances('db'), ...cluster.instances('cron')].filter(({ state }) => state !== 'gone').length;
+  assert.deepEqual([cluster.tasks(), running()], [['backup:prepare'], 2]);
+  cluster.asleep.add('n1');
+  cluster.report();
+  assert.deepEqual(cluster.tasks(), ['backup:prepare']);
+  cluster.asleep.clear();
+  cluster.run();
+  assert.deepEqual([cluster.tasks(), running()], [['backup:final'], 0]);
+  cluster.report();
+  assert.deepEqual([cluster.tasks(), running()], [['backup:delete'], 2]);
+  cluster.report({ state: 'failed', problem: 'denied' });
+  assert.deepEqual([cluster.record().snapshots.length, cluster.problems()], [1, ['data_backups_kept']]);
+});
+
+test('a last pass that fails or hangs releases the users', () => {
+  for (const end of [
+    (cluster: Cluster) => cluster.report({ state: 'failed', problem: 'x' }),
+    (cluster: Cluster) => cluster.run(hourS + 1),
+  ]) {
+    const cluster = new Cluster({ backup: { schedule: String(hourS), stop: true } });
+    cluster.report();
+    end(cluster);
+    assert.deepEqual([cluster.tasks(), cluster.instances('db')[0]?.state, cluster.problems()], [[], 'ready', ['data_backup_failed']]);
+  }
+});
+
+test('a move ends a running backup without a failure, and none starts during it', () => {
+  const cluster = new Cluster();
+  cluster.addNode('n2');
+  cluster.put('node', { ...(cluster.node('n1') ?? assert.fail()), api_port: 7443 });
+  cluster.put('node', { ...(cluster.node('n2') ?? assert.fail()), api_port: 7443 });
+  cluster.put(
+    'move',
+    { service: 'db', move_id: 'm', slot: 0, from: 'n1', to: 'n2', trigger: 'operator', created_at: timestamp(cluster.nowMs) },
+    'db',
+    'm',
+  );
+  cluster.run();
+  assert.deepEqual(
+    [cluster.tasks(), cluster.record().backup, cluster.record().obstacle],
+    [['send:prepare'], undefined, 'its data is being moved or restored'],
+  );
+});
+
+test('a lost node loses its order, and the backups outlive the node and the service', () => {
+  const cluster = new Cluster();
+  cluster.finish();
+  const results = cluster.request('a');
+  cluster.die('n1');
+  cluster.run(20);
+  assert.deepEqual([cluster.tasks(), results()], [[], [{ slot: '0', problem: 'the node n1 is lost' }]]);
+  cluster.delete(cluster.key('service', 'db'));
+  cluster.delete(cluster.key('node', 'n1'));
+  cluster.run(48 * hourS);
+  assert.deepEqual([cluster.record().snapshots.length, cluster.problems(), cluster.tables.backupRequests.size], [1, [], 0]);
+});
+
+test('a database gets a dump while it is ready, and its files while it is stopped', () => {
+  const service = { run: { ...run, image: 'postgres:17' }, backup: { schedule: String(hourS) } };
+  const cluster = new Cluster(service);
+  assert.equal(cluster.orders()[0]?.content, 'dump');
+  cluster.finish();
+  cluster.put('service', serviceOf('db', { ...service, replicas: 0 }));
+  cluster.run();
+  cluster.run(hourS);
+  assert.equal(cluster.orders()[0]?.content, 'files');
+  cluster.becomesReady = () => false;
+  cluster.put('service', serviceOf('db', service));
+  cluster.run();
+  assert.deepEqual([cluster.tasks(), cluster.record().obstacle], [[], 'its instance is not ready']);
+});
+
+test('a command that the grant does not cover reaches no order', () => {
+  const service = serviceOf('db', { run: { ...run, privileged: true }, backup: { schedule: String(hourS), before: ['sync'] } });
+  const cluster = new Cluster(service);
+  const { access, spec = '' } = workloadOfService(service, nothingReserved);
+  cluster.put('grant', { service: 'db', access, spec_sha256: spec });
+  cluster.run();
+  cluster.finish();
+  cluster.put('service', { ...service, backup: { schedule: String(hourS), before: ['evil'] } });
+  cluster.run();
+  cluster.request('a');
+  assert.deepEqual(cluster.orders()[0]?.app?.backup, { before: ['sync'] });
+});
+
+test('the record follows the repository, and an order names what keep no longer wants', () => {
+  const cluster = new Cluster({ backup: { schedule: String(hourS), keep: { last: 2 } } });
+  const found = { id: 'aaaaaaaa', at: timestamp(cluster.nowMs - 60_000), content: 'files' } as const;
+  cluster.report({ snapshots: [{ ...found, id: '00000001', at: timestamp(cluster.nowMs) }, found] });
+  cluster.finish();
+  cluster.run(hourS);
+  assert.deepEqual(cluster.orders()[0]?.forget, ['aaaaaaaa']);
+  cluster.finish();
+  assert.deepEqual(
+    cluster.record().snapshots.map(({ id }) => id),
+    ['00000002', '00000001'],
+  );
+});
+
+test('keep retains the newest backup of each period, and the last verified one', () => {
+  const nowMs = Date.UTC(2026, 11, 16, 12);
+  const snapshots = Array.from({ length: 100 }, (_, index) => {
+    const at = timestamp(nowMs - (index + 1) * 12 * hourS * 1000);
+    return { id: at.slice(5, 13), target: 'far', at, ...(index >= 20 && { verified_at: at }) };
+  });
+  const surplus = surplusSnapshots(snapshots, { last: 2, daily: 3, weekly: 3, monthly: 3 }, nowMs);
+  assert.deepEqual(
+    snapshots.filter((one) => !surplus.includes(one)).map(({ id }) => id),
+    ['12-16T00', '12-15T12', '12-14T12', '12-13T12', '12-06T12', '12-06T00', '11-30T12', '10-31T12'],
+  );
+});
+
+test("a field of a service replaces the cluster's, and the oldest target is the default", () => {
+  const cluster = new Cluster();
+  cluster.pass(1);
+  cluster.addTarget('added');
+  const settings = (backup?: Service['backup']) => {
+    const { schedule, target } = backupSettingsOf(backup ? { backup } : {}, cluster.tables);
+    return [schedule?.cron, target?.name];
+  };
+  assert.deepEqual(
+    [settings(), settings({})],
+    [
+      [undefined, 'far'],
+      ['@daily', 'far'],
+    ],
+  );
+  cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), backup: { schedule: '60', target: 'added' } });
+  assert.deepEqual(
+    [settings(), settings({ target: 'far' }), settings({ enabled: false })],
+    [
+      ['60', 'added'],
+      ['60', 'far'],
+      [undefined, 'added'],
+    ],
+  );
+});

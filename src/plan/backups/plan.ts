@@ -1,0 +1,231 @@
+// Decides when the data of each slot is backed up, and when a backup is verified (ADR 22). Pure.
+// Guarantees: a slot has one attempt at a time, and none during a move. However many times of a schedule were missed, one backup follows.
+// No record of backups is ever deleted here.
+import { sha256Hex } from '#model/digest.ts';
+import type { Entry } from '#model/entry.ts';
+import type { Backup, BackupRequest, BackupTarget, VolumeOrder } from '#model/generated.ts';
+import { sameJson } from '#model/json.ts';
+import { explain } from '#model/reasons.ts';
+import { parseTimestamp, timestamp } from '#model/time.ts';
+import { planAction, type PlanContext, remove } from '#plan/cluster/context.ts';
+import type { Schedule } from '#plan/cluster/state/snapshot.ts';
+import { advanceAttempt } from './attempt.ts';
+import { type Snapshot, surplusSnapshots } from './keep.ts';
+import { repositoryOf, repositoryPathOf } from './repository.ts';
+import { endRequests, openRequests, resultWrites } from './requests.ts';
+import { backupSettingsOf } from './settings.ts';
+import { type Approach, approachOf, type Obstacle, sourcesOf, type Subject } from './subject.ts';
+
+type Task = BackupRequest['task'];
+
+/** How long a request waits for an instance to be ready, or for a move to end. */
+const requestPatienceMs = 600_000;
+
+const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key ? -1 : 1);
+
+function entriesOf<R>(table: ReadonlyMap<string, ReadonlyMap<string, Entry<R>>>): Entry<R>[] {
+  return [...table.values()].flatMap((row) => [...row.values()]);
+}
+
+export function planBackups(context: PlanContext): void {
+  const { tables } = context.snapshot;
+  // An invalid target may be the default one.
+  const isKnown = tables.meta?.record.uid !== undefined && ![...tables.invalid.values()].some(({ kind }) => kind === 'backup-target');
+  const subjects = subjectsOf(context);
+  const busy = new Set<string>();
+  for (const entry of entriesOf(tables.backups).sort(byKey)) {
+    const { record } = entry;
+    if (record.running) {
+      busy.add(laneOf(record));
+      advanceAttempt(context, entry, record.running);
+    } else if (
+      !subjects.has(entry.key) &&
+      !context.invalid.services.has(record.service) &&
+      !tables.invalid.has(context.key('volume', record.service, record.slot))
+    )
+      planRecord(context, entry.key, entry, withoutPlans(record));
+  }
+  for (const [key, subject] of subjects) if (isKnown && !tables.invalid.has(key)) planSlot(context, key, subject, busy);
+  endRequests(
+    context,
+    [...subjects.values()].map(({ volume }) => volume),
+  );
+  deleteStrayOrders(context);
+}
+
+/** The slots with data whose service has a schedule, backups or requests, by the key of their backups. */
+function subjectsOf(context: PlanContext): Map<string, Subject> {
+  const { tables } = context.snapshot;
+  const subjects = new Map<string, Subject>();
+  const names = [...tables.volumes.keys()].filter(
+    (name) =>
+      (tables.services.get(name)?.record.backup ?? tables.meta?.record.backup) ||
+      tables.backups.has(name) ||
+      tables.backupRequests.has(name),
+  );
+  for (const name of names.sort()) {
+    const service = tables.services.get(name)?.record;
+    if (!service || service.kind === 'job') continue;
+    const settings = backupSettingsOf(service, tables);
+    for (const { record: volume } of [...(tables.volumes.get(name)?.values() ?? [])].sort(byKey))
+      if (sourcesOf(volume, service).length > 0) subjects.set(context.key('backup', name, volume.slot), { service, volume, settings });
+  }
+  return subjects;
+}
+
+/** Scheduled attempts in one lane run one after another. A dump that hangs delays no other stack. */
+function laneOf({ node_id: node, stack = '' }: Backup): string {
+  return `${node} ${stack}`;
+}
+
+function withoutPlans({ due_at: _due, obstacle: _obstacle, verify_due_at: _verify, ...record }: Backup): Backup {
+  return record;
+}
+
+function planRecord(context: PlanContext, key: string, entry: Entry<Backup> | undefined, record: Backup): void {
+  if (entry && sameJson(entry.record, record)) return;
+  const reason = record.obstacle ?? (record.due_at === undefined ? 'it has no schedule' : `it is due at ${record.due_at}`);
+  planAction(context, 'backup_schedule', key, reason, [{ key, record, expect: entry?.modRevision ?? 0 }]);
+}
+
+function planSlot(context: PlanContext, key: string, subject: Subject, busy: Set<string>): void {
+  const { nowMs, tables } = context.snapshot;
+  const entry = tables.backups.get(subject.service.name)?.get(subject.volume.slot);
+  const requests = openRequests(tables, subject.volume);
+  if (entry?.record.running || (!entry && !subject.settings.schedule && requests.length === 0)) return;
+  const record = plannedRecord(context, subject, entry?.record);
+  const times = (['backup', 'verify'] as const).flatMap((task) => {
+    const atMs = nextAttemptMs(record, task);
+    return atMs === undefined ? [] : [{ task, atMs }];
+  });
+  for (const { atMs } of times) if (atMs > nowMs) context.blocked.push({ key, ...explain('schedule'), retryAt: atMs });
+  const due = times.filter(({ atMs }) => atMs <= nowMs).sort((a, b) => a.atMs - b.atMs);
+  const [request] = requests;
+  let obstacle: string | undefined;
+  for (const { snapshot, task } of request ? [request] : due.map((one) => ({ ...one, snapshot: undefined }))) {
+    const start = startOf(context, subject, record, { task, snapshot });
+    const served = requests.filter((one) => one.task === task && one.snapshot === snapshot).slice(0, 32);
+    const ids = served.map(({ request_id: id }) => id);
+    if (!('problem' in start)) {
+      if (!request && busy.has(laneOf(record))) break;
+      busy.add(laneOf(record));
+      return planStart(context, { key, expect: entry?.modRevision ?? 0, record }, subject, start, ids);
+    }
+    obstacle ??= start.problem.slice(0, 1000);
+    if (request && !(start.isPassing && nowMs - (parseTimestamp(request.created_at) ?? 0) < requestPatienceMs)) {
+      const writes = resultWrites(context, record, ids, { problem: obstacle });
+      if (writes) planAction(context, 'backup_request', writes[0]?.key ?? key, obstacle, writes);
+      return;
+    }
+  }
+  planRecord(context, key, entry, { ...record, ...(obstacle !== undefined && { obstacle }) });
+}
+
+/** The record of a slot, with the times of its schedules. */
+function plannedRecord(context: PlanContext, { service, settings, volume }: Subject, before: Backup | undefined): Backup {
+  const { nowMs, tables } = context.snapshot;
+  const ids = { service: service.name, slot: volume.slot, ...(service.stack !== undefined && { stack: service.stack }) };
+  const first = { repository: tables.meta ? repositoryPathOf(tables.meta.record, ids) : '', created_at: timestamp(nowMs), snapshots: [] };
+  const { stack: _stack, ...kept } = before ? withoutPlans(before) : { ...first, stack: undefined };
+  const record: Backup = { ...kept, ...ids, node_id: volume.node_id, sources: sourcesOf(volume, service) };
+  const [newest] = record.snapshots;
+  const verified = record.snapshots
+    .flatMap((one) => one.verified_at ?? [])
+    .sort()
+    .at(-1);
+  const due = settings.schedule && nextRun(context, settings.schedule, record.saved_at, record.created_at);
+  const unverified = newest?.verified_at === undefined ? newest?.at : undefined;
+  const verifyDue = newest && (settings.verify ? nextRun(context, settings.verify, verified, newest.at) : unverified);
+  return { ...record, ...(due !== undefined && { due_at: due }), ...(verifyDue !== undefined && { verify_due_at: verifyDue }) };
+}
+
+/** The time of a schedule that follows the last success. Only a record that was written by hand has an invalid one, which counts as daily. */
+function nextRun({ snapshot }: PlanContext, schedule: Schedule, last: string | undefined, first: string): string {
+  const lastMs = parseTimestamp(last ?? '');
+  return lastMs === undefined ? first : timestamp(snapshot.schedules.nextRun(schedule, lastMs) ?? lastMs + 86_400_000);
+}
+
+/** After a failure, the pause doubles from a minute to an hour. */
+export function nextAttemptMs(record: Backup, task: Task): number | undefined {
+  const dueMs = parseTimestamp((task === 'backup' ? record.due_at : record.verify_due_at) ?? '');
+  const { ended_at: endedAt = '', failures } = record[task] ?? {};
+  if (dueMs === undefined || failures === undefined) return dueMs;
+  return Math.max(dueMs, (parseTimestamp(endedAt) ?? 0) + Math.min(3_600_000, 60_000 * 2 ** (failures - 1)));
+}
+
+interface Start extends Approach {
+  target: BackupTarget;
+  /** The backup to verify. */
+  snapshot: Snapshot | undefined;
+}
+
+function startOf(
+  context: PlanContext,
+  subject: Subject,
+  record: Backup,
+  asked: { task: Task; snapshot: string | undefined },
+): Start | Obstacle {
+  const { settings } = subject;
+  const snapshot = asked.task === 'verify' ? record.snapshots.find(({ id }) => id === (asked.snapshot ?? id)) : undefined;
+  if (asked.task === 'verify' && !snapshot) return { problem: `it has no backup ${asked.snapshot ?? 'yet'}` };
+  const target = snapshot ? context.snapshot.tables.backupTargets.get(snapshot.target)?.record : settings.target;
+  if (!target) {
+    const name = snapshot?.target ?? settings.targetName;
+    return { problem: `there is no backup target${name === undefined ? '' : ` ${name}`}; add it with photoncloud-ctl backup target add` };
+  }
+  const approach = approachOf(context, subject, asked.task);
+  return 'problem' in approach ? approach : { ...approach, target, snapshot };
+}
+
+function planStart(
+  context: PlanContext,
+  { expect, key, record }: { key: string; expect: number; record: Backup },
+  { settings, volume }: Subject,
+  { app, content, revision, snapshot, stops, target }: Start,
+  requests: string[],
+): void {
+  const { nonce, nowMs, tables } = context.snapshot;
+  const { node_id: node, service, slot } = record;
+  const task = snapshot ? 'verify' : 'backup';
+  const id = `${task}-${sha256Hex(`${nonce} ${key} ${expect}`).slice(0, 12)}`;
+  const own = record.snapshots.filter((one) => one.target === target.name);
+  const order: VolumeOrder = {
+    node_id: node,
+    order_id: id,
+    owner: `backup/${service}/${slot}`,
+    task,
+    volumes: sourcesOf(volume, app).map((source) => ({ source, service })),
+    repository: repositoryOf(record, target),
+    app,
+    ...(snapshot
+      ? { snapshot: snapshot.id }
+      : { content, forget: surplusSnapshots(own, settings.keep, nowMs).map((one) => one.id), ...(stops && { step: 'prepare' }) }),
+  };
+  const running = {
+    task,
+    node_id: node,
+    order_id: id,
+    started_at: timestamp(nowMs),
+    requests,
+    ...(revision !== undefined && { revision }),
+  } as const;
+  const what = snapshot ? `verify ${snapshot.id}` : `save ${content === 'dump' ? 'a dump' : 'the files'} to ${target.name}`;
+  const writes = [
+    { key, expect, record: { ...record, running } },
+    { key: context.key('volume-order', node, id), record: order, expect: 0 },
+  ];
+  // The order gives the node the password of the repository.
+  const guard = { key: context.key('volume', service, slot), modRevision: tables.volumes.get(service)?.get(slot)?.modRevision ?? 0 };
+  planAction(context, 'backup_start', key, `${requests.length > 0 ? 'on request' : 'it is due'}: ${what}`, writes, [guard]);
+}
+
+/** Those of records that an operator has deleted. */
+function deleteStrayOrders(context: PlanContext): void {
+  const { backups, invalid, orders } = context.snapshot.tables;
+  for (const entry of entriesOf(orders).sort(byKey)) {
+    const [kind, service = '', slot = ''] = entry.record.owner.split('/');
+    if (kind !== 'backup' || backups.get(service)?.get(slot)?.record.running?.order_id === entry.record.order_id) continue;
+    if (!service || !slot || !invalid.has(context.key('backup', service, slot)))
+      planAction(context, 'backup_advance', entry.key, 'no backup has this order', [remove(entry)]);
+  }
+}

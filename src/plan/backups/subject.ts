@@ -1,0 +1,102 @@
+// The data of a slot, and whether an agent can work on it now. Pure.
+// Guarantees: an order names only volumes that the slot's app uses, and only commands that its grant covers.
+import { backupCommandsOf } from '#model/backups.ts';
+import { dataVolumes, isGlobal, replicasOf, resolveRun, runOfSlot } from '#model/defaults.ts';
+import type { Assignment, Service, Volume } from '#model/generated.ts';
+import { withVersionsOf } from '#model/secrets.ts';
+import { isImageVolume } from '#model/slot-volumes.ts';
+import { workloadOfAssignment } from '#plan/access/grants.ts';
+import type { PlanContext } from '#plan/cluster/context.ts';
+import { grantWait, startWait } from '#plan/cluster/services/grants.ts';
+import { holdOn } from '#plan/volumes/holds.ts';
+import { appOf, hasDefaultDump, type OrderApp } from './dumps.ts';
+import type { EffectiveBackup } from './settings.ts';
+
+export interface Subject {
+  service: Service;
+  volume: Volume;
+  settings: EffectiveBackup;
+}
+
+export interface Obstacle {
+  problem: string;
+  /** It may end by itself, so a request waits for a while. */
+  isPassing?: true;
+}
+
+/** How an attempt treats the data. */
+export interface Approach {
+  app: OrderApp;
+  content: 'dump' | 'files';
+  stops: boolean;
+  /** Absent if the slot has no instance. */
+  revision?: string | undefined;
+}
+
+/** The volumes of a record that a service still uses. Those of previous revisions may lack a grant. */
+export function sourcesOf({ slot, sources }: Volume, { run }: Pick<Service, 'run'>): string[] {
+  const used = dataVolumes(runOfSlot(run, Number(slot))).map(({ source }) => source);
+  return sources.filter((source) => used.includes(source) || isImageVolume(source, { run, slot: Number(slot) }));
+}
+
+export function assignmentOf(
+  { snapshot }: PlanContext,
+  { node_id: node, service, slot }: Omit<Volume, 'created_at'>,
+): Assignment | undefined {
+  const all = [...(snapshot.tables.assignments.get(service)?.values() ?? [])].map(({ record }) => record);
+  const own = all.filter((one) => one.managed && !one.job && one.node_id === node && one.slot === Number(slot));
+  return own.sort((a, b) => (a.instance_id < b.instance_id ? -1 : 1))[0];
+}
+
+/** A pending move may wait for ever, and must not keep backups from running. */
+export function isMoving({ snapshot }: PlanContext, { service, slot }: Pick<Volume, 'service' | 'slot'>): boolean {
+  return [...snapshot.tables.moves.values()].some(
+    ({ record: { phase = 'pending', ...move } }) =>
+      !['pending', 'done', 'failed', 'cancelled'].includes(phase) &&
+      [move, ...(move.slots ?? [])].some((one) => one.service === service && one.slot === Number(slot)),
+  );
+}
+
+export function approachOf(context: PlanContext, subject: Subject, task: 'backup' | 'verify'): Approach | Obstacle {
+  const { service, settings, volume } = subject;
+  const [{ node_id: node }, slot] = [volume, Number(volume.slot)];
+  if (context.nodes.get(node).health !== 'alive') return { problem: `the node ${node}, which has the data, is not alive` };
+  if (isMoving(context, volume)) return { problem: 'its data is being moved or restored', isPassing: true };
+  const hold = holdOn(context, { service: service.name, slot, run: service.run, node_id: node });
+  if (hold) return { problem: hold.reason.message, isPassing: true };
+  const assignment = assignmentOf(context, volume);
+  if (!assignment) return withoutInstance(context, subject, task);
+  const wait = grantWait(context, service.name, workloadOfAssignment(assignment, context.reserved));
+  if (wait) return { problem: wait.message };
+  const { after, before, dump } = assignment.backup ?? {};
+  const hasHooks = [before, after].some((command) => command?.length);
+  const isDump = dump ? dump.length > 0 : !settings.stops && !hasHooks && hasDefaultDump(assignment.run);
+  const { state = 'starting' } = context.snapshot.tables.instances.get(service.name)?.get(assignment.instance_id)?.record ?? {};
+  const isUsable = isDump || hasHooks ? state === 'ready' : state !== 'starting';
+  if (task === 'backup' && (!isUsable || assignment.desired !== 'running'))
+    return { problem: 'its instance is not ready', isPassing: true };
+  return { app: appOf(assignment), content: isDump ? 'dump' : 'files', stops: settings.stops && !isDump, revision: assignment.revision };
+}
+
+/** The files of a stopped app are consistent, and need neither a dump nor hooks. */
+function withoutInstance(context: PlanContext, { service, settings, volume }: Subject, task: 'backup' | 'verify'): Approach | Obstacle {
+  const { revisions, statuses } = context.snapshot.tables;
+  const [{ name, stack }, slot] = [service, Number(volume.slot)];
+  const known = revisions.get(name)?.get(statuses.get(name)?.record.revision ?? '')?.record;
+  const isDesired = !service.stopped && !isGlobal(service) && slot < replicasOf(service);
+  if (!known || (isDesired && task === 'backup')) return { problem: 'it has no instance yet', isPassing: true };
+  const { image_digest: imageDigest, revision, spec } = known;
+  const wait = startWait(context, { service, revision, spec, imageDigest });
+  if (wait) return { problem: wait.message };
+  const app = appOf({
+    service: name,
+    slot,
+    revision,
+    run: resolveRun(withVersionsOf(spec.run, service.run)),
+    ...(stack !== undefined && { stack }),
+    ...(imageDigest !== undefined && { image_digest: imageDigest }),
+    ...(spec.resources && { resources: spec.resources }),
+    ...(task === 'verify' && backupCommandsOf(service)),
+  });
+  return { app, content: 'files', stops: settings.stops };
+}

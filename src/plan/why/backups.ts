@@ -1,0 +1,38 @@
+// Explains the backups of a service.
+import { age } from '#model/duration.ts';
+import { explain } from '#model/reasons.ts';
+import { parseTimestamp, timestamp } from '#model/time.ts';
+import { agesOf, backupFindings } from '#plan/backups/findings.ts';
+import { nextAttemptMs } from '#plan/backups/plan.ts';
+import { backupSettingsOf } from '#plan/backups/settings.ts';
+import type { Why } from './parts.ts';
+
+const mostSlots = 8;
+
+export function explainBackups(why: Why, name: string): void {
+  const { answer, tables } = why;
+  const { nowMs } = why.snapshot;
+  const records = [...(tables.backups.get(name)?.values() ?? [])]
+    .map(({ record }) => record)
+    .sort((a, b) => Number(a.slot) - Number(b.slot));
+  const service = tables.services.get(name)?.record;
+  const { schedule, target } = (service && records.length > 0 && backupSettingsOf(service, tables)) || {};
+  if (schedule) answer.desired.push(`backups on the schedule ${schedule.cron}${target ? `, to ${target.name}` : ''}`);
+  const ageOf = (at: string | undefined): string => (at === undefined ? 'none' : `${age(nowMs - (parseTimestamp(at) ?? nowMs))} old`);
+  for (const [index, record] of records.entries()) {
+    const { obstacle, running } = record;
+    const slot = `${name}/${record.slot}`;
+    const findings = backupFindings(record, nowMs);
+    if (obstacle !== undefined && !findings.some(({ details }) => details?.['problem'] === obstacle))
+      findings.push(explain('data_backup_waits', { slot, problem: obstacle }));
+    for (const one of findings) why.block(`backups of ${slot}`, one);
+    if (index >= mostSlots) continue;
+    const { backup_at: last, verified_backup_at: verified } = agesOf([record]);
+    const now = running ? `; a ${running.task === 'backup' ? 'backup' : 'verification'} runs since ${running.started_at}` : '';
+    answer.actual.push(`last backup of ${slot}: ${ageOf(last)}; last verified one: ${ageOf(verified)}${now}`);
+    for (const task of running ? [] : (['backup', 'verify'] as const)) {
+      const atMs = nextAttemptMs(record, task) ?? 0;
+      if (atMs > nowMs) why.follow(`the controller ${task === 'backup' ? 'backs up' : 'verifies the backup of'} ${slot}`, timestamp(atMs));
+    }
+  }
+}

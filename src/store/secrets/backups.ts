@@ -1,0 +1,17 @@
+// Gives a controller the keys of a repository of backups.
+import { type TargetKeys, targetSecret } from '#model/backups.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { BackupRepository } from '#model/generated.ts';
+import type { Vault } from './vault.ts';
+
+/** Throws `not_found` without the keys of the target, and as `Vault.value`. */
+export async function openRepository(vault: Vault, { path, target }: BackupRepository): Promise<TargetKeys & { password: string }> {
+  const id = targetSecret(target);
+  const version = await vault.current(id);
+  if (version === undefined)
+    throw new PhotonError('not_found', 'has no keys', {
+      where: `backup-target/${target}`,
+      next: `Add it again: photoncloud-ctl backup target add ${target}`,
+    });
+  return { ...(JSON.parse(String(await vault.value({ ...id, version }))) as TargetKeys), password: await vault.repositoryPassword(path) };
+}

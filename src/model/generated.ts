@@ -59,7 +59,7 @@ export type RunId = string;
  */
 export type RepositoryPath = string;
 /**
- * The id that restic gave to a backup, or its first digits.
+ * The short id of a snapshot of restic.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "snapshot_id".
@@ -1680,7 +1680,7 @@ export interface Backup {
      */
     held_at?: string;
     /**
-     * The id that restic gave to a backup, or its first digits.
+     * The short id of a snapshot of restic.
      */
     snapshot?: string;
   };
@@ -5031,7 +5031,7 @@ export interface VolumeOrder {
    */
   forget?: SnapshotId[];
   /**
-   * The id that restic gave to a backup, or its first digits.
+   * The short id of a snapshot of restic.
    */
   snapshot?: string;
   /**

@@ -11,6 +11,7 @@ import { ClusterSecrets } from '#api/cluster-secrets.ts';
 import { paths } from '#api/protocol.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
+import { passwordSecret, targetSecret } from '#model/backups.ts';
 import { deployerPrefix, keyOf, prefixOf } from '#model/keys.ts';
 import { schemaOf } from '#model/validation/schema.ts';
 import { largestSecretBytes } from '#model/secrets.ts';
@@ -218,6 +219,26 @@ test('a node gets only the secrets and the internal certificates that its table 
     audited.map(({ value }) => JSON.parse(value) as object),
     [{ actor: 'spiffe://photoncloud/demo/node/edge', subject: 'host/wiki.internal' }],
   );
+});
+
+test("a node gets the password of a repository only for its own order, and that password opens no other one", async () => {
+  await as('operator', (secrets) => secrets.put({ ...targetSecret('far'), value: Buffer.from('{"private_key":"key"}') }));
+  const { version } = await as('deployer', (secrets) => secrets.put({ scope: 'shop', name: 'dump', value: Buffer.from('login') }));
+  const app = { service: 'shop-db', stack: 'shop', slot: 0, run: { image: 'db:1', secrets: [{ name: 'dump', version }] } };
+  for (const node of ['one', 'two', 'removed']) {
+    const repository = { target: 'far', storage: { type: 'directory', location: '/far' }, path: `demo/shop/${node}/0` };
+    const order = { node_id: node, order_id: node, owner: 'backup/shop-db/0', task: 'backup', volumes: [], app, repository };
+    await put(keyOf(clusterId, 'volume-order', node, node), order);
+    if (node !== 'removed') await put(keyOf(clusterId, 'node', node), {});
+  }
+  const ask = (node: string, order = node) => fetchAs(node, { order_id: order }, paths.backupKeys);
+  const password = String((await as('operator', (secrets) => secrets.read(passwordSecret('demo/shop/one/0')))).value);
+  assert.deepEqual((await ask('one')).fields, { keys: { private_key: 'key', password }, secrets: [{ name: 'dump', version, value: btoa('login') }] });
+  const other = await ask('two');
+  assert.deepEqual([other.status, JSON.stringify(other.fields).includes(password)], [200, false]);
+  await store.transact([], [{ type: 'delete', key: keyOf(clusterId, 'volume-order', 'two', 'two') }]);
+  for (const { status } of await Promise.all([ask('two', 'one'), ask('two'), ask('removed')])) assert.equal(status, 403);
+  assert.ok(!JSON.stringify(await store.list('')).includes(password));
 });
 
 test("an almost full store refuses a deployer's secret, but not its deletion or an operator's", async (context) => {

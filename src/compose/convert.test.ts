@@ -366,6 +366,17 @@ test('x-photoncloud adds ports and their protocols to those of the other keys', 
   assert.deepEqual(services[0]?.extra_ports, [{ port: 443, protocol: 'http' }, { port: 9000 }]);
 });
 
+test('backup at the top of a file holds for each service, whose own fields replace it', () => {
+  const file = (top: string): string => `x-photoncloud: ${top}
+services:
+  web: { image: web }
+  db: { image: db, x-photoncloud: { backup: { schedule: "@hourly", stop: true } } }`;
+  const { services } = convert({ 'compose.yaml': file('{ backup: { schedule: "@weekly", target: far } }') }, { stack: 'shop' });
+  assert.deepEqual(services.map(({ backup }) => backup), [{ schedule: '@weekly', target: 'far' }, { schedule: '@hourly', target: 'far', stop: true }]);
+  assert.match(convert({ 'compose.yaml': file('{ replicas: 2 }') }, { stack: 'shop' }).lines.join(), /x-photoncloud.replicas is refused/);
+  assert.match(convert({ 'compose.yaml': file('{ backup: { shedule: x } }') }, { stack: 'shop' }).lines.join(), /did you mean schedule/);
+});
+
 test('x-photoncloud names services of the stack as the file does', () => {
   const keys = 'x-photoncloud: { after: [my_db, mail], upstreams: [{ service: my_db }] }';
   const { services } = convert({ 'compose.yaml': `${inService(keys)}  my_db: { image: db, expose: [1] }\n` }, { stack: 'shop' });

@@ -1701,7 +1701,7 @@ export interface Backup {
      */
     failures?: number;
     /**
-     * Why it could not delete old backups.
+     * What it has left undone, such as deleting old backups.
      */
     warning?: string;
   };

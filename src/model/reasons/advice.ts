@@ -360,7 +360,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   data_backup_waits: (_, { slot }) => `fix that; to see the last backups: photoncloud-ctl backup list ${slot}`,
   data_backup_overdue: (_, { slot }) => `to start it now, or to see why it does not: photoncloud-ctl backup run ${slot}`,
   data_verify_overdue: (_, { slot }) => `to start it now, or to see why it does not: photoncloud-ctl backup verify ${slot}`,
-  data_backups_kept: 'if the target forbids deletions, delete old backups with restic: photoncloud-ctl backup access SERVICE',
+  data_backup_warning: (_, { slot }) => `fix that, then run photoncloud-ctl backup run ${slot}`,
   backup_failed: 'read why on its machine: journalctl -u photoncloud-controller --grep backup',
   backup_old: 'a controller writes backups only of a store that it reaches and trusts: photoncloud-ctl doctor store',
   sealed: 'give three shares: photoncloud-ctl cluster unseal',

@@ -12,7 +12,7 @@ export const backupReasons = {
   held_for_backup: row({ service: 'text' }, ({ service }) => `it is stopped for a backup of ${service}`),
   data_backup_failed: failed('back up'),
   data_verify_failed: failed('verify the backup of'),
-  data_backups_kept: failed('delete the old backups of'),
+  data_backup_warning: row({ slot: 'text', problem: 'text' }, ({ problem, slot }) => `saved a backup of ${slot}, but ${problem}`),
   data_backup_waits: failed('start a backup or a verification of'),
   data_backup_overdue: overdue('backup'),
   data_verify_overdue: overdue('verification'),

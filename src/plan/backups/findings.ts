@@ -36,7 +36,7 @@ export function backupFindings(record: Backup, nowMs: number): ExplainedReason[]
     return [{ ...explain(`data_${task}_overdue`, { slot, due, problem: record.obstacle }), since: due }];
   });
   const { ended_at: since, warning: problem } = (record.due_at !== undefined && record.backup) || {};
-  return problem === undefined ? found : [...found, { ...explain('data_backups_kept', { slot, problem }), since }];
+  return problem === undefined ? found : [...found, { ...explain('data_backup_warning', { slot, problem }), since }];
 }
 
 /** The event of an attempt that the action ends. `tables`: those that the action was planned with. */

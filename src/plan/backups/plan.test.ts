@@ -189,7 +189,7 @@ test('with stop, all users of the volume stop only for the last pass', () => {
   cluster.report();
   assert.deepEqual([cluster.tasks(), running()], [['backup:delete'], 2]);
   cluster.report({ state: 'failed', problem: 'denied' });
-  assert.deepEqual([cluster.record().snapshots.length, cluster.problems()], [1, ['data_backups_kept']]);
+  assert.deepEqual([cluster.record().snapshots.length, cluster.problems()], [1, ['data_backup_warning']]);
 });
 
 test('a last pass that fails or hangs releases the users', () => {

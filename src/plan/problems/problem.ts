@@ -56,7 +56,6 @@ const severityByReason: ReadonlyMap<string, Severity> = new Map<ReasonCode, Seve
   ['node_failed', 'critical'],
   ['suspended', 'critical'],
   ['https_expired', 'critical'],
-  ['data_backups_kept', 'notice'],
   ['draining', 'notice'],
   ['held_for_move', 'notice'],
   ['https_pending', 'notice'],

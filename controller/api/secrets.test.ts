@@ -221,7 +221,7 @@ test('a node gets only the secrets and the internal certificates that its table 
   );
 });
 
-test("a node gets the password of a repository only for its own order, and that password opens no other one", async () => {
+test('a node gets the password of a repository only for its own order, and that password opens no other one', async () => {
   await as('operator', (secrets) => secrets.put({ ...targetSecret('far'), value: Buffer.from('{"private_key":"key"}') }));
   const { version } = await as('deployer', (secrets) => secrets.put({ scope: 'shop', name: 'dump', value: Buffer.from('login') }));
   const app = { service: 'shop-db', stack: 'shop', slot: 0, run: { image: 'db:1', secrets: [{ name: 'dump', version }] } };
@@ -233,7 +233,10 @@ test("a node gets the password of a repository only for its own order, and that 
   }
   const ask = (node: string, order = node) => fetchAs(node, { order_id: order }, paths.backupKeys);
   const password = String((await as('operator', (secrets) => secrets.read(passwordSecret('demo/shop/one/0')))).value);
-  assert.deepEqual((await ask('one')).fields, { keys: { private_key: 'key', password }, secrets: [{ name: 'dump', version, value: btoa('login') }] });
+  assert.deepEqual((await ask('one')).fields, {
+    keys: { private_key: 'key', password },
+    secrets: [{ name: 'dump', version, value: btoa('login') }],
+  });
   const other = await ask('two');
   assert.deepEqual([other.status, JSON.stringify(other.fields).includes(password)], [200, false]);
   await store.transact([], [{ type: 'delete', key: keyOf(clusterId, 'volume-order', 'two', 'two') }]);

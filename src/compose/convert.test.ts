@@ -372,7 +372,13 @@ services:
   web: { image: web }
   db: { image: db, x-photoncloud: { backup: { schedule: "@hourly", stop: true } } }`;
   const { services } = convert({ 'compose.yaml': file('{ backup: { schedule: "@weekly", target: far } }') }, { stack: 'shop' });
-  assert.deepEqual(services.map(({ backup }) => backup), [{ schedule: '@weekly', target: 'far' }, { schedule: '@hourly', target: 'far', stop: true }]);
+  assert.deepEqual(
+    services.map(({ backup }) => backup),
+    [
+      { schedule: '@weekly', target: 'far' },
+      { schedule: '@hourly', target: 'far', stop: true },
+    ],
+  );
   assert.match(convert({ 'compose.yaml': file('{ replicas: 2 }') }, { stack: 'shop' }).lines.join(), /x-photoncloud.replicas is refused/);
   assert.match(convert({ 'compose.yaml': file('{ backup: { shedule: x } }') }, { stack: 'shop' }).lines.join(), /did you mean schedule/);
 });

@@ -9,7 +9,16 @@ import type { Person } from '#plan/access/person.ts';
 
 const at = '2026-12-01T00:00:00Z';
 /** Its service is deleted, and its name also fits the stack `shop-db`. */
-const backup = { service: 'shop-db-main', slot: '0', stack: 'shop', node_id: 'n1', sources: [], repository: 'r', created_at: at, snapshots: [] };
+const backup = {
+  service: 'shop-db-main',
+  slot: '0',
+  stack: 'shop',
+  node_id: 'n1',
+  sources: [],
+  repository: 'r',
+  created_at: at,
+  snapshots: [],
+};
 const stored = { key: keyOf('c', 'backup', backup.service, '0'), value: JSON.stringify(backup) };
 
 function isAllowed(roles: Person['roles'], request: Request): boolean {
@@ -41,7 +50,11 @@ test('only an operator of the cluster chooses where a repository is, or gets its
   ];
   for (const request of requests) {
     const people: Person['roles'][] = [[{ role: 'deployer' }], [{ role: 'operator', stack: 'shop' }], [{ role: 'operator' }]];
-    assert.deepEqual(people.map((roles) => isAllowed(roles, request)), [false, false, true], JSON.stringify(request));
+    assert.deepEqual(
+      people.map((roles) => isAllowed(roles, request)),
+      [false, false, true],
+      JSON.stringify(request),
+    );
   }
   assert.equal(isAllowed([{ role: 'admin' }], { type: 'secret', id: targetSecret('far'), isChange: false }), false);
 });

@@ -2,6 +2,8 @@
 // For a variant, build on the machine: machine.must('docker build -t localhost/mine:1 -', { input: `FROM ${busyboxImage}\n…` }).
 import Docker from 'dockerode';
 import type { Readable } from 'node:stream';
+import { quote } from '#cli/machines/shell.ts';
+import { type DatabaseName, databaseImages, databaseImport } from '#e2e/harness/database-images.ts';
 import { ensureImages } from '#e2e/harness/images.ts';
 import { ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { type Machine, onAll } from './machine.ts';
@@ -28,4 +30,17 @@ export async function loadImage(name: string, machines: readonly Machine[]): Pro
   } finally {
     await engine.stop();
   }
+}
+
+/** Creates these `databaseImages` on the machines. All machines get the same image id. */
+export async function addDatabaseImages(machines: readonly Machine[], names: readonly DatabaseName[]): Promise<void> {
+  const [first, ...others] = machines;
+  if (!first) return;
+  for (const name of names) {
+    const { args, input } = databaseImport(name);
+    await first.must(`docker ${args.map(quote).join(' ')}`, { input });
+  }
+  if (others.length === 0) return;
+  const saved = await first.must(`set -o pipefail; docker save ${names.map((name) => databaseImages[name]).join(' ')} | base64 -w0`);
+  await onAll(others, (machine) => machine.must('docker load', { input: Buffer.from(saved, 'base64') }));
 }

@@ -1,0 +1,32 @@
+// Images that behave like the official ones of PostgreSQL, MariaDB and Redis, from Debian's programs: there may be no registry to pull from.
+// They have the same entrypoint, variables (also `*_FILE`), /docker-entrypoint-initdb.d, directories and clients. Needs root.
+import { spawn } from 'node:child_process';
+import { join } from 'node:path';
+import type { Readable } from 'node:stream';
+
+export const databaseImages = { postgres: 'localhost/postgres:15', mariadb: 'localhost/mariadb:10', redis: 'localhost/redis:7' } as const;
+
+export type DatabaseName = keyof typeof databaseImages;
+
+const instructions: Record<DatabaseName, string[]> = {
+  postgres: [
+    'ENV PG_MAJOR=15 PGDATA=/var/lib/postgresql/data',
+    'VOLUME /var/lib/postgresql/data',
+    'EXPOSE 5432',
+    'STOPSIGNAL SIGINT',
+    'CMD ["postgres"]',
+  ],
+  mariadb: ['VOLUME /var/lib/mysql', 'EXPOSE 3306', 'CMD ["mariadbd"]'],
+  redis: ['VOLUME /data', 'WORKDIR /data', 'EXPOSE 6379', 'CMD ["redis-server"]'],
+};
+
+const path = '/usr/local/bin:/usr/sbin:/usr/bin:/bin:/usr/lib/postgresql/15/bin';
+
+/** The arguments of `docker` that create the image, and their input. */
+export function databaseImport(name: DatabaseName): { args: string[]; input: Readable } {
+  const changes = [`ENV PATH=${path}`, 'ENTRYPOINT ["docker-entrypoint.sh"]', ...instructions[name]];
+  return {
+    args: ['import', ...changes.map((change) => `--change=${change}`), '-', databaseImages[name]],
+    input: spawn(join(import.meta.dirname, 'database-images/root.sh'), [name], { stdio: ['ignore', 'pipe', 'inherit'] }).stdout,
+  };
+}

@@ -1,4 +1,5 @@
 // The interface that each driver implements. `src/model/drivers.ts` says which of its optional parts a driver must have.
+import type { Readable } from 'node:stream';
 import type { AgentConfig } from '#agent/config.ts';
 import type { FindDebugTarget } from '#agent/debug/sessions.ts';
 import type { LocalPolicy } from '#agent/policy.ts';
@@ -6,7 +7,7 @@ import type { LogFiles } from '#agent/processes/log-file.ts';
 import type { LocalStarter } from '#agent/processes/supervisor.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import type { Usage } from '#plan/usage/usage.ts';
-import type { Clock, Engine, Log, Unit, VolumeDirectories } from '#platform/ports.ts';
+import type { Clock, Engine, Log, Unit, UnitSpec, VolumeDirectories } from '#platform/ports.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 
 /** The images that people have pushed for this cluster. */
@@ -15,6 +16,21 @@ export interface PushStore {
   listPushed(): Promise<string[]>;
   /** Loads an archive as `docker save` writes it, whose image has the given tag. Throws the error of the archive, and engine_*. */
   load(id: string, archive: (tag: string) => AsyncIterable<Buffer>): Promise<void>;
+}
+
+/** Containers that run once for an order, with `UnitSpec.order`. Their image must be on the node. All methods throw engine_*. */
+export interface OneShots {
+  /** The app's volumes with those of its image, its whole command, and the image's variables. */
+  describe(app: UnitSpec): Promise<{ volumes: UnitSpec['volumes']; command: string[]; env: Record<string, string> }>;
+  /** Runs a container to its end, or until the signal, and removes it. Resolves with its exit code and the end of its error output. */
+  run(spec: UnitSpec, streams: OneShotStreams, signal: AbortSignal): Promise<{ code: number; errors: string }>;
+  /** Removes the containers of the selected orders. */
+  remove(isSelected: (orderId: string) => boolean): Promise<void>;
+}
+
+export interface OneShotStreams {
+  input?: Readable;
+  output?: (bytes: Buffer) => Promise<void>;
 }
 
 /** One way to run apps on this node. The agent's loop uses only `engine`; the other parts serve people and metrics. */
@@ -32,6 +48,7 @@ export interface Driver {
   openDebug(policy: LocalPolicy): FindDebugTarget;
   readonly pushes?: PushStore;
   readonly directories?: VolumeDirectories;
+  readonly oneShots?: OneShots;
   /** The directory with images and volumes; undefined if it is on another machine, or not known yet. */
   storageDirectory?(): string | undefined;
 }

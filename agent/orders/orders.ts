@@ -62,6 +62,11 @@ export class Orders implements Part {
         const parsed = kv && parseEntry(clusterId, kv);
         return parsed?.ok && parsed.kind === 'grant' ? parsed.entry.record : undefined;
       },
+      unitOf: ({ service, slot }) =>
+        this.#pass?.work
+          .filter(({ assignment, origin }) => origin === 'assigned' && assignment.service === service && (assignment.slot ?? 0) === slot)
+          .map(({ unit }) => (unit.known ? unit.value : undefined))
+          .find((unit) => unit?.state === 'running'),
       usersOf: (source) => {
         const isSeen = this.#pass?.snapshot.marks?.get(markName(source))?.state === marks.get(source)?.state;
         return this.#pass && isSeen ? instancesUsing(this.#pass.snapshot, this.#pass.work, source) : undefined;

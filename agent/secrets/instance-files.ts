@@ -3,23 +3,23 @@
 // counts as outdated. No other user of the machine can read a file, except the user of the instance's process.
 import { dirname } from 'node:path';
 import { resolveUser } from '#agent/processes/users.ts';
-import type { NodeAction, WrittenSecrets } from '#plan/node/snapshot.ts';
+import type { SecretsWrite, WrittenSecrets } from '#plan/node/snapshot.ts';
 import { directoryOf, variablesFile, variablesOf } from '#plan/secrets/contents.ts';
 import type { MemoryFiles } from '#platform/ports.ts';
 import type { SecretCache } from './cache.ts';
 
-type Write = Extract<NodeAction, { kind: 'write_secrets' }>;
+type Write = SecretsWrite & { service: string; instance: string };
 
 const stateFile = 'state.json';
 
 export class InstanceFiles {
   readonly #memory: MemoryFiles;
-  readonly #cache: SecretCache;
+  readonly #cache: Pick<SecretCache, 'get'>;
   /** Undefined after a change. */
   #known: ReadonlyMap<string, WrittenSecrets> | undefined;
   #changes = 0;
 
-  constructor(memory: MemoryFiles, cache: SecretCache) {
+  constructor(memory: MemoryFiles, cache: Pick<SecretCache, 'get'>) {
     this.#memory = memory;
     this.#cache = cache;
   }

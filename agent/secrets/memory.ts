@@ -14,6 +14,8 @@ import { asFileError, diskFiles } from '#platform/system/files.ts';
 export const memoryPrefixes = ['/run/photoncloud-secrets-', '/dev/shm/photoncloud-secrets-'] as const;
 /** In the directory: says whose it is. */
 export const ownerFile = 'data_dir';
+/** In the directory: has the secrets of orders, as the directory has those of instances. */
+export const ordersDirectory = 'orders';
 const tmpfsType = 0x01_02_19_94;
 const othersMayRead = 0o004;
 
@@ -40,7 +42,7 @@ export function openMemoryFiles(dataDir: string): MemoryFiles {
   const explained = (work: Promise<void>): Promise<void> => work.catch((thrown: unknown) => Promise.reject(asFileError(thrown)));
   return {
     root,
-    list: async () => ((await isOwn()) ? (await diskFiles.list(root)).filter((name) => name !== ownerFile) : []),
+    list: async () => ((await isOwn()) ? (await diskFiles.list(root)).filter((name) => name !== ownerFile && name !== ordersDirectory) : []),
     read: (path) => diskFiles.read(path),
     makeDirectory: (path, mode) => explained(prepare().then(() => makeDirectory(path, mode))),
     write: (path, content, file) => explained(write(path, content, file)),

@@ -23,6 +23,9 @@ export const labelNames = {
 /** In place of `node` for a container beside an app, so that no agent takes it for an app. */
 export const debugLabel = 'photoncloud.debug';
 
+/** In place of `node` and `service` for the container of an order: `NODE/ORDER`. */
+const orderLabel = 'photoncloud.order';
+
 export const resolvConfTarget = '/etc/resolv.conf';
 const nanoCpusPerMillicore = 1_000_000;
 /** The engine rejects less than a hundredth of a CPU. */
@@ -224,6 +227,15 @@ interface Circumstances {
   cgroupDriver?: string | undefined;
 }
 
+function orderLabelsOf({ labels, order }: UnitSpec): Record<string, string> {
+  return order === undefined ? {} : { [labelNames.node]: '', [labelNames.service]: '', [orderLabel]: `${labels.node}/${order}` };
+}
+
+/** Also an app can have the label of an order, from its image. */
+export function orderOf(labels: Record<string, string>): string | undefined {
+  return labels[labelNames.node] === '' ? labels[orderLabel] : undefined;
+}
+
 export function containerBody(
   spec: UnitSpec,
   secretEnv: Record<string, string>,
@@ -242,7 +254,7 @@ export function containerBody(
     ...(container.tty && { Tty: true }),
     ...(container.stdin_open && { OpenStdin: true }),
     ...(container.attached && { OpenStdin: true, StdinOnce: true }),
-    Labels: { ...container.labels, ...labels },
+    Labels: { ...container.labels, ...labels, ...orderLabelsOf(spec) },
     Env: envOf({ ...spec.env, ...secretEnv }, container),
     // Without a signal, the engine uses that of the image.
     ...(spec.stopSignal === undefined ? {} : { StopSignal: spec.stopSignal }),

@@ -23,6 +23,7 @@ import { DockerImages } from './images.ts';
 import { MountTargets } from './mount-targets.ts';
 import { ContainerMounts } from './mounts.ts';
 import { DockerNetworks } from './networks.ts';
+import { DockerOneShots } from './one-shots.ts';
 import { hostSubnets } from '#platform/net/host-subnets.ts';
 import { fixedAddressOf, unitOf } from './observed-unit.ts';
 import { outputBytes, outputOf } from '#agent/processes/output.ts';
@@ -134,6 +135,7 @@ class DockerEngine implements ContainerEngine {
   readonly networks: DockerNetworks;
   readonly volumes: DockerVolumes;
   readonly held: HeldStarts;
+  readonly oneShots: DockerOneShots;
   readonly #starts: StartQueue;
   readonly #configFiles: ConfigFiles;
   readonly #mounts: ContainerMounts;
@@ -188,6 +190,8 @@ class DockerEngine implements ContainerEngine {
     const owner = `${options.clusterId} ${options.nodeId} ${options.filesDirectory}`;
     this.#mounts = new ContainerMounts({ owner, ceiling: options.ceiling, volumes: this.volumes, log: this.#log });
     this.#targets = new MountTargets(this.#ask, this.#mounts, this.volumes, options.filesDirectory);
+    const [create, start] = [this.create.bind(this), this.#startInTurn.bind(this)];
+    this.oneShots = new DockerOneShots({ ...options, docker: this.#work, stream: this.#stream, images: this.images, create, start });
     void holdOpen(options.sharedFiles ?? []);
   }
 
@@ -206,7 +210,7 @@ class DockerEngine implements ContainerEngine {
     const written = await this.#configFiles.written();
     const listed = await this.#listed();
     await this.#dataRoot.check();
-    if (written.length > 0) await this.#pruneFiles(written, listed);
+    if (written.length > 0 && !this.oneShots.isStarting) await this.#pruneFiles(written, listed);
     const units: Unit[] = [];
     const queue = [...listed];
     let subnets: Promise<Subnet[]> | undefined;

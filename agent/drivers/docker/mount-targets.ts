@@ -13,6 +13,7 @@ import { adviceOn } from '#model/reasons/advice.ts';
 import { type TargetMount, targetProblem, userFileProblem } from '#plan/access/mount-targets.ts';
 import { isRuncFixed, runcVersionOf } from '#plan/shared/runc.ts';
 import type { UnitSpec } from '#platform/ports.ts';
+import { orderOf } from './container-spec.ts';
 import { engineError } from './errors.ts';
 import { type ContainerMounts, isFileOfVolume } from './mounts.ts';
 import { joinedOf } from './observed-unit.ts';
@@ -24,6 +25,7 @@ interface Mount extends TargetMount {
   /** Its content on this machine; absent if it begins empty. */
   source?: string;
   volume?: string | undefined;
+  isShared?: boolean;
 }
 
 const initFile = '/sbin/docker-init';
@@ -55,6 +57,13 @@ export class MountTargets {
     const hasOwn = volumes.length > 0 || mounts.some(({ target }) => !networkFiles.includes(target));
     // Only root can read Docker's directories.
     if (process.getuid?.() !== 0) return start();
+    // A hook has only the volumes of its app, and what the app has passed to it ends with it: it must not make them shared for good.
+    if (orderOf(found.Config.Labels) !== undefined && joinedOf(found) !== undefined)
+      return this.#inTurn(volumes, async () => {
+        const shared = mounts.map((mount) => ({ ...mount, isShared: mount.volume !== undefined }));
+        await this.#check(found, shared, await this.#oldRunc());
+        await start();
+      });
     await this.#noteJoined(found, volumes);
     // Without mounts, only a container with a common namespace can have changed its /dev.
     const hasTargets = hasOwn || existsSync(join(sharedDirectory, found.Id));
@@ -134,7 +143,7 @@ export class MountTargets {
           const directory = mount ? mount.source : root;
           return directory ? linkAt(`${directory}/${path}`) : undefined;
         },
-        isShared: ({ volume }) => volume !== undefined && existsSync(join(sharedDirectory, volume)),
+        isShared: ({ isShared, volume }) => isShared === true || (volume !== undefined && existsSync(join(sharedDirectory, volume))),
       });
       return ofTargets === undefined ? undefined : unsafe(ofTargets, oldRunc);
     });

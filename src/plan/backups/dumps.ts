@@ -1,6 +1,7 @@
 // The default dumps and loads for the official images of databases, as scripts for `sh` in a container of the app's image. Pure.
 // Guarantees: a script fails if its dump or load does, and puts no password into an argument. It gets the app's command as its arguments.
 import type { Assignment, Run, VolumeOrder } from '#model/generated.ts';
+import { normalizePath } from '#model/path.ts';
 import { referenceOf } from '#plan/shared/image.ts';
 
 export type OrderApp = NonNullable<VolumeOrder['app']>;
@@ -9,6 +10,8 @@ interface Database {
   /** The default, and the options of the server that change it. */
   directory: [string, RegExp];
   port: [number, RegExp];
+  /** What the load creates again in that directory; default: everything. */
+  files?: string[];
   /** Sets up the clients. */
   login: string;
   dump: string;
@@ -22,7 +25,7 @@ interface Database {
 }
 
 const postgres: Database = {
-  directory: ['/var/lib/postgresql', /-D/],
+  directory: ['/var/lib/postgresql/data', /-D/],
   port: [5432, /-p|(?:--)?port/],
   login: `PGUSER=$(value POSTGRES_USER) PGPASSWORD=$(value POSTGRES_PASSWORD)
     export PGUSER="\${PGUSER:-postgres}" PGPASSWORD PGHOST=127.0.0.1 PGPORT="\${port:-\${PGPORT:-$usual_port}}"`,
@@ -77,6 +80,7 @@ const mongo: Database = {
 const redis: Database = {
   directory: ['/data', /--dir/],
   port: [6379, /--port/],
+  files: ['*.rdb', '*.aof', 'appendonlydir'],
   login: `client=$(command -v valkey-cli || command -v redis-cli)
     ask() { "$client" -p "\${port:-$usual_port}" "$@"; }
     passwords() {
@@ -124,20 +128,24 @@ function optionOf({ args = [], command = [] }: Run, names: RegExp, value: RegExp
   return new RegExp(` (?:${names.source})[ =](${value.source})`).exec(` ${[...command, ...args].join(' ')}`)?.[1];
 }
 
-/** Where the database of a known image has its files. A load creates them again, so a backup with a dump leaves them out. */
-export function dataDirectoryOf(run: Run): string | undefined {
-  const database = databaseOf(run);
-  if (!database) return undefined;
+function directoryOf(run: Run, database: Database): string {
   const [usual, options] = database.directory;
-  return optionOf(run, options, /\/\S+/) ?? (database === postgres ? run.env?.['PGDATA'] : undefined) ?? usual;
+  return normalizePath(optionOf(run, options, /\/\S+/) ?? (database === postgres ? run.env?.['PGDATA'] : undefined) ?? usual);
+}
+
+/** The files that a load creates again, so that a backup with a dump leaves them out. `run.env` must have the variables of the image. */
+export function databaseFilesOf(run: Run): { directory: string; patterns: string[] } | undefined {
+  const database = databaseOf(run);
+  return database && { directory: directoryOf(run, database), patterns: database.files ?? ['*'] };
 }
 
 const quoted = (word: string): string => `'${word.replaceAll("'", "'\\''")}'`;
 
-function scriptOf(run: Run, { login, port: [usual, options] }: Database, body: string): string {
-  return `port=${optionOf(run, options, /\d+/) ?? ''} usual_port=${usual} directory=${quoted(dataDirectoryOf(run) ?? '')}
+function scriptOf(run: Run, database: Database, body: string): string {
+  const [usual, options] = database.port;
+  return `port=${optionOf(run, options, /\d+/) ?? ''} usual_port=${usual} directory=${quoted(directoryOf(run, database))}
     value() { eval "file=\\\${$1_FILE:-} text=\\\${$1:-}"; if [ "$file" ]; then cat "$file"; else printf %s "$text"; fi; }
-    ${login}
+    ${database.login}
     ${body}`;
 }
 
@@ -146,9 +154,12 @@ export type Work = { command: string[] } | { script: string };
 
 /** Undefined if the app has neither its own dump nor a default. */
 export function dumpOf({ backup, run }: OrderApp): Work | undefined {
-  if (backup?.dump) return { command: backup.dump };
+  if (backup?.dump?.length) return { command: backup.dump };
   const database = databaseOf(run);
-  return database && { script: scriptOf(run, database, database.dump) };
+  // An app without a health check counts as ready while its entrypoint still creates the database.
+  const wait = `listening=$(printf ':%04X 0*:0000 0A' "\${port:-\${PGPORT:-$usual_port}}") tries=0
+    until cat /proc/net/tcp* | grep -q "$listening" || [ $((tries += 1)) -gt 60 ]; do sleep 1; done`;
+  return database && { script: scriptOf(run, database, `${wait}\n${database.dump}`) };
 }
 
 const mostStartTries = 3000;
@@ -157,7 +168,7 @@ const mostStartTries = 3000;
 export function loadOf({ backup = {}, run }: OrderApp): Work | undefined {
   const database = databaseOf(run);
   if (!database) return backup.load && { command: backup.load };
-  if (backup.dump && !backup.load) return undefined;
+  if (backup.dump?.length && !backup.load) return undefined;
   const { load, prepare = '', ready, server = '"$@"' } = database;
   // Only as the first process of a container does `kill -1` reach nothing but the server.
   const body = `[ $$ = 1 ]

@@ -360,7 +360,7 @@ function publishedExtra(snapshot: NodeSnapshot, assignment: Assignment, network:
     .map(({ app_port: port, port: inside }) => ({ addr: app.addr, port, containerPort: inside }));
 }
 
-function volumesOf(run: ResolvedRun, { service, slot }: Assignment): UnitSpec['volumes'] {
+export function volumesOf(run: ResolvedRun, { service, slot }: Pick<Assignment, 'service' | 'slot'>): UnitSpec['volumes'] {
   return runOfSlot(run, slot).volumes.map(
     ({ content, external, file, must_exist: mustExist, origin, pool, read_only: readOnly, source, target }) => ({
       source,

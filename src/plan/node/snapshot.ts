@@ -408,7 +408,7 @@ interface InstanceAct<Kind extends string> extends Act<Kind> {
   driver: DriverName;
 }
 
-interface SecretsWrite {
+export interface SecretsWrite {
   scope: string;
   /** All secrets of the instance. */
   uses: (SecretUse & { version: string })[];

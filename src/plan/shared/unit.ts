@@ -160,6 +160,8 @@ export interface UnitSpec {
   /** Absent: that of the image, or else SIGTERM. */
   stopSignal?: string;
   check?: UnitCheck;
+  /** The order for which a container runs. The agent does not take it for an app. */
+  order?: string;
   /** The unit starts only once. Its exit code must stay available to the next agent too. */
   once?: boolean;
   sandbox: {

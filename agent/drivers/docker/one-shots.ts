@@ -1,0 +1,107 @@
+// Containers that run once for an order: dumps, loads and hooks.
+// Guarantees: each passes the checks of an app's container. Docker keeps none of its output. It is removed with its unnamed volumes.
+import type { Duplex } from 'node:stream';
+import type Docker from 'dockerode';
+import type { OneShots, OneShotStreams } from '#agent/drivers/driver.ts';
+import { outputStreams } from '#api/debug-protocol.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { UnitSpec } from '#platform/ports.ts';
+import { imageVolumesOf, labelNames, orderOf } from './container-spec.ts';
+import { engineError, statusOf } from './errors.ts';
+import { connectedRun } from './exec.ts';
+import type { DockerImages } from './images.ts';
+
+export interface OneShotOptions {
+  clusterId: string;
+  nodeId: string;
+  docker: Docker;
+  /** Without a time limit. */
+  stream: Docker;
+  images: DockerImages;
+  create(spec: UnitSpec): Promise<string>;
+  start(id: string, found: Docker.ContainerInspectInfo): Promise<void>;
+}
+
+const keptErrorBytes = 8192;
+
+export class DockerOneShots implements OneShots {
+  readonly #options: OneShotOptions;
+  #starting = 0;
+
+  constructor(options: OneShotOptions) {
+    this.#options = options;
+  }
+
+  /** Whether a container still needs its `run.files`, although no app has them. */
+  get isStarting(): boolean {
+    return this.#starting > 0;
+  }
+
+  async describe(app: UnitSpec): ReturnType<OneShots['describe']> {
+    const config = await this.#options.images.configOf(app.image ?? '');
+    const entrypoint = (app.command ?? [config.Entrypoint ?? []].flat()).filter((word) => word !== '');
+    const usual = app.command?.join() ? [] : (config.Cmd ?? []);
+    const env = (config.Env ?? []).map((line) => line.split(/=(.*)/s, 2) as [string, string]);
+    return {
+      volumes: [...app.volumes, ...imageVolumesOf(app, config)],
+      command: [...entrypoint, ...(app.args?.length ? app.args : usual)],
+      env: Object.fromEntries(env),
+    };
+  }
+
+  async run(spec: UnitSpec, { input, output }: OneShotStreams, signal: AbortSignal): ReturnType<OneShots['run']> {
+    const remove = (): Promise<void> => this.remove((order) => order === spec.order);
+    let socket: Duplex | undefined;
+    const end = (): void => void socket?.destroy();
+    await remove();
+    try {
+      const started = await this.#start(spec);
+      ({ socket } = started);
+      signal.addEventListener('abort', end);
+      signal.throwIfAborted();
+      if (input) input.once('error', end).pipe(socket);
+      else socket.end();
+      let errors = Buffer.alloc(0);
+      await connectedRun(socket, started.container, false).output(async (stream, bytes) => {
+        if (stream === outputStreams.stdout && output) await output(bytes);
+        if (stream === outputStreams.stderr) errors = Buffer.concat([errors, bytes]).subarray(-keptErrorBytes);
+      });
+      const { StatusCode: code } = (await started.container.wait({ abortSignal: signal })) as { StatusCode: number };
+      return { code, errors: errors.toString() };
+    } catch (thrown) {
+      if (signal.aborted) throw new PhotonError('aborted', 'interrupted');
+      throw thrown instanceof PhotonError ? thrown : engineError(thrown, `run a container of ${spec.labels.service}`);
+    } finally {
+      signal.removeEventListener('abort', end);
+      end();
+      input?.destroy();
+      await remove();
+    }
+  }
+
+  async #start(spec: UnitSpec): Promise<{ container: Docker.Container; socket: Duplex }> {
+    const { create, start, stream } = this.#options;
+    this.#starting++;
+    try {
+      const container = stream.getContainer(await create(spec));
+      const socket = (await container.attach({ stream: true, stdin: true, stdout: true, stderr: true, hijack: true })) as Duplex;
+      socket.on('error', () => undefined);
+      await start(container.id, await container.inspect());
+      return { container, socket };
+    } finally {
+      this.#starting--;
+    }
+  }
+
+  async remove(isSelected: (orderId: string) => boolean): Promise<void> {
+    const { clusterId, docker, nodeId } = this.#options;
+    try {
+      for (const { Id, Labels } of await docker.listContainers({ all: true, filters: { label: [`${labelNames.cluster}=${clusterId}`] } })) {
+        const [node, order = ''] = orderOf(Labels)?.split('/') ?? [];
+        if (node === nodeId && isSelected(order)) await docker.getContainer(Id).remove({ force: true, v: true });
+      }
+    } catch (error) {
+      if (statusOf(error) !== 404) throw engineError(error, 'remove the container of an order');
+    }
+  }
+}

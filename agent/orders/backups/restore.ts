@@ -1,0 +1,164 @@
+// The tasks `verify` and `restore`: both fill scratch directories from a snapshot, and load its dump.
+// Guarantees: neither changes a volume before the step `commit`, which sets the existing copy aside and renames.
+import { constants, createReadStream } from 'node:fs';
+import { copyFile, lstat, rename, rm, stat } from 'node:fs/promises';
+import { basename, dirname } from 'node:path';
+import { withRegularFile } from '#agent/drivers/host-paths.ts';
+import { type OpenCopy, unusable } from '#agent/orders/copies.ts';
+import type { OrderRun, Progress } from '#agent/orders/handler.ts';
+import { PhotonError } from '#model/errors.ts';
+import { imagesOfOrder, type OrderVolume } from '#model/orders.ts';
+import { parseTimestamp } from '#model/time.ts';
+import { loadOf } from '#plan/backups/dumps.ts';
+import { forLoad, snapshotPathOf } from '#plan/node/one-shots.ts';
+import { runProgram } from '#platform/system/exec.ts';
+import type { Snapshot } from '#platform/system/restic.ts';
+import { directoriesAmong } from './backup.ts';
+import { requireSpace, scratchOf, withDirectory } from './scratch.ts';
+import { type BackupContext, dumpPlace, isFinished, savedOf, Session, tags } from './session.ts';
+
+/** In the first volume: a dump that the service has no `load` for. */
+const unloadedDump = 'photoncloud.dump';
+/** The dump itself, the database with its indexes, and its log. */
+const loadFactor = 3;
+
+const pathOf = ({ from, source }: OrderVolume): string => snapshotPathOf(from ?? source);
+
+export async function verify(context: BackupContext, run: OrderRun): Promise<Progress> {
+  const session = await Session.open(context, run, 'read');
+  await session.restic.unlock();
+  await session.restic.check();
+  const snapshot = await chosen(session, run);
+  // Also the volumes that the app no longer has.
+  const known = run.order.volumes.filter((volume) => snapshot.paths.includes(pathOf(volume)));
+  const others = snapshot.paths.filter((path) => path !== dumpPlace.directory && !known.some((volume) => pathOf(volume) === path));
+  const gone = others.map((path, at) => ({ volume: { source: `.gone-${at}`, service: session.app.service }, path }));
+  return fill(context, run, session, snapshot, [...known.map((volume) => ({ volume, path: pathOf(volume) })), ...gone]);
+}
+
+/** The step `prepare`. */
+export async function prepareRestore(context: BackupContext, run: OrderRun): Promise<Progress> {
+  const { copies, marks, pullImage } = context;
+  const session = await Session.open(context, run, 'read');
+  const snapshot = await chosen(session, run);
+  const volumes = await directoriesAmong(run.order.volumes);
+  const absent = volumes.filter((volume) => !snapshot.paths.includes(pathOf(volume)));
+  const names = absent.map(({ from, source }) => from ?? source).join(', ');
+  if (absent.length === volumes.length) throw new PhotonError('not_found', `the backup ${snapshot.id} has none of the volumes ${names}`);
+  for (const image of imagesOfOrder(run.order)) await pullImage(run, image);
+  const filled = [];
+  for (const volume of volumes) {
+    await copies.checkOwn(volume);
+    await copies.withDirectory(volume, (copy) => checkMovable(volume, copy));
+    // A current copy stays if the backup is older than its volume.
+    if (!absent.includes(volume) || marks.get(volume.source)) filled.push({ volume, path: pathOf(volume) });
+  }
+  const result = await fill(context, run, session, snapshot, filled);
+  return { ...result, ...(absent.length > 0 && { problem: `the backup ${snapshot.id} does not have ${names}` }) };
+}
+
+/** The step `commit` has no way back. */
+async function checkMovable({ source }: OrderVolume, { held, real }: OpenCopy): Promise<void> {
+  if (!source.startsWith('/')) return;
+  const [own, parent, entry] = await Promise.all([stat(held), stat(dirname(real)), lstat(source)]);
+  if (own.dev !== parent.dev || !entry.isDirectory())
+    throw unusable(source, 'a restore renames it, and it is a mount point or a link. Restore to a new volume instead');
+}
+
+async function chosen({ app, restic }: Session, { order: { at, snapshot: id } }: OrderRun): Promise<Snapshot> {
+  // People see times in whole seconds.
+  const beforeMs = at === undefined ? Number.POSITIVE_INFINITY : (parseTimestamp(at) ?? 0) + 1000;
+  const found = (await restic.snapshots()).filter(isFinished).find((one) => (id === undefined ? one.atMs < beforeMs : one.id === id));
+  if (found) return found;
+  const which = id ?? (at && `of ${at} or earlier`) ?? 'yet';
+  throw new PhotonError('not_found', `${app.service}/${app.slot} has no backup ${which}`, { next: 'See: photoncloud-ctl backup list' });
+}
+
+/** `path`: where the snapshot has the volume, if it does. */
+type Filled = { volume: OrderVolume; path: string };
+
+async function fill({ scratch }: BackupContext, run: OrderRun, session: Session, snapshot: Snapshot, volumes: Filled[]): Promise<Progress> {
+  const { app, restic } = session;
+  const hasDump = snapshot.paths.includes(dumpPlace.directory);
+  const dump = { volume: { source: '.dump', service: app.service }, path: dumpPlace.directory };
+  const places: (Filled & { name: string })[] = [];
+  for (const one of hasDump ? [...volumes, dump] : volumes) {
+    if (!/^\/(dump|volumes\/[\w%][\w%.-]*)$/.test(one.path)) throw new PhotonError('conflict', `no agent has written ${snapshot.id}`);
+    places.push({ ...one, name: await scratch.create(run.order.order_id, one.volume, (one === dump ? volumes[0] : one)?.volume) });
+  }
+  const needsLoad = snapshot.tags.includes(tags.load);
+  const bytes = await restic.sizeOf(snapshot.id);
+  const directories = await Promise.all(places.map(({ name }) => scratch.with(name, async ({ real }) => real)));
+  await requireSpace(directories, needsLoad ? loadFactor * bytes : bytes, `the backup ${snapshot.id}`);
+  const shown = places.map(({ name, path }) => ({ path, open: <T>(use: (copy: OpenCopy) => Promise<T>) => scratch.with(name, use) }));
+  const paths = places.map(({ path }) => path);
+  await session.showing(shown, 'directories', (options) => restic.restore(snapshot.id, paths, '/', options));
+  if (hasDump) {
+    const names = new Map(places.map(({ name, volume }) => [volume.from ?? volume.source, name]));
+    const use = (file: string) => (needsLoad ? load(session, file, names) : scratch.with(places[0]?.name ?? '', (to) => keep(file, to)));
+    const isUsed = await scratch.with(places.at(-1)?.name ?? '', ({ held }) =>
+      withRegularFile(`${held}/${dumpPlace.file}`, (file) => use(file.held).then(() => true)),
+    );
+    if (!isUsed) throw new PhotonError('process_failed', `the backup ${snapshot.id} has no dump`);
+  }
+  if (run.order.task === 'restore') await runProgram('sync', ['-f', ...directories]);
+  return { snapshot: savedOf(snapshot), total_bytes: bytes };
+}
+
+async function load(session: Session, file: string, scratch: ReadonlyMap<string, string>): Promise<void> {
+  const work = loadOf(session.app);
+  if (!work) throw new PhotonError('unsupported', `${session.app.service} has no command that loads its dump`, { next: 'Set backup.load' });
+  const { described, spec } = await session.container();
+  await session.runOnce('the load of the dump', forLoad(spec, work, described, scratch), { input: createReadStream(file) });
+}
+
+async function keep(file: string, { held }: OpenCopy): Promise<void> {
+  await rm(`${held}/${unloadedDump}`, { force: true });
+  await copyFile(file, `${held}/${unloadedDump}`, constants.COPYFILE_EXCL);
+}
+
+/** The step `commit`. A scratch directory that is missing has taken its place already. */
+export async function commitRestore(context: BackupContext, run: OrderRun): Promise<undefined> {
+  const { copies, marks } = context;
+  const { order_id: order, volumes } = run.order;
+  const due: OrderVolume[] = [];
+  for (const volume of volumes) if (await withScratch(context, order, volume, isDirectory)) due.push(volume);
+  // The mark `outdated` says which order may delete the files later.
+  for (const { source } of due) if (marks.get(source)?.state !== 'outdated') await marks.set({ source, state: 'incoming', order });
+  await copies.unused(run, due);
+  for (const volume of due) {
+    const { source } = volume;
+    await copies.setAside(volume, order);
+    await marks.set({ source, state: 'incoming', order });
+    await withScratch(context, order, volume, async (from, to) => {
+      await rename(from, await to());
+      await runProgram('sync', ['-f', dirname(from)]);
+    });
+  }
+  for (const { source } of volumes) if (marks.has({ source, state: 'incoming', order })) await marks.remove(source);
+}
+
+const isDirectory = (path: string): Promise<boolean> =>
+  lstat(path).then(
+    (found) => found.isDirectory(),
+    (error: NodeJS.ErrnoException) => (error.code === 'ENOENT' ? false : Promise.reject(error)),
+  );
+
+/** Calls `use` with the path of a volume's scratch directory, and a function that prepares the volume's own. Undefined if it has none. */
+async function withScratch<T>(
+  { marks, named }: BackupContext,
+  order: string,
+  { source }: OrderVolume,
+  use: (from: string, to: () => Promise<string>) => Promise<T>,
+): Promise<T | undefined> {
+  const name = scratchOf(order, source);
+  if (!marks.get(name)) return undefined;
+  if (source.startsWith('/'))
+    return withDirectory(dirname(name), ({ held }) => use(`${held}/${basename(name)}`, async () => `${held}/${basename(source)}`));
+  const from = await named?.directoryOf(name);
+  if (from === undefined) return undefined;
+  return use(from, async () => {
+    await named?.create(source, (await named.list(new Set([name]))).find((volume) => volume.name === name)?.pool);
+    return (await named?.directoryOf(source)) ?? Promise.reject(unusable(source, 'it is no directory on the machine of the agent'));
+  });
+}

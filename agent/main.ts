@@ -14,9 +14,9 @@ import { systemRandom } from '#platform/random.ts';
 import { createRegistry, serveHealth } from '#platform/net/health-server.ts';
 import { version } from '#platform/version.ts';
 import type { Log } from '#platform/ports.ts';
-import { asPhotonError, exitCodes } from '#model/errors.ts';
+import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
 import type { VolumeReport } from '#api/protocol.ts';
-import { askLogin, createSigner, reportPush, reportVolume } from '#api/signer-client.ts';
+import { askBackupKeys, askLogin, createSigner, reportPush, reportVolume, type SignerOptions } from '#api/signer-client.ts';
 import { known } from '#ops/doctor/known.ts';
 import { createAgent } from './agent.ts';
 import { caddyAdminAddress, createCaddyAdmin } from './caddy/caddy.ts';
@@ -120,7 +120,15 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     policy,
     engines,
     openHandlers: (tools) =>
-      openHandlers({ config, clock: systemClock, named: drivers.find((one) => one.directories)?.directories }, tools),
+      openHandlers(
+        {
+          config,
+          clock: systemClock,
+          named: drivers.find((one) => one.directories)?.directories,
+          ...backupPartsOf(config, drivers, asking),
+        },
+        tools,
+      ),
     processes: starter,
     prober: createProber(),
     ...(asking && { signer: createSigner(asking), controllers }),
@@ -134,6 +142,15 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     ...(sidecarUser && { sidecarUser }),
     sidecarProgram: await installedProgram(config.mesh.command),
     environment: Object.fromEntries(passedOn.flatMap((name) => (process.env[name] === undefined ? [] : [[name, process.env[name]]]))),
+  };
+}
+
+function backupPartsOf({ data_dir: dataDir }: AgentConfig, drivers: readonly Driver[], asking: SignerOptions | undefined) {
+  const noController = new PhotonError('invalid_config', 'backups need controller.api in the configuration of the agent');
+  return {
+    memory: openMemoryFiles(dataDir),
+    oneShots: drivers.find((one) => one.oneShots)?.oneShots,
+    askKeys: (orderId: string) => (asking ? askBackupKeys(asking, orderId) : Promise.reject(noController)),
   };
 }
 

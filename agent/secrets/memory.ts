@@ -42,7 +42,8 @@ export function openMemoryFiles(dataDir: string): MemoryFiles {
   const explained = (work: Promise<void>): Promise<void> => work.catch((thrown: unknown) => Promise.reject(asFileError(thrown)));
   return {
     root,
-    list: async () => ((await isOwn()) ? (await diskFiles.list(root)).filter((name) => name !== ownerFile && name !== ordersDirectory) : []),
+    list: async () =>
+      (await isOwn()) ? (await diskFiles.list(root)).filter((name) => name !== ownerFile && name !== ordersDirectory) : [],
     read: (path) => diskFiles.read(path),
     makeDirectory: (path, mode) => explained(prepare().then(() => makeDirectory(path, mode))),
     write: (path, content, file) => explained(write(path, content, file)),

@@ -90,7 +90,7 @@ const killTimeoutMs = 20_000;
 /** Contacts Docker only when a call needs it. Throws `invalid_config` if the pool of networks is invalid. */
 export function createDockerEngine(
   options: DockerOptions,
-): ContainerEngine & { images: DockerImages; held: HeldStarts; volumes: DockerVolumes } {
+): ContainerEngine & Pick<DockerEngine, 'held' | 'images' | 'oneShots' | 'volumes'> {
   return new DockerEngine(options);
 }
 

@@ -126,7 +126,9 @@ async function save({ copies, marks, run, session }: Attempt, own: string[], mor
   const parent = (await session.restic.snapshots()).find((snapshot) => isParent(snapshot.tags))?.id;
   const all = [...shown, ...more];
   const paths = all.map(({ path }) => path);
-  const saved = await session.showing(all, 'repository', (options) => session.restic.backup(paths, { ...options, tags: own, parent, excluded }));
+  const saved = await session.showing(all, 'repository', (options) =>
+    session.restic.backup(paths, { ...options, tags: own, parent, excluded }),
+  );
   return saved.bytes;
 }
 

@@ -37,7 +37,10 @@ export interface BackupParts {
   askKeys: (orderId: string) => Promise<OrderKeys>;
 }
 
-type OrderKeys = ResticKeys & { secrets: { name: string; version: string; value: Buffer }[] };
+interface OrderKeys {
+  keys: ResticKeys;
+  secrets: { name: string; version: string; value: Buffer }[];
+}
 
 export interface BackupContext extends BackupParts, OrderTools {
   copies: Copies;
@@ -93,8 +96,7 @@ export class Session {
   }
 
   private constructor(context: BackupContext, run: OrderRun, { app, cache, keys, repository }: Opened) {
-    const { secrets: _secrets, ...own } = keys;
-    this.restic = new Restic(repository, own, { signal: run.signal, clock: context.clock, ...(cache && { cache }) });
+    this.restic = new Restic(repository, keys.keys, { signal: run.signal, clock: context.clock, ...(cache && { cache }) });
     this.app = app;
     this.#context = context;
     this.#run = run;
@@ -107,10 +109,18 @@ export class Session {
   async showing<T>(shown: readonly Shown[], writes: 'directories' | 'repository', use: (options: FileOptions) => Promise<T>): Promise<T> {
     const program = await this.restic.program();
     const isReadOnly = writes === 'repository';
-    const own = (path: string, kind: OpenVolume['kind']): OpenVolume => ({ path, real: path, held: path, kind, isReadOnly: kind === 'file' });
+    const own = (path: string, kind: OpenVolume['kind']): OpenVolume => ({
+      path,
+      real: path,
+      held: path,
+      kind,
+      isReadOnly: kind === 'file',
+    });
     const next = async ([first, ...rest]: readonly Shown[], opened: OpenVolume[]): Promise<T> => {
       if (!first) return use({ confine: (command) => confined(opened, command), onProgress: this.#progress() });
-      const found = await first.open(async (copy) => [await next(rest, [...opened, { ...copy, path: first.path, kind: 'directory', isReadOnly }])] as const);
+      const found = await first.open(
+        async (copy) => [await next(rest, [...opened, { ...copy, path: first.path, kind: 'directory', isReadOnly }])] as const,
+      );
       if (found) return found[0];
       throw new PhotonError('process_failed', `the directory for ${first.path} has vanished`);
     };
@@ -135,7 +145,11 @@ export class Session {
     const { clock } = this.#context;
     const sinceMs = clock.monotonic();
     return (bytes, total) =>
-      this.#run.report({ bytes, total_bytes: total, bytes_per_s: Math.round((1000 * bytes) / Math.max(1000, clock.monotonic() - sinceMs)) });
+      this.#run.report({
+        bytes,
+        total_bytes: total,
+        bytes_per_s: Math.round((1000 * bytes) / Math.max(1000, clock.monotonic() - sinceMs)),
+      });
   }
 
   /** The app's container, after its image is pulled and its secrets are written. Throws `policy_refused`. */
@@ -212,7 +226,9 @@ const capabilities = '-all,+chown,+dac_override,+fowner,+fsetid,+setfcap,+mknod'
 function confined(volumes: readonly OpenVolume[], command: string[]): string[] {
   const points = volumes.flatMap(({ isReadOnly, path }, at) => [path, `/.setup/${at}`].map((point) => ({ point, isReadOnly })));
   const steps = [
-    ...points.map(({ isReadOnly, point }) => commandLine(['mount', '-n', '-o', `remount,bind,nodev,nosuid,${isReadOnly ? 'ro' : 'rw'}`, point])),
+    ...points.map(({ isReadOnly, point }) =>
+      commandLine(['mount', '-n', '-o', `remount,bind,nodev,nosuid,${isReadOnly ? 'ro' : 'rw'}`, point]),
+    ),
     'umount -n /proc',
     `exec setpriv --no-new-privs --bounding-set=${capabilities} --inh-caps=-all "$@"`,
   ];

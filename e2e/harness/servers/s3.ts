@@ -26,8 +26,24 @@ export async function startS3(address = '127.0.0.1'): Promise<RunningS3> {
   const config = join(scratch.dir, 's3.json');
   writeFileSync(config, JSON.stringify({ identities: [{ name: 'test', credentials: [{ accessKey, secretKey }], actions: ['Admin'] }] }));
   const port = await freePort(address);
-  const args = ['server', `-dir=${scratch.dir}`, `-ip=${address}`, `-ip.bind=${address}`, '-s3', `-s3.config=${config}`, `-s3.port=${port}`];
-  for (const flag of ['master.port', 'volume.port', 'filer.port', 'master.port.grpc', 'volume.port.grpc', 'filer.port.grpc', 's3.port.grpc'])
+  const args = [
+    'server',
+    `-dir=${scratch.dir}`,
+    `-ip=${address}`,
+    `-ip.bind=${address}`,
+    '-s3',
+    `-s3.config=${config}`,
+    `-s3.port=${port}`,
+  ];
+  for (const flag of [
+    'master.port',
+    'volume.port',
+    'filer.port',
+    'master.port.grpc',
+    'volume.port.grpc',
+    'filer.port.grpc',
+    's3.port.grpc',
+  ])
     args.push(`-${flag}=${await freePort(address)}`);
   args.push('-s3.port.iceberg=0', '-master.volumeSizeLimitMB=512', '-volume.max=32', '-volume.preStopSeconds=0', '-master.telemetry=false');
   const program = startProgram(scratch, { name: 's3', command, args, logFile: join(scratch.dir, 's3.log') });

@@ -245,9 +245,17 @@ export class Restic {
     if (type !== 'sftp') return [...restic, ...args];
     const { hostname, port, username } = new URL(location);
     const settings = [
-      'BatchMode=yes', 'ConnectTimeout=20', 'ServerAliveInterval=15', 'StrictHostKeyChecking=yes', 'HostKeyAlias=target',
-      'UserKnownHostsFile=/dev/null', 'GlobalKnownHostsFile=/dev/null', `KnownHostsCommand=/bin/echo target ${hostKey}`,
-      'IdentityFile=none', `User=${username}`, `Port=${port || 22}`,
+      'BatchMode=yes',
+      'ConnectTimeout=20',
+      'ServerAliveInterval=15',
+      'StrictHostKeyChecking=yes',
+      'HostKeyAlias=target',
+      'UserKnownHostsFile=/dev/null',
+      'GlobalKnownHostsFile=/dev/null',
+      `KnownHostsCommand=/bin/echo target ${hostKey}`,
+      'IdentityFile=none',
+      `User=${username}`,
+      `Port=${port || 22}`,
     ];
     const ssh = `ssh -F /dev/null ${settings.map((one) => `'-o${one}'`).join(' ')} ${hostname.replaceAll(/[[\]]/g, '')} -s sftp`;
     const withKey = `printenv ${keyVariable} | ssh-add -q - && unset ${keyVariable} && exec "$@"`;

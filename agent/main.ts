@@ -36,7 +36,7 @@ import { hasJoined, readCredentials } from './identity/node-certificate.ts';
 import { PushedImages } from './images/pushed-images.ts';
 import { joinCluster } from './join/join.ts';
 import type { AgentInterfaces, MachineFacts } from './interfaces.ts';
-import { openHandlers } from './orders/handlers.ts';
+import { type HandlerParts, openHandlers } from './orders/handlers.ts';
 import { openPolicy } from './policy.ts';
 import { createPacketFilter } from './packet-filter/nft.ts';
 import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
@@ -119,16 +119,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     version,
     policy,
     engines,
-    openHandlers: (tools) =>
-      openHandlers(
-        {
-          config,
-          clock: systemClock,
-          named: drivers.find((one) => one.directories)?.directories,
-          ...backupPartsOf(config, drivers, asking),
-        },
-        tools,
-      ),
+    openHandlers: (tools) => openHandlers(handlerPartsOf(config, drivers, asking), tools),
     processes: starter,
     prober: createProber(),
     ...(asking && { signer: createSigner(asking), controllers }),
@@ -145,10 +136,13 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
   };
 }
 
-function backupPartsOf({ data_dir: dataDir }: AgentConfig, drivers: readonly Driver[], asking: SignerOptions | undefined) {
+function handlerPartsOf(config: AgentConfig, drivers: readonly Driver[], asking: SignerOptions | undefined): HandlerParts {
   const noController = new PhotonError('invalid_config', 'backups need controller.api in the configuration of the agent');
   return {
-    memory: openMemoryFiles(dataDir),
+    config,
+    clock: systemClock,
+    named: drivers.find((one) => one.directories)?.directories,
+    memory: openMemoryFiles(config.data_dir),
     oneShots: drivers.find((one) => one.oneShots)?.oneShots,
     askKeys: (orderId: string) => (asking ? askBackupKeys(asking, orderId) : Promise.reject(noController)),
   };

@@ -91,9 +91,9 @@ for (const [version, program] of Object.entries(versions)) {
       const packs = readdirSync(`${place}/r/data`, { recursive: true, encoding: 'utf8' }).map((name) => `${place}/r/data/${name}`);
       const pack = packs.find((path) => statSync(path).size > 100_000) ?? assert.fail();
       writeFileSync(pack, readFileSync(pack).fill(0, 500, 600));
-      await failsWith(restic.restore(id, [from], directory()), /could not restore from .*(verification failed|Verify)/);
+      await failsWith(restic.restore(id, [from], directory()), /could not restore from .*it is damaged/);
       rmSync(pack);
-      await failsWith(restic.check(), /could not check .*does not exist/);
+      await failsWith(restic.check(), /could not check .*it is damaged/);
     });
 
     test('the lock of a running program, and removes it after that program is killed', async (t) => {

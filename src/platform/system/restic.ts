@@ -97,6 +97,11 @@ const causes: [pattern: RegExp, why: string, next: string][] = [
   [refusedKeys, 'the server refuses its keys', 'Check the keys of the target, and their permissions'],
   [/host key verification failed/i, 'the server has another host key', 'If you have replaced that key, add the target again'],
   [/wrong password/, 'the password does not open the repository', 'Check that it belongs to this cluster, and that its keys are undamaged'],
+  [
+    /repository contains errors|verification failed/,
+    'it is damaged',
+    'Examine it with restic check; photoncloud-ctl backup access prints its password',
+  ],
 ];
 
 /** All methods throw `process_failed`, and `aborted` after the signal. */

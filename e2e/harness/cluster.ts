@@ -300,7 +300,7 @@ export async function setTimings(ctl: Cluster['ctl'], timings: Partial<Timings>)
   if (put.code !== 0) throw new Error(`could not set the timings: ${put.stderr}`);
 }
 
-async function failNodes(stored: Stored, ctl: Cluster['ctl'], nodeIds: readonly string[]): Promise<void> {
+export async function failNodes(stored: Stored, ctl: Cluster['ctl'], nodeIds: readonly string[]): Promise<void> {
   const before = timingsOf(await readRecord<ClusterMeta>(stored, 'meta'));
   for (const id of nodeIds) await revokeLease(stored, `liveness/${id}`);
   // For twice `lease_s` after its election, a leader regards no node as lost. The other nodes keep their long leases.

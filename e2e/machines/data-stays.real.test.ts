@@ -53,7 +53,7 @@ test("an image's volume survives an update without the command reading the image
   await deploy('shop', { db: { environment: ['VERSION=2'] }, web: {} }, '--wait=300s');
   assert.equal(await inside(second, 'shop-db', 'echo $VERSION; cat /www/table /www/healthz'), '2\nrow\nok\n');
 
-  await admin.ctl(['node', 'drain', second.name, '--wait=1s']);
+  await admin.ctl(['node', 'drain', second.name, '--leave-data', '--wait=1s']);
   assert.equal(await inside(first, 'shop-web', 'ls /www'), 'healthz\n');
   assert.match(await must(admin, 'get', 'volume'), /^[^\n]*\n[^\n]*shop-db[^\n]* node-2 [^\n]*shop_db\.at\.www_\w{8}[^\n]*\n$/);
   assert.equal(await inside(second, 'shop-db', 'cat /www/table'), 'row\n');

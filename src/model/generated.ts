@@ -267,6 +267,17 @@ export type Pools = {
   free_bytes?: number;
 }[];
 /**
+ * Names or paths of the copies that a move or a restore has marked: no app starts on them. Observed by the agent.
+ *
+ * @maxItems 256
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "marked_volumes".
+ *
+ * Items: Name or path.
+ */
+export type MarkedVolumes = string[];
+/**
  * RFC 3339 date and time with zone.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -3302,6 +3313,7 @@ export interface NodeReport {
    */
   images?: string[];
   pools?: Pools;
+  marked_volumes?: MarkedVolumes;
   /**
    * Named volumes that the agent has created, or is about to; absent if they are unknown, or too many.
    *
@@ -3558,6 +3570,7 @@ export interface Node {
    */
   images?: string[];
   pools?: Pools;
+  marked_volumes?: MarkedVolumes;
   /**
    * Named volumes that its agent has created, as it reports.
    *

@@ -37,6 +37,7 @@ export const placementReasons = {
     ({ node, rule, value }) => `the policy of ${node} refuses ${value} (policy.${rule})`,
   ),
   data_elsewhere: row({ node: 'text' }, ({ node }) => `${node} does not have its data`),
+  copy_in_way: row({ node: 'text', volume: 'text' }, ({ node, volume }) => `${node} has an outdated or incomplete copy of ${volume}`),
   image_elsewhere: row({ node: 'text' }, ({ node }) => `${node} does not have its image`),
   roles_missing: row({ node: 'text', roles: 'texts' }, ({ node, roles }) => `${node} lacks the role ${roles.join(' and ')}`),
   constraints_unmet: row(

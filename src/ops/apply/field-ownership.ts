@@ -54,6 +54,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     trusted_cas: 'agent',
     images: 'agent',
     pools: 'agent',
+    marked_volumes: 'agent',
     volumes: 'agent',
     unrecorded_volumes: 'controller',
     volumes_epoch: 'agent',

@@ -148,6 +148,7 @@ function redactNode(scope: StackScope, node: t.Node): t.Node {
     ...(images && { images: images.filter((id) => used.has(id)) }),
     ...(streams && { streams: Object.fromEntries(Object.entries(streams).filter(([, service]) => scope.hasService(service))) }),
     ...(volumes && { volumes: volumes.filter((name) => scope.hasVolume(name)) }),
+    ...(node.marked_volumes && { marked_volumes: node.marked_volumes.filter((name) => scope.hasVolume(name)) }),
     ...(unrecorded && { unrecorded_volumes: unrecorded.filter((name) => scope.hasVolume(name)) }),
   };
 }

@@ -1,12 +1,10 @@
 // Decides which apps a mark on a copy of a volume stops from starting. Pure.
 // Guarantees: a mark on a directory of the machine holds for the paths below it.
-import { mountedVolumes, runOfSlot } from '#model/defaults.ts';
 import { sha256Hex } from '#model/digest.ts';
-import type { Assignment } from '#model/generated.ts';
+import type { Assignment, NodeReport } from '#model/generated.ts';
 import { normalizePath } from '#model/path.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
-import { isImageVolume } from '#model/slot-volumes.ts';
-import { isWithin } from '#plan/access/host-access.ts';
+import { mountsOf, usesCopy } from '#plan/shared/mounts.ts';
 
 /** Why a copy is not the current one, or may not be. */
 export const markStates = ['incoming', 'leaving', 'outdated'] as const;
@@ -20,16 +18,6 @@ export function markName(source: string): string {
   return sha256Hex(source.startsWith('/') ? normalizePath(source) : source);
 }
 
-function mountsOf({ run, slot }: Assignment): string[] {
-  return mountedVolumes(runOfSlot(run, slot));
-}
-
-/** Whether an app mounts a copy, or a path below it. */
-export function usesCopy(assignment: Assignment, source: string): boolean {
-  if (!source.startsWith('/')) return isImageVolume(source, assignment) || mountsOf(assignment).includes(source);
-  return mountsOf(assignment).some((one) => one.startsWith('/') && isWithin(normalizePath(one), normalizePath(source)));
-}
-
 /** Why an app may not start; undefined if none of its volumes has a mark. */
 export function whyMarked({ marks }: { marks?: MarkViews }, assignment: Assignment): Reason | undefined {
   for (const [name, { source, state }] of marks ?? []) {
@@ -37,4 +25,10 @@ export function whyMarked({ marks }: { marks?: MarkViews }, assignment: Assignme
     if (volume !== undefined && usesCopy(assignment, volume)) return reasonOf('copy_marked', { volume, state });
   }
   return undefined;
+}
+
+/** For the report of the node. Placement only avoids these copies, so a part of them is better than none. */
+export function reportedMarks({ marks }: { marks?: MarkViews }): Pick<NodeReport, 'marked_volumes'> {
+  const sources = [...(marks?.values() ?? [])].flatMap(({ source }) => source ?? []);
+  return sources.length > 0 ? { marked_volumes: sources.sort().slice(0, 256) } : {};
 }

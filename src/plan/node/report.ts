@@ -52,6 +52,7 @@ import { servicesWithoutNames } from './containers/resolv-conf.ts';
 import { isAlmostFull } from './images/unused-images.ts';
 import { filterProblem, isFilterBroken } from './packet-filter/packet-filter.ts';
 import { trustedHere } from './certificates/trust-bundle.ts';
+import { reportedMarks } from './marks.ts';
 
 /** How long an app may answer while its sidecar does not serve it before the agent reports the reason. */
 const sidecarPatienceMs = 10_000;
@@ -397,6 +398,7 @@ export function nodeReport(
     ...(caddy && { caddy }),
     ...(streams && { streams }),
     ...facts.volumes,
+    ...reportedMarks(snapshot),
     ...(facts.pools?.length && { pools: facts.pools }),
     ...(trusted && { trusted_cas: trusted }),
     ...(facts.images && facts.images.length > 0 && { images: [...facts.images] }),

@@ -27,7 +27,8 @@ function running(fields: Partial<InstanceReport>) {
   cluster.settle();
   const first = cluster.instances('db')[0] ?? assert.fail();
   report(cluster, first, fields);
-  const drain = (): void => cluster.put('node', { ...(cluster.node(first.node_id) ?? assert.fail()), intent: 'draining' });
+  const drain = (): void =>
+    cluster.put('node', { ...(cluster.node(first.node_id) ?? assert.fail()), intent: 'draining', leave_data: true });
   const isHome = (): boolean[] => {
     cluster.settle();
     return cluster.instances('db').map(({ node_id: node }) => node === first.node_id);

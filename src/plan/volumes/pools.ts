@@ -69,6 +69,10 @@ export class DiskClaims {
     for (const [source, disk] of Object.entries(disks)) if (!this.#on(nodeId).has(source)) this.#on(nodeId).set(source, disk);
   }
 
+  has(nodeId: string, source: string): boolean {
+    return this.#on(nodeId).has(source);
+  }
+
   /** Undefined if the node has room for those of the volumes that it does not have yet. */
   lackOn({ node_id: id, pools = [], volumes = [] }: Node, disks: Disks): PoolLack | undefined {
     const added = Object.entries(disks).flatMap(([source, disk]) => (this.#on(id).has(source) || volumes.includes(source) ? [] : disk));

@@ -161,7 +161,7 @@ test('if the node with the data has no room, the service waits, says why, and st
 
 test('a service that only reads stays with the data on a draining or failed node, until the operator releases all of it', () => {
   for (const lose of [
-    (cluster: ModelCluster, home: string) => setNode(cluster, home, { intent: 'draining' }),
+    (cluster: ModelCluster, home: string) => setNode(cluster, home, { intent: 'draining', leave_data: true }),
     (cluster: ModelCluster, home: string) => {
       cluster.die(home);
       cluster.pass(31);

@@ -30,6 +30,7 @@ const order: readonly PlacementFilter[] = [
   'ports',
   'resources',
   'disks',
+  'marks',
   'max_per_node',
   'driver',
   'policy',
@@ -87,6 +88,8 @@ function adviceOnFilter(why: Why, filter: PlacementFilter, nodes: readonly NodeU
       return `free capacity on ${id}, add a node, or lower resources`;
     case 'disks':
       return adviceOnPools(nodes, search);
+    case 'marks':
+      return `delete the outdated copy on ${id}, which photoncloud-ctl volume list shows; or add a node`;
     case 'max_per_node':
       return 'add a node, raise placement.max_per_node, or lower replicas';
   }

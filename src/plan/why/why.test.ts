@@ -685,7 +685,7 @@ test('advised commands name their record', () => {
   const drain = (on: ModelCluster, name: string): void => {
     const record = on.node(name);
     assert.ok(record);
-    on.put('node', { ...record, intent: 'draining' });
+    on.put('node', { ...record, intent: 'draining', leave_data: true });
     on.settle();
   };
   drain(cluster, node);

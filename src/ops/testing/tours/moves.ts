@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { keyOf } from '#model/keys.ts';
+import { putAlive } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
@@ -8,8 +9,7 @@ const since = '2026-12-01T00:00:00Z';
 export const tour: Tour = async (ops, context) => {
   for (const [at, id] of ['n1', 'n2', 'n3'].entries()) {
     await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: `10.0.0.${at + 1}`, api_port: 9102 });
-    const liveness = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: id, boot_id: 'boot', version: '1' };
-    await putAs(context, keyOf('demo', 'liveness', id), liveness);
+    await putAlive(context, id);
   }
   const record = { service: 'db', slot: '0', node_id: 'n1', sources: ['data'], created_at: since };
   await putAs(context, keyOf('demo', 'volume', 'db', '0'), record);

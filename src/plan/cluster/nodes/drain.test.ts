@@ -14,7 +14,7 @@ function cluster(): ModelCluster {
 function drain(of: ModelCluster, id: string): void {
   const node = of.tables.nodes.get(id)?.record;
   assert.ok(node);
-  of.put('node', { ...node, intent: 'draining' });
+  of.put('node', { ...node, intent: 'draining', leave_data: true });
 }
 
 const conditionOf = (of: ModelCluster, id: string) => of.node(id)?.conditions?.find(({ type }) => type === 'draining');

@@ -9,6 +9,7 @@ import { type MachinePort, machinePortsOf } from '#model/publish.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 import { isPlaceable, type NodeView, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
 import { policyRefusal, type PolicyRefusal, type PolicyRequest } from '#plan/access/node-policy.ts';
+import { usesCopy } from '#plan/shared/mounts.ts';
 import { isImageId } from '#plan/shared/image.ts';
 import { type Fleet, heldAddressOf, localAddressOf, mayShare, type NodeUse } from './node-usage.ts';
 import { MachinePorts, portKeyOf } from './ports.ts';
@@ -145,6 +146,13 @@ export const filters = {
     },
     relax: (search) => changeRequest(search, { disks: {} }),
   },
+  marks: {
+    scope: 'instance',
+    fits: ({ node }, request) => markedCopyOn(node, request) === undefined,
+    lack: () => 'allow it, because of an outdated or incomplete copy of its volume',
+    explain: ({ node }, request) => reasonOf('copy_in_way', { node: node.node_id, volume: markedCopyOn(node, request) ?? '' }),
+    relax: (search) => changeNodes(search, ({ node: { marked_volumes: _marked, ...node } }) => ({ node })),
+  },
   max_per_node: {
     scope: 'instance',
     fits: (_use, { placement: { max_per_node: most } }, same) => most === undefined || same < most,
@@ -206,6 +214,11 @@ export function lacksDriver({ drivers }: Pick<Node, 'drivers'>, driver: DriverNa
 /** Whether an instance needs a pushed image that the node does not report. */
 export function lacksImage({ images }: Pick<Node, 'images'>, { image = '' }: Run): boolean {
   return isImageId(image) && !images?.includes(image);
+}
+
+/** A copy on which the agent would not start an instance. If a record names it, the move that ends its mark is about to do so. */
+export function markedCopyOn(node: Node, { claims, run, slot }: Pick<PlacementRequest, 'claims' | 'run' | 'slot'>): string | undefined {
+  return node.marked_volumes?.find((source) => usesCopy({ run, slot }, source) && !claims.has(node.node_id, source));
 }
 
 /** Why the node's own policy refuses an instance. Without a report, the node passes. */

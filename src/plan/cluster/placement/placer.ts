@@ -60,6 +60,8 @@ export class Placer {
   /** Nodes that can't run any instance of the service. */
   readonly #excluded = new Map<string, PlacementFilter>();
   readonly #seed: number;
+  /** Slots differ in their volumes. */
+  readonly #hasMarks: boolean;
   readonly #stayingByNode = new Map<string, StayingInstances>();
   readonly #slots: Map<number, string> | undefined;
   #order: Order | undefined;
@@ -72,6 +74,7 @@ export class Placer {
     this.#fleet = fleet;
     this.#slots = slots && new Map(slots);
     this.#seed = hashText(service);
+    this.#hasMarks = !!(request.run.volumes ?? request.run.image_volumes) && fleet.uses.some(({ node }) => node.marked_volumes);
     const groups = new Map<string, SpreadGroup>();
     for (const use of fleet.uses) {
       const value = placement.spread === undefined ? '' : (use.node.labels?.[placement.spread] ?? '');
@@ -186,6 +189,7 @@ export class Placer {
       request.run.network,
       request.run.image,
       request.disks,
+      this.#hasMarks && request.slot,
       meshMode,
       ownPorts,
       upstreams,

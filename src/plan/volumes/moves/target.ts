@@ -48,14 +48,15 @@ function needsOf({ disks: claims, snapshot: { tables } }: PlanContext, group: Gr
 type Needs = ReturnType<typeof needsOf>;
 
 function lackOn(context: PlanContext, use: NodeUse, { all, running, together }: Needs): string | undefined {
-  const boundTo = use.view.id;
+  // The target sets an outdated copy aside.
+  const unmarked = { ...use, node: { ...use.node, marked_volumes: [] } };
   for (const one of all.length > 0 ? all : [together]) {
     const filter = refusedBy('service', use, one, 0);
     if (filter) return lackText(context, filter, use, one);
   }
   for (const [at, one] of [...running, together].entries()) {
     const same = (use.byService.get(one.service) ?? 0) + running.slice(0, at).filter(({ service }) => service === one.service).length;
-    const filter = refusedBy('instance', use, { ...one, boundTo }, same);
+    const filter = refusedBy('instance', unmarked, one, same);
     if (filter) return lackText(context, filter, use, one);
   }
   return undefined;

@@ -6,7 +6,7 @@ import type { Assignment, DriverName, Node, Service, ServiceInstance, ServiceRev
 import { explain } from '#model/reasons.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { isInDoubt } from '#plan/cluster/nodes/node-health.ts';
-import { allows, lacksDriver, lacksImage, refusalBy } from '#plan/cluster/placement/filters.ts';
+import { allows, lacksDriver, lacksImage, markedCopyOn, refusalBy } from '#plan/cluster/placement/filters.ts';
 import { whyApart } from '#plan/cluster/placement/joins.ts';
 import { portPairsOf } from '#plan/cluster/placement/ports.ts';
 import { concerns, slotName } from '#plan/volumes/moves/move.ts';
@@ -113,6 +113,9 @@ function classifyPlace(managed: ManagedService, view: InstanceView, node: Node):
     return leaves(managed, view, 'unstartable', `the agent of node ${id} does not run the driver ${driver}`);
   if (view.record.reason_code === 'image_missing' && lacksImage(node, view.assignment?.record.run ?? {}))
     return leaves(managed, view, 'unstartable', `node ${id} no longer has its image`);
+  const mounts = { claims: managed.context.disks, run: view.assignment?.record.run ?? {}, slot: view.record.slot ?? 0 };
+  const marked = view.record.reason_code === 'copy_marked' ? markedCopyOn(node, mounts) : undefined;
+  if (marked !== undefined) return leaves(managed, view, 'unstartable', `node ${id} has an outdated or incomplete copy of ${marked}`);
   const refusal = refusedRun(view, node);
   if (refusal) return leaves(managed, view, 'unstartable', `the policy of node ${id} refuses ${refusal.value}`);
   // An instance that was written by hand may run on any node.

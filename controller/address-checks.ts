@@ -12,6 +12,8 @@ export interface NodeNetwork {
   ownAddresses(): readonly string[];
   /** Resolves if the server there has the key of a valid certificate of the node. Rejects otherwise, within a time limit. */
   reachAgent(nodeId: string, address: AgentAddress): Promise<void>;
+  /** Whether a machine accepts or refuses a connection there, within a time limit. */
+  machineAnswers(address: AgentAddress): Promise<boolean>;
 }
 
 interface Options {

@@ -38,6 +38,7 @@ import { startCompaction } from './maintenance/compaction.ts';
 import { EventBound } from './maintenance/event-limit.ts';
 import { NodeShares, type NodeUsers } from './maintenance/node-shares.ts';
 import { ImageDigests } from './image-digests.ts';
+import { MachineProbes } from './machine-probes.ts';
 import { HistoryWriter } from './maintenance/store-history.ts';
 import { StoreIdentity } from './store/known-store.ts';
 import { ClusterView } from './cluster-view.ts';
@@ -138,6 +139,7 @@ class ClusterController implements Controller {
   readonly #eventBound: EventBound;
   readonly #shares: NodeShares;
   readonly #images: ImageDigests | undefined;
+  readonly #probes: MachineProbes;
   readonly #planCache = new PlanCache();
   /** The state of `nameChanges` that needs no more writes; a full pass checks again, as time frees addresses. */
   #settledNames: number | undefined;
@@ -179,6 +181,7 @@ class ClusterController implements Controller {
     });
     this.#images =
       ports.registries && new ImageDigests({ ...ports, registries: ports.registries, onAnswer: () => this.#runner.mark('images') });
+    this.#probes = new MachineProbes(ports, () => this.#runner.mark('machines'));
     // Watches a single prefix, so that a transaction over several kinds of record arrives as one change.
     this.#mirror = openMirror(store, [clusterPrefix(config.clusterId)], { clock, random, log });
     this.#copying = {
@@ -232,6 +235,7 @@ class ClusterController implements Controller {
         this.#findings = undefined;
         this.#ownerless = new Map();
         this.#images?.ask(new Map());
+        this.#probes.ask(new Map());
         this.#events.forget();
       },
     });
@@ -292,6 +296,7 @@ class ClusterController implements Controller {
   async close(): Promise<void> {
     this.#compaction.stop();
     await this.#runner.stop();
+    this.#probes.ask(new Map());
     await this.#shares.idle();
     this.#eventBound.stop();
     await this.#events.close();
@@ -362,9 +367,10 @@ class ClusterController implements Controller {
     const { clock } = this.#ports;
     const startedMs = clock.monotonic();
     const isCopied = await copyReports(this.#copying, leadership.fence, full);
-    const snapshot = this.#view.snapshot(this.#mirror.revision, this.#images?.answers);
+    const snapshot = this.#view.snapshot(this.#mirror.revision, this.#images?.answers, this.#probes.silentForMs);
     const plan = planCluster(snapshot, this.#planCache);
     this.#images?.ask(plan.images);
+    this.#probes.ask(plan.probes);
     plan.actions.push(...planCallTargets(snapshot.tables), ...this.#shares.plan());
     if (full) {
       const { actions, since } = planCertificates(snapshot, this.#ownerless);

@@ -18,6 +18,7 @@ import { type CaDirectory, openCaDirectory } from '#pki/ca/ca-directory.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
 import { auditKey, openAuditChain } from '#store/audit/chain.ts';
 import { startChainWitness } from '#store/audit/chain-witness.ts';
+import { machineAnswers } from '#platform/net/machine-answers.ts';
 import { reachAgent } from '#api/agent-client.ts';
 import { findAgent } from '#api/clients/find-agent.ts';
 import type { NodeNetwork } from './address-checks.ts';
@@ -115,6 +116,7 @@ function networkOf({ api, cluster }: ControllerSettings, { store, endpoints }: P
   return {
     storeEndpoints: () => [...endpoints(), ...(api?.store_endpoints ?? [])],
     ownAddresses: addressesOf,
+    machineAnswers,
     reachAgent: async (nodeId, address) =>
       reachAgent({ ...(await findAgent(store, cluster.cluster_id, nodeId, systemClock.now())), ...address }),
   };

@@ -129,6 +129,7 @@ export const serviceOnly = [
   'update',
   'health',
   'disconnect',
+  'recover',
   'restart',
   'pre_stop',
   'backup',
@@ -152,10 +153,10 @@ function checkJob(service: Service, refuse: Refuse): void {
   }
 }
 
-function checkGlobal({ mode, placement = {}, replicas, run }: Service, refuse: Refuse): void {
+function checkGlobal({ mode, placement = {}, recover, replicas, run }: Service, refuse: Refuse): void {
   if (mode !== 'global') return;
   if (!run) refuse('$.mode', mode, 'run', 'has no effect without run, because the agent does not start this app; leave it out');
-  const counts = { replicas, 'placement.spread': placement.spread, 'placement.max_per_node': placement.max_per_node };
+  const counts = { replicas, recover, 'placement.spread': placement.spread, 'placement.max_per_node': placement.max_per_node };
   for (const [path, value] of Object.entries(counts))
     if (value !== undefined)
       refuse(`$.${path}`, value, 'global', 'is not for mode global, which runs one instance on each node; leave it out');
@@ -365,6 +366,8 @@ function checkManagedOnly(service: Service, refuse: Refuse): void {
     if (value === undefined || run) continue;
     refuse(path.replace('$', '$.'), value, 'run', 'has no effect without run, because the agent does not start this app; leave it out');
   }
+  if (service.recover && disconnect?.stop_after_s === undefined)
+    refuse('$.recover', service.recover, 'disconnect', 'needs disconnect.stop_after_s, so that the instance on a lost node stops first');
   if (pre_stop && service.protocol !== 'http')
     refuse('$.pre_stop', pre_stop, 'protocol', `is called over HTTP and needs protocol http; found ${protocol ?? 'no ports'}`);
   if (health?.restart_after_s !== undefined && healthOf({ health, protocol }).type === 'none')

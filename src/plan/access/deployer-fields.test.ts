@@ -39,7 +39,8 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       health.start_period_s health.restart_after_s pre_stop.timeout_s update.order update.max_unavailable update.max_surge
       update.min_ready_s update.deadline_s update.auto_rollback update.paused routes.host routes.path routes.port routes.tls routes.tls_secret upstreams.service
       upstreams.port upstreams.bind traffic.timeout_ms traffic.try_timeout_ms traffic.retries traffic.max_requests traffic.queue_ms
-      traffic.prefer_local traffic.peer_id disconnect.replace_after_s disconnect.stop_after_s job.parallelism job.retries job.deadline_s
+      traffic.prefer_local traffic.peer_id disconnect.replace_after_s disconnect.stop_after_s recover.max_age_s
+      job.parallelism job.retries job.deadline_s
       job.keep schedule.cron schedule.time_zone schedule.concurrency schedule.paused schedule.start_within_s
       routes.redirect.to routes.redirect.keep_path routes.redirect.permanent routes.strip_prefix routes.request_headers
       routes.response_headers routes.hsts.max_age_s routes.hsts.include_subdomains routes.hsts.preload routes.allow

@@ -21,6 +21,7 @@ import type { ClusterSnapshot, ImageQuestion } from './state/snapshot.ts';
 import { type Reserved } from '#plan/access/reserved.ts';
 import type { Move, Service } from '#model/generated.ts';
 import { joinGroupsOf } from './placement/join-groups.ts';
+import type { AgentAddress } from './reports/address.ts';
 import { StackQuotas } from './services/quotas.ts';
 import { reservedIn } from './services/reserved.ts';
 
@@ -48,6 +49,8 @@ export interface PlanContext {
   blocked: Blocked[];
   /** Images of new revisions whose digests only a registry knows, by the key of the revision and the version of the login. */
   images: Map<string, ImageQuestion>;
+  /** Lost nodes whose machines must be silent before their data is recovered. */
+  probes: Map<string, AgentAddress>;
   /** Key of a record of this cluster. */
   key(kind: Kind, ...ids: string[]): string;
 }
@@ -78,6 +81,7 @@ export function createContext(snapshot: ClusterSnapshot, cache?: PlanCache): Pla
     actions: [],
     blocked: [],
     images: new Map(),
+    probes: new Map(),
     key: (kind, ...ids) => keyOf(snapshot.tables.clusterId, kind, ...ids),
   };
   cache?.begin(nodes, snapshot, context.reserved);

@@ -76,6 +76,8 @@ function refresh(context: PlanContext, entry: Entry<Service>, view: InstanceView
     notePorts(context, view, record);
     return;
   }
+  // `recover` relies on the limit that a lost agent knows.
+  if (view.node.health !== 'alive' && next.stop_after_s !== record.stop_after_s) return;
   const reason = `its service or its node changed: ${changed(record, next)}`;
   planAction(context, 'assignment_write', assignment.key, reason, [replace(assignment, next), ...portsWrite(view, next)]);
 }

@@ -150,6 +150,8 @@ export interface ClusterMemory {
   readonly recall: LastKnown;
   /** What registries answered, by the keys of `ClusterPlan.images`. Absent if this program asks none. */
   readonly images?: ReadonlyMap<string, ImageAnswer>;
+  /** Node of `ClusterPlan.probes` → for how long its machine has not answered. A machine that is not listed is unknown. */
+  readonly silentForMs?: ReadonlyMap<string, number | 'answers'>;
   /** When mass loss last existed. The grace period of nodes that stay lost counts from then. */
   massLossMs?: number;
 }

@@ -4,7 +4,7 @@ import type { DetailsOf, ReasonCode } from '#model/reasons.ts';
 import type { eventReasons } from './event.ts';
 import type { failureReasons } from './failure.ts';
 import type { placementReasons } from './placement.ts';
-import { deleteCommand, editCommand, secretCommand, uncordonCommand } from './commands.ts';
+import { deleteCommand, restoreCommand, editCommand, secretCommand, uncordonCommand } from './commands.ts';
 
 /** What advice names: the surroundings of the reason. */
 export interface About {
@@ -131,6 +131,15 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   move_failed: (about, details) => `fix that; the data is still where it was. Then ${moveAgain(about, details)}`,
   move_cancelled: moveAgain,
   move_done: 'nothing',
+  held_for_restore: (_, { revision, service }) =>
+    revision === undefined
+      ? 'nothing: it starts when the restore has ended. To see its progress: photoncloud-ctl volume moves'
+      : `run the restore command again; or, once all slots are restored: photoncloud-ctl rollout undo ${service} --to-revision ${revision}`,
+  restoring: (_, { volume }) => `nothing: it continues by itself. To cancel it: photoncloud-ctl volume move ${volume} --cancel`,
+  restore_failed: 'fix that, and run the restore command again; the data in use has not changed',
+  restore_done: 'nothing',
+  data_lost: (_, { volume }) =>
+    `repair the node; or make sure that its machine is off, and restore the data elsewhere: ${restoreCommand(volume)} --machine-is-off`,
   pinned: ({ instance }) => `repair the node, or have the instance replaced elsewhere: ${deleteCommand(instance)}`,
   local_volume: ({ release }) => `repair the node, or start elsewhere without its data: ${release}`,
   node_unknown: 'apply or fix the Node record that it names',

@@ -29,6 +29,11 @@ export function releaseVolumeCommand(...slots: string[]): string {
   return `photoncloud-ctl volume release ${slots.join(' ')}`;
 }
 
+/** `slot`: `SERVICE` or `SERVICE/SLOT` */
+export function restoreCommand(slot: string): string {
+  return `photoncloud-ctl backup restore ${slot}`;
+}
+
 export function uncordonCommand(node: string): string {
   return `photoncloud-ctl node uncordon ${node}`;
 }

@@ -4,6 +4,8 @@ import { row } from './row.ts';
 
 const move = { volume: 'text', from: 'text?', to: 'text' } as const;
 const ended = { ...move, problem: 'text?' } as const;
+/** `volumes`: the new ones, if the data in use stays. */
+const restore = { volume: 'text', to: 'text', volumes: 'texts?' } as const;
 
 const phaseTexts: Readonly<Record<string, string>> = {
   pending: 'waiting for a controller',
@@ -34,5 +36,32 @@ export const moveReasons = {
   move_done: row({ ...move, bytes: 'number?', stop_s: 'number?' }, ({ bytes, from, stop_s: stopS, to, volume }) => {
     const figures = [bytesText(bytes), stopS === undefined ? '' : `stopped for ${stopS} s`].filter((part) => part !== '').join(', ');
     return `${volume} moved${from === undefined ? '' : ` from ${from}`} to ${to}${figures === '' ? '' : `: ${figures}`}`;
+  }),
+  /** With `revision`, the data is restored. */
+  held_for_restore: row({ to: 'text', service: 'text?', revision: 'text?' }, ({ revision, service, to }) =>
+    revision === undefined
+      ? `it does not run until its data is restored on node ${to}`
+      : `it does not run on the restored data until ${service} has returned to revision ${revision}`,
+  ),
+  restoring: row(
+    { ...restore, phase: 'text', bytes: 'number?', copied_bytes: 'number?', problem: 'text?', revision: 'text?' },
+    ({ bytes, copied_bytes: copied, phase, problem, revision, to, volume }) => {
+      const read = copied === undefined ? 'reading the backup' : `read ${bytesText(copied)} of ${bytesText(bytes) || 'the backup'}`;
+      const state = revision === undefined ? (phaseTexts[phase] ?? read) : `waiting for the return to revision ${revision}`;
+      return `restoring ${volume} on ${to}: ${state}${problem === undefined ? '' : `; ${problem}`}`;
+    },
+  ),
+  restore_failed: row(
+    { ...restore, problem: 'text?' },
+    ({ problem = 'no reason is recorded', to, volume }) => `could not restore ${volume} on ${to}: ${problem}`,
+  ),
+  restore_done: row({ ...restore, from: 'text?', backup_at: 'text?', bytes: 'number?' }, ({ backup_at: at, from, to, volume, volumes }) => {
+    const kept = from === undefined ? '' : `; the previous data stays on ${from}, as an outdated copy`;
+    return `${volume} is restored on ${to}${volumes ? ` as ${volumes.join(', ')}` : ''}, from the backup${at ? ` of ${at}` : ''}${kept}`;
+  }),
+  /** `problem`: why `recover` starts no restore. */
+  data_lost: row({ volume: 'text', node: 'text', backup_at: 'text?', problem: 'text?' }, ({ backup_at: at, node, problem, volume }) => {
+    const backup = at === undefined ? 'no backup is recorded' : `its last backup is from ${at}`;
+    return `the data of ${volume} is on node ${node}, which is failed; ${backup}${problem === undefined ? '' : `; recover waits: ${problem}`}`;
   }),
 } as const;

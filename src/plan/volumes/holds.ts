@@ -9,6 +9,7 @@ import type { ClusterSnapshot, ClusterTables } from '#plan/cluster/state/snapsho
 import type { Subject } from './shared.ts';
 
 export type SlotId = Pick<Subject, 'service' | 'slot'>;
+type Restore = NonNullable<Move['restore']>;
 
 /** These slots, and all that mounts one of the volumes on the node. */
 export interface DataUsers {
@@ -38,7 +39,7 @@ export function holdsOf(tables: ClusterTables): Hold[] {
   const moves = [...tables.moves.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
   const backups = [...tables.backups.values()].flatMap((row) => [...row.values()].filter(({ record }) => record.running?.held_at));
   const ofBackups = backups.sort((a, b) => (a.key < b.key ? -1 : 1)).map(({ record }) => holdOfBackup(record));
-  return [...moves.flatMap(({ record }) => holdOfMove(record) ?? []), ...ofBackups];
+  return [...moves.flatMap(({ record }) => (record.restore ? holdOfRestore(tables, record, record.restore) : holdOfMove(record)) ?? []), ...ofBackups];
 }
 
 /** For the last pass of a backup with `stop`. */
@@ -49,6 +50,16 @@ export function holdOfBackup({ node_id: node, service, slot, sources }: Backup):
 function holdOfMove({ from, phase, slots = [], to, volumes = [] }: Move): Hold | undefined {
   if (phase !== 'stopping' && phase !== 'finishing') return undefined;
   return { slots, node: from, volumes, reason: explain('held_for_move', { to }) };
+}
+
+/** Without a node that has its data, a slot would start with empty volumes, so it is held from the beginning. */
+function holdOfRestore({ nodes }: ClusterTables, move: Move, { as, held_revision: held, holds, revision }: Restore): Hold | undefined {
+  const { from, phase = 'pending', service, slots = [], to, volumes = [] } = move;
+  const isHomeless = as === undefined && !nodes.has(from ?? '') && (phase === 'pending' || phase === 'copying');
+  if (!isHomeless && (!holds || phase === 'failed' || phase === 'cancelled')) return undefined;
+  const isSwitched = phase === 'starting';
+  const awaited = isSwitched && held !== undefined && { service, revision };
+  return { slots, node: isSwitched ? to : from, volumes, reason: explain('held_for_restore', { to, ...awaited }) };
 }
 
 /** Whether two volumes have files in common. */

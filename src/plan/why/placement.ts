@@ -1,5 +1,7 @@
 // Explains why no node fits one more instance of a service.
 import type { Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
+import { age } from '#model/duration.ts';
+import { parseTimestamp } from '#model/time.ts';
 import { specOf } from '#plan/cluster/services/assignments.ts';
 import { dependencyWait } from '#plan/cluster/services/dependencies.ts';
 import { lackText } from '#plan/cluster/placement/explain.ts';
@@ -15,7 +17,7 @@ const mostNodes = 10;
 
 /** Adds a blocked entry of a service's status. */
 export function blockWaiting(why: Why, what: string, blocked: ServiceStatus['blocked'][number], name: string): void {
-  const { message, reason, slot } = blocked;
+  const { reason, slot } = blocked;
   const service = why.tables.services.get(name)?.record;
   const bound = slot === undefined ? undefined : boundIn(why, name, slot);
   const instance = bound && { instance: `${name}/${bound.instance_id}`, release: releaseOf(why, bound) };
@@ -24,9 +26,16 @@ export function blockWaiting(why: Why, what: string, blocked: ServiceStatus['blo
   const advice = reason === 'waiting_for_dependency' && service ? dependencyAdvice(why, service) : none?.advice;
   why.block(
     what,
-    { ...blocked, message: `${message}${none?.text ?? ''}` },
+    { ...blocked, message: `${withBackupAge(why, blocked)}${none?.text ?? ''}` },
     { advice, about: { service: name, edit: editCommand('service', name), ...instance, ...(run && { run: `${name}/${run.run_id}` }) } },
   );
+}
+
+/** A status has only the time of a backup: its age would change in each plan. */
+function withBackupAge({ snapshot }: Why, { details, message, reason }: ServiceStatus['blocked'][number]): string {
+  const at = details?.['backup_at'];
+  if (reason === 'local_volume') return `${message}, and has no backup`;
+  return typeof at === 'string' ? message.replace(at, `${at}, ${age(snapshot.nowMs - (parseTimestamp(at) ?? 0))} ago`) : message;
 }
 
 /**

@@ -2,8 +2,8 @@
 // period; and whether a disconnected agent stops them in time.
 // Guarantees: counts from when this leader saw the loss. A new leader counts from the loss that is recorded on the node, so that the wait
 // does not restart; only this case depends on wall clocks. Services without a longer wait are not delayed.
-import { calledProtocolOf, drainOf, hasEveryPort, runOf } from '#model/defaults.ts';
-import type { Service } from '#model/generated.ts';
+import { calledProtocolOf, drainOf, hasEveryPort, resolveRun, runOf } from '#model/defaults.ts';
+import type { Assignment, Service } from '#model/generated.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { lostAtMs, type NodeView } from './node-health.ts';
 
@@ -15,10 +15,23 @@ export function heldUntilMs(
 ): number | undefined {
   const afterS = service?.disconnect?.replace_after_s;
   if (afterS === undefined || node.health !== 'failed' || !node.entry) return undefined;
-  const lost = (node.entry.record.conditions ?? []).find(({ type }) => type === 'node_lost');
-  const sinceMs = lostAtMs(node, snapshot) ?? (lost && parseTimestamp(lost.since));
-  const untilMs = (sinceMs ?? snapshot.nowMs) + 1000 * afterS;
+  const untilMs = lostSinceOf(node, snapshot) + 1000 * afterS;
   return untilMs > snapshot.nowMs ? untilMs : undefined;
+}
+
+/** When an absent node was lost (wall clock, ms). */
+export function lostSinceOf(node: NodeView, snapshot: { nowMs: number; monotonicMs: number }): number {
+  const lost = (node.entry?.record.conditions ?? []).find(({ type }) => type === 'node_lost');
+  return lostAtMs(node, snapshot) ?? (lost && parseTimestamp(lost.since)) ?? snapshot.nowMs;
+}
+
+/** An agent may need this long to notice that the store is silent. */
+const noticeS = 30;
+
+/** Seconds from the loss of its node until a working agent has stopped an instance. */
+export function stoppedAfterS({ drain_s: drainS, pre_stop: preStop, run, stop_after_s: stopS = Infinity }: Assignment): number {
+  const preStopS = preStop ? (preStop.timeout_s ?? 10) : 0;
+  return Math.max(stopS, noticeS) + (drainS ?? drainOf({})) + preStopS + (run ? resolveRun(run).stop_timeout_s : 0);
 }
 
 /**

@@ -11,7 +11,7 @@ import { parseTimestamp, timestamp } from '#model/time.ts';
 import { planAction, type PlanContext, replace } from '#plan/cluster/context.ts';
 import { isAbsent, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
 import { partsOf } from '#plan/cluster/services/instances.ts';
-import type { RecordWrite } from '#plan/cluster/state/actions.ts';
+import type { ClusterAction, RecordWrite } from '#plan/cluster/state/actions.ts';
 import { holdOn, runningUsers } from '#plan/volumes/holds.ts';
 import { desiredDisks } from '#plan/volumes/pools.ts';
 import { type Group, groupOf, obstacleOf } from './group.ts';
@@ -20,7 +20,7 @@ import { reserve, targetCheck } from './target.ts';
 import { transferOrders } from './transfer.ts';
 
 /** One move in one plan. */
-interface Step {
+export interface Step {
   context: PlanContext;
   entry: Entry<Move>;
   move: Move;
@@ -34,13 +34,17 @@ const stopLimitsMs = { troubled: 60_000, any: 600_000 };
 const startLimitMs = 120_000;
 
 /** Plans the next step of a move that has not ended, and returns its record after that step. */
-export function advanceMove(context: PlanContext, entry: Entry<Move>, others: readonly Move[]): Move {
+export function advanceMove(context: PlanContext, entry: Entry<Move>, others: readonly Move[], advance = advanceTransfer): Move {
   const step = { context, entry, move: entry.record, others };
-  const next = isBeforeSwitch(entry.record) ? transfer(step) : awaitStart(step);
+  const next = advance(step);
   if (hasEnded(next)) return next;
   const [retryAt] = limitsOf(next).filter((ms) => ms > context.snapshot.nowMs);
   context.blocked.push({ key: entry.key, ...explainMove(context.snapshot.tables, next), ...(retryAt !== undefined && { retryAt }) });
   return next;
+}
+
+function advanceTransfer(step: Step): Move {
+  return isBeforeSwitch(step.move) ? transfer(step) : awaitStart(step);
 }
 
 function limitsOf({ expected_stop_s: expectedS = 0, stopped_at: stoppedAt = '', switched_at: switchedAt = '' }: Move): number[] {
@@ -154,7 +158,7 @@ function switchOver(step: Step, { records }: Group): Move {
   return write(step, { ...move, phase: 'starting', switched_at: timestamp(nowMs) }, [...switched, ...lastSteps(step, 'commit')]);
 }
 
-function awaitStart(step: Step): Move {
+export function awaitStart(step: Step): Move {
   const { context, move } = step;
   const { nowMs, tables } = context.snapshot;
   const instances = (move.slots ?? []).flatMap(({ service, slot }) =>
@@ -167,7 +171,7 @@ function awaitStart(step: Step): Move {
   return write(step, { ...move, phase: 'done', ended_at: now, ...(isReady && instances.length > 0 && { ready_at: now }) });
 }
 
-function end(step: Step, phase: 'cancelled' | 'failed', problem: string): Move {
+export function end(step: Step, phase: 'cancelled' | 'failed', problem: string): Move {
   return write(step, { ...step.move, phase, problem, ended_at: timestamp(step.context.snapshot.nowMs) }, lastSteps(step, 'abort'));
 }
 
@@ -175,17 +179,17 @@ function lastSteps({ context, move }: Step, step: 'abort' | 'commit'): RecordWri
   return ordersOf(context.snapshot.tables, move).map((entry) => replace(entry, { ...entry.record, step }));
 }
 
-function orderWrite(context: PlanContext, order: VolumeOrder): RecordWrite[] {
+export function orderWrite(context: PlanContext, order: VolumeOrder): RecordWrite[] {
   const before = context.snapshot.tables.orders.get(order.node_id)?.get(order.order_id);
   if (!before) return [{ key: context.key('volume-order', order.node_id, order.order_id), record: order, expect: 0 }];
   return sameJson(before.record, order) ? [] : [replace(before, order)];
 }
 
 /** The record of the move guards each of its transactions, so that none follows a cancel. */
-function write({ context, entry, move }: Step, next: Move, writes: RecordWrite[] = []): Move {
+export function write({ context, entry, move }: Step, next: Move, writes: RecordWrite[] = [], guards: ClusterAction['guards'] = []): Move {
   const reason = explainMove(context.snapshot.tables, next).message;
   const guard = { key: entry.key, modRevision: entry.modRevision };
-  if (!sameJson(move, next)) planAction(context, 'move_advance', entry.key, reason, [replace(entry, next), ...writes]);
+  if (!sameJson(move, next)) planAction(context, 'move_advance', entry.key, reason, [replace(entry, next), ...writes], guards);
   else if (writes.length > 0) planAction(context, 'move_advance', entry.key, reason, writes, [guard]);
   return next;
 }

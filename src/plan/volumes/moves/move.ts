@@ -54,9 +54,15 @@ export function ownerOf({ move_id: id, service }: Move): string {
   return `move/${service}/${id}`;
 }
 
+/** A restore has an order for each of its parts. */
+export function orderIdOf({ move_id: id }: Move, part: number): string {
+  return part === 0 ? id : `${id}-${part}`;
+}
+
 /** Its orders, that of the source first. */
 export function ordersOf({ orders }: Tables, move: Move): Entry<VolumeOrder>[] {
-  const found = [...new Set([move.from ?? move.to, move.to])].flatMap((node) => orders.get(node)?.get(move.move_id) ?? []);
+  const ids = move.restore?.parts.map((_, at) => orderIdOf(move, at)) ?? [move.move_id];
+  const found = [...new Set([move.from ?? move.to, move.to])].flatMap((node) => ids.flatMap((id) => orders.get(node)?.get(id) ?? []));
   return found.filter(({ record }) => record.owner === ownerOf(move));
 }
 
@@ -104,6 +110,14 @@ export function explainMove(tables: Tables, move: Move): Explained {
   const view = { ...move, ...figuresOf(tables, move) };
   const { bytes, bytes_per_s, copied_bytes, expected_stop_s, from, phase = 'pending', problem, stop_s, to } = view;
   const about = { volume: slotName(move), from, to };
+  if (move.restore) {
+    const { as, held_revision: held, holds, revision, snapshot } = move.restore;
+    const own = { volume: about.volume, to, volumes: as === undefined ? undefined : move.volumes };
+    if (phase === 'done') return explain('restore_done', { ...own, from, backup_at: snapshot?.at, bytes });
+    if (phase === 'failed' || phase === 'cancelled') return explain('restore_failed', { ...own, problem });
+    const awaited = phase === 'starting' && holds && held !== undefined ? revision : undefined;
+    return explain('restoring', { ...own, phase, bytes, copied_bytes, problem, revision: awaited });
+  }
   if (phase === 'done') return explain('move_done', { ...about, bytes, stop_s });
   if (phase === 'failed' || phase === 'cancelled') return explain(`move_${phase}`, { ...about, problem });
   return explain('moving', { ...about, phase, bytes, copied_bytes, bytes_per_s, expected_stop_s, problem });

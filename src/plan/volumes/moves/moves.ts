@@ -9,6 +9,8 @@ import { planAction, type PlanContext, remove, replace } from '#plan/cluster/con
 import { advanceMove } from './advance.ts';
 import { drainData } from './drains.ts';
 import { explainMove, hasEnded, isBeforeSwitch, movesOf, ownerOf } from './move.ts';
+import { recoverData } from './recover.ts';
+import { advanceRestore } from './restore.ts';
 
 const keptMs = 86_400_000;
 
@@ -19,7 +21,8 @@ export function planMoves(context: PlanContext): void {
   for (const entry of movesOf(context.snapshot.tables)) {
     if (hasEnded(entry.record)) cleanUp(context, entry);
     else {
-      const next = advanceMove(context, entry, underWay);
+      const { restore } = entry.record;
+      const next = advanceMove(context, entry, underWay, restore && ((step) => advanceRestore(step, restore)));
       context.moves.underWay.push(entry.record);
       if (isBeforeSwitch(next)) underWay.push(next);
     }
@@ -27,6 +30,7 @@ export function planMoves(context: PlanContext): void {
   const advanced = underWay.length;
   for (const node of context.nodes.known)
     if (node.intent === 'draining' && node.health === 'alive' && !node.entry?.record.leave_data) drainData(context, node, underWay);
+    else if (node.health === 'failed') recoverData(context, node, underWay);
   context.moves.underWay.push(...underWay.slice(advanced));
   const owned = [...orders.values()].flatMap((row) => [...row.values()].filter(({ record }) => record.owner.startsWith('move/')));
   for (const entry of owned.sort((a, b) => (a.key < b.key ? -1 : 1))) closeOrder(context, entry);
@@ -38,7 +42,7 @@ function closeOrder(context: PlanContext, entry: Entry<VolumeOrder>): void {
   const [, service, id] = owner.split('/');
   const key = context.key('move', service || '-', id || '-');
   const move = moves.get(key)?.record;
-  if (step === 'commit' || step === 'abort' || step === 'delete') {
+  if (step === 'commit' || step === 'abort' || step === 'delete' || step === 'mark') {
     const state = statusOfStep(entry.record)?.state;
     if (state === 'done' || (state === 'failed' && step === 'delete'))
       planAction(context, 'order_close', entry.key, 'it has ended', [remove(entry)]);
@@ -71,7 +75,8 @@ function cleanUp(context: PlanContext, entry: Entry<Move>): void {
       { key: context.key('volume-order', from, order.order_id), record: order, expect: 0 },
     ]);
   }
-  // A drain remembers by it what not to try again.
-  const isNeeded = move.phase !== 'done' && context.nodes.get(from ?? '').intent === 'draining';
+  // A drain or a recovery remembers by it what not to try again.
+  const source = context.nodes.get(from ?? '');
+  const isNeeded = move.phase !== 'done' && (source.intent === 'draining' || (move.desired === 'cancelled' && source.state === 'failed'));
   if (!isNeeded && nowMs >= endedMs + keptMs) planAction(context, 'move_forget', key, 'it ended a day ago', [remove(entry)]);
 }

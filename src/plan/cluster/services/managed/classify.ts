@@ -54,6 +54,8 @@ export function classifyInstance(managed: ManagedService, view: InstanceView): C
 function staysWithFailedNode(managed: ManagedService, view: InstanceView): Classified {
   const { id: instance, node, record } = view;
   const about = { instance, node: node.id };
+  const wait = managed.context.moves.waits.get(slotName({ service: record.service, slot: record.slot ?? 0 }));
+  if (wait && !record.pinned) return blocked(view, wait);
   return blocked(view, record.pinned ? explain('pinned', about) : explain('local_volume', { ...about, volume: volumeOf(managed, view) }));
 }
 

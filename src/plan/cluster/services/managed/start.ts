@@ -260,6 +260,9 @@ function chooseNode(pass: Pass, slot: number, tie?: Tie): NodeUse | undefined {
 function whyNotThere(managed: ManagedService, request: PlacementRequest, tie: Tie | undefined): Explained | undefined {
   const node = managed.slotNodes?.get(request.slot);
   if (node !== undefined) return explain('node_unfit', { node, problem: lackOf(managed, node, request) });
+  const isFailed = tie !== undefined && managed.context.nodes.get(tie.node).health === 'failed';
+  const lost = isFailed ? managed.context.moves.waits.get(tie.volume ?? '') : undefined;
+  if (lost) return lost;
   return tie && explain('no_node', { ...tie, lacks: [lackOf(managed, tie.node, request)] });
 }
 

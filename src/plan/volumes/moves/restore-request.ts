@@ -1,0 +1,151 @@
+// Turns the request for a restore into a move, or says why there is none. Pure.
+// Guarantees: data leaves a lost node only with `is_source_off`, and only together with all volumes that its services use there. A restore
+// into a new volume takes no name that the cluster knows.
+import { dataVolumes, isMachineFile, runOfSlot } from '#model/defaults.ts';
+import type { Backup, Move, Service, Volume } from '#model/generated.ts';
+import { restoreCommand } from '#model/reasons/commands.ts';
+import { isImageVolume } from '#model/slot-volumes.ts';
+import { parseTimestamp } from '#model/time.ts';
+import { backupSettingsOf } from '#plan/backups/settings.ts';
+import type { PlanContext } from '#plan/cluster/context.ts';
+import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import type { SlotId } from '#plan/volumes/holds.ts';
+import { type Group, groupOf, type Obstacle, obstacleOf } from './group.ts';
+import { concerns, newMove, slotName } from './move.ts';
+import { bestTarget, nextRevisionOf, targetCheck } from './target.ts';
+
+export type Restore = NonNullable<Move['restore']>;
+export type RestorePart = Restore['parts'][number];
+
+export interface RestoreRequest extends SlotId, Pick<Restore, 'as' | 'at' | 'is_source_off' | 'revision'> {
+  trigger: 'operator' | 'recover';
+  to?: string;
+  snapshot?: string;
+  /** Default: the one that has the backup. */
+  target?: string;
+}
+
+const mostNamed = 5;
+const mostParts = 32;
+
+/** The backups of a slot. Those that another stack made under the name of its service are not its own. */
+export function backupOf({ backups, services }: ClusterTables, { service, slot }: SlotId): Backup | undefined {
+  const record = backups.get(service)?.get(String(slot))?.record;
+  return record?.stack === services.get(service)?.record.stack ? record : undefined;
+}
+
+/** The name of a volume after a restore with `as`. */
+export function newNameOf(as: string, source: string, sources: readonly string[]): string {
+  return sources.length === 1 ? as : `${as}${`/${source}`.replaceAll(/[^\w.-]+/g, '_')}`.slice(0, 255);
+}
+
+/** All that stops for a restore. Without a volume record, that is the slot alone. */
+export function groupOfRestore(tables: ClusterTables, slot: SlotId, from = ''): Group {
+  const alone = [{ service: slot.service, slot: slot.slot }];
+  return groupOf(tables, slot, from) ?? { node: from, slots: alone, volumes: [], records: [], assignments: [], jobs: [] };
+}
+
+/** `others`: the moves that are under way. */
+export function requestRestore(context: PlanContext, request: RestoreRequest, others: readonly Move[]): Move | Obstacle {
+  const { nonce, nowMs, tables } = context.snapshot;
+  const { as, at, revision, service, slot, trigger } = request;
+  const home = tables.volumes.get(service)?.get(String(slot))?.record.node_id;
+  // A deleted node may join again, and its copy must then be outdated.
+  const last = backupOf(tables, request)?.node_id;
+  const from = home ?? (last !== undefined && !tables.nodes.has(last) ? last : undefined);
+  const group = groupOfRestore(tables, request, from);
+  const rival = others.find((other) => group.slots.some((one) => concerns(other, one)));
+  if (rival)
+    return {
+      problem: `the move ${rival.move_id} of the same data is under way`,
+      advice: `wait for it, or cancel it: photoncloud-ctl volume move ${slotName(rival)} --cancel`,
+    };
+  const isAlive = from !== undefined && context.nodes.get(from).livenessRevision !== 0;
+  const preferred = request.to ?? (isAlive ? from : undefined);
+  const leaves = as === undefined && from !== undefined && preferred !== from;
+  if (leaves && !isAlive && !request.is_source_off)
+    return {
+      problem: `node ${from}, which has the data, does not report, and its instance may still run`,
+      advice: `make sure that the machine is off, and confirm that: ${restoreCommand(slotName(request))} --machine-is-off`,
+    };
+  const parts = partsOf(tables, request, leaves ? group.records.map(({ record }) => record) : []);
+  if ('problem' in parts) return parts;
+  const sources = parts.flatMap((part) => part.sources);
+  const volumes = as === undefined ? sources : sources.map((source) => newNameOf(as, source, sources));
+  const obstacle = as === undefined ? (leaves && home ? obstacleOf(tables, group, true) : undefined) : takenName(tables, volumes);
+  const to = obstacle ?? (preferred === from && from !== undefined ? from : chooseNode(context, { ...group, volumes }, preferred, others));
+  if (typeof to !== 'string') return to;
+  const record = tables.services.get(service)?.record;
+  const running = record && nextRevisionOf(tables, record)?.revision;
+  const restore: Restore = {
+    parts,
+    ...(at !== undefined && { at }),
+    ...(as !== undefined && { as }),
+    ...(revision !== undefined && { revision }),
+    ...(revision !== undefined && running !== undefined && running !== revision && { held_revision: running }),
+    ...(leaves && !isAlive && { is_source_off: true }),
+    // The node may have a new disk, on which the app must not serve for long.
+    ...(as === undefined && tables.meta?.record.restore?.confirmed === false && { holds: true }),
+  };
+  const replaced = as === undefined && { slots: [...group.slots], ...(from !== undefined && { from }) };
+  return newMove({ service, slot, to, trigger, restore, volumes, ...replaced }, nonce, nowMs);
+}
+
+/** The slot's own part, and one for each of these records with volumes that no earlier part has. */
+function partsOf(tables: ClusterTables, request: RestoreRequest, records: readonly Volume[]): RestorePart[] | Obstacle {
+  const parts: RestorePart[] = [];
+  for (const id of [request, ...records.map(({ service, slot }) => ({ service, slot: Number(slot) }))]) {
+    const isOwn = id === request;
+    const service = tables.services.get(id.service)?.record;
+    const all = service ? sourcesToRestore(tables, service, id.slot, id.service === request.service ? request.revision : undefined) : [];
+    const sources = all.filter((source) => !parts.some((part) => part.sources.includes(source)));
+    if (isOwn && sources.length === 0) return { problem: 'it has no volume with data', advice: 'give the service the volumes that it had' };
+    if (!service || sources.length === 0) continue;
+    const snapshot = isOwn ? request.snapshot : undefined;
+    const known = backupOf(tables, id)?.snapshots.find((one) => (snapshot ? snapshot.startsWith(one.id) : !isLater(one.at, request.at)));
+    const settings = backupSettingsOf(service, tables);
+    const target = request.target ?? known?.target ?? (isOwn || settings.schedule ? settings.target?.name : undefined);
+    if (target === undefined)
+      return {
+        problem: isOwn ? 'it has no target for backups' : `${slotName(id)} runs with it, and has no backup of ${sources[0]}`,
+        advice: isOwn ? 'add the target that has its backups' : `to do without that data: photoncloud-ctl volume release ${slotName(id)}`,
+      };
+    // The age of this snapshot is what allowed the recovery.
+    const chosen = request.trigger === 'recover' ? known?.id : snapshot;
+    parts.push({ service: id.service, slot: id.slot, sources, target, ...(chosen !== undefined && { snapshot: chosen }) });
+  }
+  return parts.length > mostParts ? { problem: `it needs more than ${mostParts} backups`, advice: 'share fewer volumes' } : parts;
+}
+
+function isLater(time: string, limit: string | undefined): boolean {
+  return limit !== undefined && (parseTimestamp(time) ?? 0) > (parseTimestamp(limit) ?? 0);
+}
+
+/** The volumes with data that the slot uses after the restore. */
+function sourcesToRestore(tables: ClusterTables, service: Service, slot: number, revision: string | undefined): string[] {
+  const { run } = tables.revisions.get(service.name)?.get(revision ?? '')?.record.spec ?? service;
+  const recorded = tables.volumes.get(service.name)?.get(String(slot))?.record.sources ?? [];
+  const ofImage = [...recorded, ...(backupOf(tables, { service: service.name, slot })?.sources ?? [])].filter((name) =>
+    isImageVolume(name, { run, slot }),
+  );
+  const named = dataVolumes(runOfSlot(run, slot)).map(({ source }) => source);
+  return [...new Set([...named, ...ofImage])].filter((source) => !isMachineFile(source));
+}
+
+function takenName({ nodes, services, volumes }: ClusterTables, names: readonly string[]): Obstacle | undefined {
+  const known = new Set([
+    ...[...nodes.values()].flatMap(({ record }) => record.volumes ?? []),
+    ...[...volumes.values()].flatMap((row) => [...row.values()].flatMap(({ record }) => record.sources)),
+    ...[...services.values()].flatMap(({ record }) => (record.run?.volumes ?? []).map(({ source }) => source)),
+  ]);
+  const taken = names.find((name) => known.has(name));
+  return taken === undefined ? undefined : { problem: `the volume ${taken} exists, or a service uses it`, advice: 'choose another name' };
+}
+
+function chooseNode(context: PlanContext, group: Group, preferred: string | undefined, others: readonly Move[]): string | Obstacle {
+  const check = targetCheck(context, group, others);
+  const ids = preferred === undefined ? context.nodes.known.flatMap(({ id }) => (id === group.node ? [] : id)) : [preferred];
+  const fitting = ids.filter((id) => check(id) === undefined);
+  const lacks = ids.slice(0, mostNamed).map(check).join('; ') || 'the cluster has no other';
+  return bestTarget(context, group, fitting) ?? { problem: `no node can take it: ${lacks}`, advice: 'make room on a node, or add one' };
+}

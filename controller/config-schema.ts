@@ -31,6 +31,8 @@ export const schema = {
         keep: { type: 'integer', minimum: 1, maximum: 3650 },
         // A line of `sh`, with the file as $1.
         copy_command: { type: 'string', minLength: 1 },
+        // The name of a target for backups.
+        target: { type: 'string', pattern: '^[a-z0-9]([a-z0-9-]*[a-z0-9])?$', maxLength: 63 },
       },
     },
     election: {

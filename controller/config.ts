@@ -19,7 +19,7 @@ export interface ControllerSettings {
     names: string[];
     leaf_days: number;
   };
-  backup?: { keep?: number; copy_command?: string };
+  backup?: { keep?: number; copy_command?: string; target?: string };
   election: { lease_s: number };
   health: HealthSection;
   log: LogSection;

@@ -93,7 +93,7 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
     unhealthy: () => undefined,
     unready: () => controller.unready(),
   });
-  const backups = api && backUpDaily(settings, { api, authorities, controller, log });
+  const backups = api && backUpDaily(settings, { api, authorities, controller, log, store });
   const ofAlerts = { lead: () => controller.lead(), inspect: () => inspector.state(), send: sendAlert };
   const alerts = new Alerts({ ...ports, ...ofAlerts, clusterId: cluster.cluster_id, vault: api?.vault });
   continueAfterExceptions(log);
@@ -124,9 +124,9 @@ function networkOf({ api, cluster }: ControllerSettings, { store, endpoints }: P
 
 function backUpDaily(
   settings: ControllerSettings,
-  { api, authorities, controller, log }: { api: Api; authorities: CaDirectory; controller: Controller; log: Log },
+  { api, authorities, controller, log, store }: Pick<ApiParts, 'store'> & { api: Api; authorities: CaDirectory; controller: Controller; log: Log },
 ): { close(): void } | undefined {
-  const steps = backupStepsOf(settings);
+  const steps = backupStepsOf(settings, { store, log, vault: api.vault });
   if (!steps) return undefined;
   return startBackups({
     ...steps,

@@ -1,4 +1,4 @@
-// Writes a backup of the cluster each day, keeps the last ones, and lets the operator's command copy the newest one elsewhere.
+// Writes a backup of the cluster each day, keeps the last ones, and copies the newest one to a target, or by the operator's command.
 // Guarantees: a store that this controller does not trust replaces no backup. A failed step is repeated with the next check.
 import { join } from 'node:path';
 import { PhotonError } from '#model/errors.ts';
@@ -10,9 +10,11 @@ import { readBackupKeys } from '#pki/ca/recovery-file.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import { type Backup, type BackupBasis, backupName, backupsIn, isBackupDue, surplusBackups } from '#plan/recovery/backups.ts';
 import { keysInUse } from '#plan/secrets/master-keys.ts';
-import type { Clock, Files, Log } from '#platform/ports.ts';
+import type { Clock, Files, Log, Store } from '#platform/ports.ts';
 import { findBeside, runProgram } from '#platform/system/exec.ts';
 import { makeDirectory } from '#platform/system/files.ts';
+import { sendClusterBackup } from '#store/secrets/cluster-backups.ts';
+import type { Vault } from '#store/secrets/vault.ts';
 import type { ControllerSettings } from '#controller/config.ts';
 
 type Status = NonNullable<Controller['backup']>;
@@ -111,9 +113,9 @@ export function basisIn(
 }
 
 /** Undefined without a CA or a state directory. Another process writes the file, so that the controller needs no memory for it. */
-export function backupStepsOf({ api, backup = {}, cluster, state_dir: stateDir }: ControllerSettings): BackupSteps | undefined {
+export function backupStepsOf({ api, backup = {}, cluster, state_dir: stateDir }: ControllerSettings, { log, ...ports }: { store: Store; vault: Vault; log: Log }): BackupSteps | undefined {
   if (!api || stateDir === undefined) return undefined;
-  const { copy_command: command, keep = 7 } = backup;
+  const { copy_command: command, keep = 7, target } = backup;
   const dir = join(stateDir, 'backups');
   const flags = Object.entries({
     '--config': '/dev/null',
@@ -124,6 +126,11 @@ export function backupStepsOf({ api, backup = {}, cluster, state_dir: stateDir }
     '--passphrase-file': api.passphrase_file,
   }).flatMap(([flag, value]) => (value === undefined ? [] : [flag, value]));
   const env = { HOME: stateDir, XDG_STATE_HOME: stateDir };
+  const onKept = (err: unknown): void => log.warn({ err, target }, 'could not delete old backups of the cluster in the target');
+  const copy: BackupSteps['write'] = async (file, signal) => {
+    if (command !== undefined) await runProgram('sh', ['-c', command, 'copy_command', file], { env, signal });
+    if (target !== undefined) await sendClusterBackup({ ...ports, clusterId: cluster.cluster_id, target, signal, daily: { keep, onKept } }, file);
+  };
   return {
     dir,
     keep,
@@ -135,6 +142,6 @@ export function backupStepsOf({ api, backup = {}, cluster, state_dir: stateDir }
       makeDirectory(dir);
       return runProgram(process.execPath, [ctl, 'cluster', 'backup', file, ...flags], { env, signal });
     },
-    ...(command !== undefined && { copy: (file, signal) => runProgram('sh', ['-c', command, 'copy_command', file], { env, signal }) }),
+    ...((command ?? target) !== undefined && { copy }),
   };
 }

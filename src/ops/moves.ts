@@ -90,13 +90,13 @@ export async function moveVolume(context: OpContext, input: { name: string; to: 
 }
 
 /** Writes the record of a new move. Throws `invalid_argument`. */
-async function createMove(context: OpContext, request: Parameters<typeof newMove>[0]): Promise<MoveStarted> {
+export async function createMove(context: OpContext, request: Parameters<typeof newMove>[0]): Promise<MoveStarted> {
   const move = validated('move', newMove(request, context.random.hex(8), context.clock.now()));
   const write = { key: keyOf(context.clusterId, 'move', move.service, move.move_id), expect: 0, value: encodeRecord(move) };
   return startedOf(move, true, await commitAudited(context, { writes: [write] }, [changeOf(context, write, undefined)]));
 }
 
-function startedOf(move: Move, changed: boolean, revision: number): MoveStarted {
+export function startedOf(move: Move, changed: boolean, revision: number): MoveStarted {
   return { kind: 'move', id: `${move.service}/${move.move_id}`, changed, mod_revision: revision, move };
 }
 
@@ -124,7 +124,9 @@ function recordNamed(tables: ClusterTables, name: string): Volume {
  */
 export async function cancelMove(context: OpContext, { name }: { name: string }): Promise<Changed> {
   const { tables } = (await readSnapshot(context)).snapshot;
-  const slots = recordsNamed(tables, name).map(({ service, slot }) => ({ service, slot: Number(slot) }));
+  // The slot of a restore may have no volume record.
+  const restoring = movesOf(tables).flatMap(({ record }) => (record.restore && !hasEnded(record) && slotName(record) === name ? record : []));
+  const slots = restoring.length > 0 ? restoring : recordsNamed(tables, name).map(({ service, slot }) => ({ service, slot: Number(slot) }));
   const moves = movesOf(tables).flatMap(({ record }) => (slots.some((slot) => concerns(record, slot)) ? record : []));
   if (moves.filter(isBeforeSwitch).length > 1)
     throw new PhotonError('invalid_argument', `several moves of ${name} are under way`, { expected: 'SERVICE/SLOT' });
@@ -155,7 +157,8 @@ export function movePrefixes({ clusterId }: OpContext): string[] {
 }
 
 /** Waits until the move `SERVICE/MOVE_ID` has ended; without `timeoutMs`, for any time. The outcome is `done` only if the data has moved. */
-export function waitMove(context: OpContext, { move, timeoutMs = forEverMs }: { move: string; timeoutMs?: number | undefined }): Wait {
+export function waitMove(context: OpContext, input: { move: string; timeoutMs?: number | undefined; untilSwitched?: boolean }): Wait {
+  const { move, timeoutMs = forEverMs, untilSwitched } = input;
   const [service = '', id = ''] = parseWholeIds('move', move);
   const watched = movePrefixes(context);
   const read = tableReader(context.clusterId, watched);
@@ -164,6 +167,7 @@ export function waitMove(context: OpContext, { move, timeoutMs = forEverMs }: { 
     const record = tables.moves.get(keyOf(context.clusterId, 'move', service, id))?.record;
     if (!record) return { state: 'failed', text: 'the record of its move is deleted or invalid' };
     const { details, message: text, reason } = explainMove(tables, record);
+    if (untilSwitched && record.phase === 'starting') return { state: 'done', text };
     if (!hasEnded(record)) return { state: 'waiting', text, share: shareOf([viewMove(tables, record)]) };
     return record.phase === 'done' ? { state: 'done', text } : { state: 'failed', text, advice: adviceOn(reason, {}, details) };
   };

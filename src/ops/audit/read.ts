@@ -46,14 +46,14 @@ export async function listAudit(context: OpContext, filter: AuditFilter): Promis
 }
 
 /** A day, a time, or a duration before now. */
-function timeOf(text: string, nowMs: number): number {
+export function timeOf(text: string, nowMs: number, where = '--since'): number {
   const time = parseTimestamp(text) ?? parseTimestamp(`${text}T00:00:00Z`);
   if (time !== undefined) return time;
   try {
-    return nowMs - parseDuration(text, '--since');
+    return nowMs - parseDuration(text, where);
   } catch (cause) {
     throw new PhotonError('invalid_argument', `${JSON.stringify(text)} is neither a time nor a duration`, {
-      where: '--since',
+      where,
       expected: 'such as 2026-12-01T08:00:00Z or 1h',
       cause,
     });

@@ -30,7 +30,7 @@ export interface ListedBackups extends Backup, BackupAges {
 }
 
 /** Parses `SERVICE` or `SERVICE/SLOT`, also with the short name of a service. */
-async function slotsNamed(context: OpContext, text: string): Promise<{ service: string; slot?: string }> {
+export async function slotsNamed(context: OpContext, text: string): Promise<{ service: string; slot?: string }> {
   const [name = '', slot] = parseIds('backup', text);
   return { service: await completeName(context, { name }), ...(slot !== undefined && { slot }) };
 }

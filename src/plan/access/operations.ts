@@ -54,6 +54,7 @@ export const operationRules = {
   removeBackupTarget: { role: 'operator', changes: true },
   listBackups: { role: 'viewer', forStacks: true },
   readBackupAccess: { role: 'operator', isSecret: true },
+  restoreBackup: { role: 'operator', changes: true },
   runBackup: { role: 'deployer', forStacks: true, changes: true },
   waitBackup: { role: 'viewer', forStacks: true },
 

@@ -4,8 +4,13 @@ import { PhotonError } from '#model/errors.ts';
 import type { BackupRepository } from '#model/generated.ts';
 import type { Vault } from './vault.ts';
 
-/** Throws `not_found` without the keys of the target, and as `Vault.value`. */
+/** Throws as `targetKeysOf`. */
 export async function openRepository(vault: Vault, { path, target }: BackupRepository): Promise<TargetKeys & { password: string }> {
+  return { ...(await targetKeysOf(vault, target)), password: await vault.repositoryPassword(path) };
+}
+
+/** Throws `not_found` without the keys of the target, and as `Vault.value`. */
+export async function targetKeysOf(vault: Vault, target: string): Promise<TargetKeys> {
   const id = targetSecret(target);
   const version = await vault.current(id);
   if (version === undefined)
@@ -13,5 +18,5 @@ export async function openRepository(vault: Vault, { path, target }: BackupRepos
       where: `backup-target/${target}`,
       next: `Add it again: photoncloud-ctl backup target add ${target}`,
     });
-  return { ...(JSON.parse(String(await vault.value({ ...id, version }))) as TargetKeys), password: await vault.repositoryPassword(path) };
+  return JSON.parse(String(await vault.value({ ...id, version }))) as TargetKeys;
 }

@@ -10,6 +10,7 @@ import { ageOf } from '#cli/output/columns.ts';
 import { printResult } from '#cli/output/result.ts';
 import { paint, renderTable, visible } from '#cli/output/table.ts';
 import { showWait } from '#cli/output/wait.ts';
+import { addRestoreCommand } from './restore.ts';
 import { addTargetCommands } from './target.ts';
 
 export function addBackupCommands(program: Command, action: Action, stdin: () => Promise<Uint8Array>): void {
@@ -23,6 +24,7 @@ export function addBackupCommands(program: Command, action: Action, stdin: () =>
     .command('verify <service> [id]')
     .description('restore a backup to a scratch volume and check it; by default the newest one')
     .action(action((context, slots, snapshot) => run(context, { slots, snapshot, task: 'verify' })));
+  addRestoreCommand(group, action);
   group
     .command('list [service]')
     .description('list the slots that have backups, or the backups of one service')

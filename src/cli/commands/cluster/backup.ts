@@ -4,6 +4,7 @@ import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { Controller, Node } from '#model/generated.ts';
 import { installPaths, unitPrograms } from '#model/installation.ts';
 import { timestamp } from '#model/time.ts';
+import { readValid } from '#ops/records/change.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 import { loadAuthorities } from '#pki/ca/authority.ts';
 import { MasterKeyFiles, writeMasterKey } from '#pki/ca/master-keys.ts';
@@ -15,6 +16,8 @@ import { readTable } from '#platform/config.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
 import { Summing } from '#store/copy.ts';
+import { sendClusterBackup } from '#store/secrets/cluster-backups.ts';
+import { Vault } from '#store/secrets/vault.ts';
 import { readMasterKeys } from '#store/secrets/rotation.ts';
 import { verifiedNodes } from '#cli/commands/control-plane/machines.ts';
 import { asAdministrator } from '#cli/commands/store/admin.ts';
@@ -35,14 +38,20 @@ export interface CaPlace {
   env: Environment;
 }
 
-export async function backUp(context: DirectContext, named: string | undefined, place: CaPlace): Promise<number> {
-  const file = named ?? backupName(context.clusterId, context.clock.now());
-  await (place.ca ? writeBackup(context, file, place.ca) : fetchBackup(context, file, place));
-  printResult(context, { file }, () => context.terminal.out(`wrote ${file}: the store and the keys, encrypted for the recovery key\n`));
+export async function backUp(context: DirectContext, asked: { file: string | undefined; target: string | undefined }, place: CaPlace): Promise<number> {
+  const { file = backupName(context.clusterId, context.clock.now()), target } = asked;
+  const command = await (place.ca ? writeBackup(context, file, place.ca, target) : fetchBackup(context, file, place, target));
+  printResult(context, { file, ...(command !== undefined && { target, read_command: command }) }, () => {
+    context.terminal.out(`wrote ${file}: the store and the keys, encrypted for the recovery key
+`);
+    if (command !== undefined) context.terminal.out(`saved it in the target ${target}. To read it without the cluster: ${command} >${file}
+`);
+  });
   return exitCodes.done;
 }
 
-async function writeBackup(context: DirectContext, file: string, ca: CaSource): Promise<void> {
+/** With a target, returns the command that reads the file there. */
+async function writeBackup(context: DirectContext, file: string, ca: CaSource, target?: string): Promise<string | undefined> {
   const generations = await loadAuthorities(ca.dir, ca.passphrase);
   const keys = await readBackupKeys(ca.dir);
   if (!keys)
@@ -63,16 +72,21 @@ async function writeBackup(context: DirectContext, file: string, ca: CaSource): 
     })),
     ...(settings && { settings }),
   };
-  await asAdministrator(context, ca, async ({ admin }) => {
+  return asAdministrator(context, ca, async ({ admin }) => {
     if (!admin)
       throw new PhotonError('store_unreachable', 'the store does not answer, or accepts no certificate of this CA', {
         where: context.endpoints.join(', '),
         next: 'Run photoncloud-ctl doctor store',
       });
+    if (target !== undefined) await readValid(admin, 'backup-target', [target]);
     await readStore(admin.connection, async (facts, items) => {
       const whole = { photoncloud_backup: facts.photoncloud_export, ...head, master_keys: await masterKeysAt(admin, ca, facts.revision) };
       return writeBackupFile(file, keys, whole, exportLines(facts, items, new Summing()));
     });
+    if (target === undefined) return undefined;
+    const files = new MasterKeyFiles(ca.dir, ca.passphrase);
+    const vault = new Vault({ ...admin, keys: { find: (id) => files.read(id), current: () => Promise.reject(new Error('it only reads')) } });
+    return sendClusterBackup({ ...admin, vault, target }, file);
   });
 }
 
@@ -100,7 +114,7 @@ async function controllerNodes(context: DirectContext): Promise<[Node, ...Node[]
   });
 }
 
-async function fetchBackup(context: DirectContext, file: string, { env, sshUser }: CaPlace): Promise<void> {
+async function fetchBackup(context: DirectContext, file: string, { env, sshUser }: CaPlace, target?: string): Promise<string | undefined> {
   const [node] = await controllerNodes(context);
   const shell = await openNodeShell({ ...context, env }, node, sshUser);
   try {
@@ -114,11 +128,13 @@ async function fetchBackup(context: DirectContext, file: string, { env, sshUser 
       context.endpoints.join(),
       '--ca-dir',
       installPaths.ca,
+      ...(target === undefined ? [] : ['--target', target]),
     ];
     const output = await shell.run(`set -e; dir=$(mktemp -d); trap 'rm -r "$dir"' EXIT
-      photoncloud-ctl cluster backup "$dir/backup" ${flags.map(quote).join(' ')} >/dev/null; echo; base64 -w0 "$dir/backup"`);
+      photoncloud-ctl cluster backup "$dir/backup" ${flags.map(quote).join(' ')} -o json; echo; base64 -w0 "$dir/backup"`);
     // A login script may print lines first.
     await writeWhole(file, [Buffer.from(output.slice(output.lastIndexOf('\n') + 1), 'base64')]);
+    return /"read_command": *"([ -~]+)"/.exec(output)?.[1];
   } finally {
     await shell.close();
   }

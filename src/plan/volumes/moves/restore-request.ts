@@ -8,21 +8,27 @@ import { isImageVolume } from '#model/slot-volumes.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
+import { requestedIn } from '#plan/cluster/services/requested-revision.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import type { SlotId } from '#plan/volumes/holds.ts';
 import { type Group, groupOf, type Obstacle, obstacleOf } from './group.ts';
 import { concerns, newMove, slotName } from './move.ts';
-import { bestTarget, nextRevisionOf, targetCheck } from './target.ts';
+import { bestTarget, targetCheck } from './target.ts';
 
 export type Restore = NonNullable<Move['restore']>;
 export type RestorePart = Restore['parts'][number];
 
-export interface RestoreRequest extends SlotId, Pick<Restore, 'as' | 'at' | 'is_source_off' | 'revision'> {
+export interface RestoreRequest extends SlotId {
   trigger: 'operator' | 'recover';
-  to?: string;
-  snapshot?: string;
+  to?: string | undefined;
+  snapshot?: string | undefined;
   /** Default: the one that has the backup. */
-  target?: string;
+  target?: string | undefined;
+  /** These as in the record. */
+  as?: string | undefined;
+  at?: string | undefined;
+  revision?: string | undefined;
+  is_source_off?: boolean | undefined;
 }
 
 const mostNamed = 5;
@@ -76,7 +82,7 @@ export function requestRestore(context: PlanContext, request: RestoreRequest, ot
   const to = obstacle ?? (preferred === from && from !== undefined ? from : chooseNode(context, { ...group, volumes }, preferred, others));
   if (typeof to !== 'string') return to;
   const record = tables.services.get(service)?.record;
-  const running = record && nextRevisionOf(tables, record)?.revision;
+  const running = record && requestedIn(tables, record);
   const restore: Restore = {
     parts,
     ...(at !== undefined && { at }),

@@ -13,6 +13,7 @@ import { repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
 import { absent, replace } from '#plan/cluster/context.ts';
 import { isAbsent, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
 import { startWait } from '#plan/cluster/services/grants.ts';
+import { requestedIn } from '#plan/cluster/services/requested-revision.ts';
 import type { RecordWrite } from '#plan/cluster/state/actions.ts';
 import { runningUsers } from '#plan/volumes/holds.ts';
 import { mostSources } from '#plan/volumes/placement.ts';
@@ -170,7 +171,7 @@ function release(step: Step, { holds: _holds, ...restore }: Restore, isCommitted
   const { nowMs, tables } = context.snapshot;
   if (!isCommitted) return context.nodes.get(move.to).entry ? move : abandon(step);
   const service = tables.services.get(move.service)?.record;
-  const isHeld = restore.held_revision !== undefined && service && nextRevisionOf(tables, service)?.revision === restore.held_revision;
+  const isHeld = restore.held_revision !== undefined && service && requestedIn(tables, service) === restore.held_revision;
   return isHeld ? move : write(step, { ...move, switched_at: timestamp(nowMs), restore });
 }
 

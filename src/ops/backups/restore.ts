@@ -1,0 +1,98 @@
+// Starts the restore of a backup, which the controller carries out as a move.
+// Guarantees: it never changes the service. With `toRevision`, the caller does that once all moves have switched, so a restore that fails or
+// is cancelled leaves the revision as it is.
+import { PhotonError } from '#model/errors.ts';
+import type { Move, Service } from '#model/generated.ts';
+import { timestamp } from '#model/time.ts';
+import { timeOf } from '#ops/audit/read.ts';
+import type { OpContext } from '#ops/context.ts';
+import { createMove, type MoveStarted, startedOf } from '#ops/moves.ts';
+import { readValid, validated } from '#ops/records/change.ts';
+import { readSnapshot } from '#ops/records/snapshot.ts';
+import { undoTarget } from '#ops/rollouts.ts';
+import { createContext } from '#plan/cluster/context.ts';
+import { recordedRevisions } from '#plan/cluster/services/requested-revision.ts';
+import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/moves/move.ts';
+import { requestRestore, type RestoreRequest } from '#plan/volumes/moves/restore-request.ts';
+import { slotsNamed } from './backups.ts';
+
+export interface RestoreInput {
+  /** `SERVICE` or `SERVICE/SLOT`. */
+  slots: string;
+  /** Default: the newest backup in the repository. */
+  snapshot?: string | undefined;
+  /** A time, a day, or a duration before now. */
+  at?: string | undefined;
+  /** Default: the target that has the backup. */
+  target?: string | undefined;
+  /** Default: the node with the data; if that is lost, another one. */
+  to?: string | undefined;
+  /** A new volume gets the data, and nothing stops. */
+  as?: string | undefined;
+  /** The slots stay stopped until `undoRollout` to this revision. */
+  toRevision?: string | undefined;
+  /** The caller confirms that the machine of a lost node is off. */
+  isMachineOff?: boolean | undefined;
+}
+
+export interface RestoreStarted {
+  service: string;
+  moves: MoveStarted[];
+  /** The id of `toRevision`. */
+  revision?: string;
+}
+
+/** If the same restore is under way, changes nothing. Throws `not_found`, `invalid_argument`, and `unsupported` with what to do. */
+export async function restoreBackup(context: OpContext, input: RestoreInput): Promise<RestoreStarted> {
+  const { as, snapshot: id, target, to, toRevision } = input;
+  if ((id !== undefined && input.at !== undefined) || (toRevision !== undefined && (id ?? as) !== undefined))
+    throw new PhotonError('invalid_argument', 'an id excludes --at; --to-revision excludes an id and --as');
+  const at = input.at === undefined ? undefined : timestamp(timeOf(input.at, context.clock.now(), '--at'));
+  const { service: name, slot: named } = await slotsNamed(context, input.slots);
+  if (to !== undefined) await readValid(context, 'node', [to]);
+  if (target !== undefined) await readValid(context, 'backup-target', [target]);
+  const { snapshot } = await readSnapshot(context);
+  const { tables } = snapshot;
+  const service = tables.services.get(name)?.record;
+  if (!service?.run || service.kind === 'job')
+    throw new PhotonError('not_found', 'there is no such service with run, and a restore needs its image and its volumes', {
+      where: `service/${name}`,
+      next: 'Apply it first. With replicas: 0, it does not start before the restore',
+    });
+  const revision = toRevision === undefined ? undefined : undoTarget(service, recordedRevisions(tables, name), undefined, toRevision).revision;
+  const common = { as, at, revision, snapshot: id?.slice(0, 8), target, to, is_source_off: input.isMachineOff };
+  const underWay = movesOf(tables).flatMap(({ record }) => (hasEnded(record) ? [] : record));
+  const [planning, moves] = [createContext(snapshot), [] as Move[]];
+  for (const slot of slotsOf(tables, service, named, revision !== undefined)) {
+    const request: RestoreRequest = { ...common, service: name, slot, trigger: 'operator' };
+    // Slots may share their volumes.
+    if (moves.some((move) => concerns(move, request))) continue;
+    const move = underWay.find((one) => isSame(one, request)) ?? requestRestore(planning, request, underWay);
+    if ('advice' in move)
+      throw new PhotonError('unsupported', `can't restore ${slotName(request)}: ${move.problem}`, {
+        next: move.advice.replace(/^./, (first) => first.toUpperCase()),
+      });
+    moves.push(underWay.includes(move) ? move : validated('move', move));
+  }
+  const started: MoveStarted[] = [];
+  for (const move of moves) started.push(underWay.includes(move) ? startedOf(move, false, snapshot.revision) : await createMove(context, move));
+  return { service: name, moves: started, ...(revision !== undefined && { revision }) };
+}
+
+/** `areAll`: a previous revision must find no slot with newer data. */
+function slotsOf({ backups, volumes }: ClusterTables, { name }: Service, named: string | undefined, areAll: boolean): number[] {
+  const known = [...((volumes.get(name) ?? backups.get(name))?.keys() ?? [])].map(Number).sort((a, b) => a - b);
+  if (named !== undefined && !(areAll && known.some((slot) => slot !== Number(named)))) return [Number(named)];
+  if (named === undefined && (areAll || known.length <= 1)) return known.length > 0 ? known : [0];
+  throw new PhotonError('invalid_argument', `${name} has data in the slots ${known.join(', ')}`, {
+    expected: areAll ? `${name}, because --to-revision restores all slots` : `SERVICE/SLOT, such as ${name}/${known[0]}`,
+  });
+}
+
+function isSame({ desired, restore, service, slot, to }: Move, request: RestoreRequest): boolean {
+  if (!restore || desired === 'cancelled' || service !== request.service || slot !== request.slot || (request.to ?? to) !== to) return false;
+  const [{ snapshot, target } = {}] = restore.parts;
+  const isSameBackup = snapshot === request.snapshot && restore.at === request.at && (request.target ?? target) === target;
+  return isSameBackup && restore.as === request.as && restore.revision === request.revision;
+}

@@ -1,0 +1,46 @@
+import assert from 'node:assert/strict';
+import { keyOf } from '#model/keys.ts';
+import { putAs } from '#ops/testing/context.ts';
+import type { Tour } from '#ops/testing/tour.ts';
+
+const at = '2026-12-01T00:00:00Z';
+
+export const tour: Tour = async (ops, context) => {
+  for (const [index, id] of ['n1', 'n2', 'lost'].entries()) {
+    await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: `10.0.0.${index + 1}`, api_port: 9102 });
+    const liveness = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: id, boot_id: 'boot', version: '1' };
+    if (id !== 'lost') await putAs(context, keyOf('demo', 'liveness', id), liveness);
+  }
+  const run = { image: 'db:1', volumes: [{ source: 'data', target: '/data' }] };
+  await putAs(context, keyOf('demo', 'service', 'db'), { name: 'db', ports: {}, protocol: 'tcp', run });
+  for (const [slot, node] of ['n1', 'lost'].entries())
+    await putAs(context, keyOf('demo', 'volume', 'db', `${slot}`), { service: 'db', slot: `${slot}`, node_id: node, sources: ['data'], created_at: at });
+  await assert.rejects(ops.restoreBackup(context, { slots: 'db/0' }), /has no target/);
+  await putAs(context, keyOf('demo', 'backup-target', 'far'), { name: 'far', storage: { type: 'directory', location: '/far' }, created_at: at });
+
+  const before = await context.store.list('');
+  for (const [wrong, why] of [
+    [{ slots: 'deleted' }, /no such service/],
+    [{ slots: 'db' }, /has data in the slots 0, 1/],
+    [{ at: 'noon' }, /neither a time nor a duration/],
+    [{ at, snapshot: '4bba301e' }, /excludes/],
+    [{ snapshot: 'latest' }, /snapshot/],
+    [{ as: 'data' }, /the volume data exists/],
+    [{ as: '/etc' }, /\bas\b/],
+    [{ to: 'n3' }, /n3/],
+    [{ toRevision: '7' }, /has no revision/],
+    [{ slots: 'db/1' }, /its instance may still run/],
+    [{ slots: 'db/1', to: 'n1', isMachineOff: true }, /n1 uses a volume data of its own/],
+  ] as const)
+    await assert.rejects(ops.restoreBackup(context, { slots: 'db/0', ...wrong }), why);
+  assert.deepEqual(await context.store.list(''), before);
+
+  const [first] = (await ops.restoreBackup(context, { slots: 'db/0', at })).moves;
+  assert.deepEqual([first?.move.from, first?.move.to, first?.move.volumes], ['n1', 'n1', ['data']]);
+  const [again] = (await ops.restoreBackup(context, { slots: 'db/0', at })).moves;
+  assert.deepEqual([again?.id, again?.changed], [first?.id, false]);
+  await assert.rejects(ops.restoreBackup(context, { slots: 'db/0' }), /is under way/);
+  const [lost] = (await ops.restoreBackup(context, { slots: 'db/1', isMachineOff: true })).moves;
+  assert.deepEqual([lost?.move.to, lost?.move.restore?.is_source_off], ['n2', true]);
+  assert.equal((await ops.cancelMove(context, { name: 'db/1' })).id, lost?.id);
+};

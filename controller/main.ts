@@ -124,7 +124,13 @@ function networkOf({ api, cluster }: ControllerSettings, { store, endpoints }: P
 
 function backUpDaily(
   settings: ControllerSettings,
-  { api, authorities, controller, log, store }: Pick<ApiParts, 'store'> & { api: Api; authorities: CaDirectory; controller: Controller; log: Log },
+  {
+    api,
+    authorities,
+    controller,
+    log,
+    store,
+  }: Pick<ApiParts, 'store'> & { api: Api; authorities: CaDirectory; controller: Controller; log: Log },
 ): { close(): void } | undefined {
   const steps = backupStepsOf(settings, { store, log, vault: api.vault });
   if (!steps) return undefined;

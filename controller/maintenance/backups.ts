@@ -113,7 +113,10 @@ export function basisIn(
 }
 
 /** Undefined without a CA or a state directory. Another process writes the file, so that the controller needs no memory for it. */
-export function backupStepsOf({ api, backup = {}, cluster, state_dir: stateDir }: ControllerSettings, { log, ...ports }: { store: Store; vault: Vault; log: Log }): BackupSteps | undefined {
+export function backupStepsOf(
+  { api, backup = {}, cluster, state_dir: stateDir }: ControllerSettings,
+  { log, ...ports }: { store: Store; vault: Vault; log: Log },
+): BackupSteps | undefined {
   if (!api || stateDir === undefined) return undefined;
   const { copy_command: command, keep = 7, target } = backup;
   const dir = join(stateDir, 'backups');
@@ -129,7 +132,8 @@ export function backupStepsOf({ api, backup = {}, cluster, state_dir: stateDir }
   const onKept = (err: unknown): void => log.warn({ err, target }, 'could not delete old backups of the cluster in the target');
   const copy: BackupSteps['write'] = async (file, signal) => {
     if (command !== undefined) await runProgram('sh', ['-c', command, 'copy_command', file], { env, signal });
-    if (target !== undefined) await sendClusterBackup({ ...ports, clusterId: cluster.cluster_id, target, signal, daily: { keep, onKept } }, file);
+    if (target !== undefined)
+      await sendClusterBackup({ ...ports, clusterId: cluster.cluster_id, target, signal, daily: { keep, onKept } }, file);
   };
   return {
     dir,

@@ -3119,7 +3119,7 @@ export interface Move {
   /**
    * What started the move.
    */
-  trigger: 'operator' | 'drain';
+  trigger: 'operator' | 'drain' | 'recover';
   options?: MoveOptions;
   /**
    * When the move was requested.
@@ -3187,6 +3187,67 @@ export interface Move {
    * What its services wait for before they stop, or why it failed or was cancelled.
    */
   problem?: string;
+  /**
+   * Present if the data comes from backups (`backup restore`, `recover`). `from` may then be absent, or the same as `to`.
+   */
+  restore?: {
+    /**
+     * The backups: that of the slot, then those of slots that run with it.
+     *
+     * @minItems 1
+     * @maxItems 32
+     *
+     * Items: The backup of one slot.
+     */
+    parts: {
+      service: DnsLabel;
+      /**
+       * Slot of the service.
+       */
+      slot: number;
+      /**
+       * The volumes that it restores.
+       *
+       * @maxItems 64
+       *
+       * Items: Name or path.
+       */
+      sources: string[];
+      /**
+       * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+       */
+      target: string;
+      /**
+       * The short id of a snapshot of restic.
+       */
+      snapshot?: string;
+    }[];
+    /**
+     * Later backups are ignored.
+     */
+    at?: string;
+    /**
+     * Name of a new volume that gets the data, or the prefix of several. Nothing stops, and no volume record changes.
+     */
+    as?: string;
+    /**
+     * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+     */
+    revision?: string;
+    /**
+     * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+     */
+    held_revision?: string;
+    /**
+     * An operator has confirmed that the machine of `from` is off, or its instances must have stopped. If the node returns before the switch, the restore is cancelled.
+     */
+    is_source_off?: boolean;
+    /**
+     * The users of the data are stopped for it.
+     */
+    holds?: boolean;
+    snapshot?: SavedSnapshot;
+  };
 }
 /**
  * How data moves.
@@ -3207,6 +3268,20 @@ export interface MoveOptions {
    * Delete the outdated copy this long after the move. By default it stays.
    */
   delete_after_s?: number;
+}
+/**
+ * The backup that the agent has restored.
+ */
+export interface SavedSnapshot {
+  id: SnapshotId;
+  /**
+   * When the backup began, by the node's clock.
+   */
+  at: string;
+  /**
+   * Whether it has a dump.
+   */
+  content: 'files' | 'dump';
 }
 /**
  * Whether a service may call another, and how its calls are secured: key `mtls/policies/{policy_id}`, written by the operator. A policy decides one of them, or both.
@@ -3784,21 +3859,21 @@ export interface OrderStatus {
    * Seconds that the last pass and the comparison would take now.
    */
   expected_stop_s?: number;
-  snapshot?: SavedSnapshot;
+  snapshot?: SavedSnapshot1;
   /**
    * After a backup: the snapshots in the repository, the newest first.
    *
    * @maxItems 100
    */
-  snapshots?: SavedSnapshot1[];
+  snapshots?: SavedSnapshot2[];
 }
 /**
  * The snapshot that the agent has saved, verified or restored.
  */
-export interface SavedSnapshot {
+export interface SavedSnapshot1 {
   id: SnapshotId;
   /**
-   * RFC 3339 date and time with zone.
+   * When the backup began, by the node's clock.
    */
   at: string;
   /**
@@ -3812,10 +3887,10 @@ export interface SavedSnapshot {
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "saved_snapshot".
  */
-export interface SavedSnapshot1 {
+export interface SavedSnapshot2 {
   id: SnapshotId;
   /**
-   * RFC 3339 date and time with zone.
+   * When the backup began, by the node's clock.
    */
   at: string;
   /**
@@ -4673,6 +4748,15 @@ export interface Service {
     stop_after_s?: number;
   };
   /**
+   * Restores the last backup on another node if the node with the data is lost; later writes stay on the lost disk. Needs `disconnect.stop_after_s`.
+   */
+  recover?: {
+    /**
+     * Seconds that the backup may be older than the loss of the node. With an older one, the instance waits for a person.
+     */
+    max_age_s: number;
+  };
+  /**
    * How a job runs; kind job only.
    */
   job?: {
@@ -5094,13 +5178,13 @@ export interface OrderStatus1 {
    * Seconds that the last pass and the comparison would take now.
    */
   expected_stop_s?: number;
-  snapshot?: SavedSnapshot;
+  snapshot?: SavedSnapshot1;
   /**
    * After a backup: the snapshots in the repository, the newest first.
    *
    * @maxItems 100
    */
-  snapshots?: SavedSnapshot1[];
+  snapshots?: SavedSnapshot2[];
 }
 /**
  * The node with the data of one slot of a service: key `volumes/{service}/{slot}`. The controller writes it with the first instance that has local volumes, and keeps it if the instance or the service is deleted: the next instance starts on that node, or waits for it. So do other services with the same volumes, if they have no data of their own. If the operator releases the slot with `photoncloud-ctl volume release`, it starts without data on any node; the old data stays on its disk. If you copy the data to another node, write that node into the record.

@@ -125,7 +125,9 @@ function recordNamed(tables: ClusterTables, name: string): Volume {
 export async function cancelMove(context: OpContext, { name }: { name: string }): Promise<Changed> {
   const { tables } = (await readSnapshot(context)).snapshot;
   // The slot of a restore may have no volume record.
-  const restoring = movesOf(tables).flatMap(({ record }) => (record.restore && !hasEnded(record) && slotName(record) === name ? record : []));
+  const restoring = movesOf(tables).flatMap(({ record }) =>
+    record.restore && !hasEnded(record) && slotName(record) === name ? record : [],
+  );
   const slots = restoring.length > 0 ? restoring : recordsNamed(tables, name).map(({ service, slot }) => ({ service, slot: Number(slot) }));
   const moves = movesOf(tables).flatMap(({ record }) => (slots.some((slot) => concerns(record, slot)) ? record : []));
   if (moves.filter(isBeforeSwitch).length > 1)

@@ -138,7 +138,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   restoring: (_, { volume }) => `nothing: it continues by itself. To cancel it: photoncloud-ctl volume move ${volume} --cancel`,
   restore_failed: 'fix that, and run the restore command again; the data in use has not changed',
   restore_done: 'nothing',
-  data_lost: (_, { volume }) =>
+  data_on_failed_node: (_, { volume }) =>
     `repair the node; or make sure that its machine is off, and restore the data elsewhere: ${restoreCommand(volume)} --machine-is-off`,
   pinned: ({ instance }) => `repair the node, or have the instance replaced elsewhere: ${deleteCommand(instance)}`,
   local_volume: ({ release }) => `repair the node, or start elsewhere without its data: ${release}`,

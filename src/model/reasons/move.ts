@@ -60,8 +60,11 @@ export const moveReasons = {
     return `${volume} is restored on ${to}${volumes ? ` as ${volumes.join(', ')}` : ''}, from the backup${at ? ` of ${at}` : ''}${kept}`;
   }),
   /** `problem`: why `recover` starts no restore. */
-  data_lost: row({ volume: 'text', node: 'text', backup_at: 'text?', problem: 'text?' }, ({ backup_at: at, node, problem, volume }) => {
-    const backup = at === undefined ? 'no backup is recorded' : `its last backup is from ${at}`;
-    return `the data of ${volume} is on node ${node}, which is failed; ${backup}${problem === undefined ? '' : `; recover waits: ${problem}`}`;
-  }),
+  data_on_failed_node: row(
+    { volume: 'text', node: 'text', backup_at: 'text?', problem: 'text?' },
+    ({ backup_at: at, node, problem, volume }) => {
+      const backup = at === undefined ? 'no backup is recorded' : `its last backup is from ${at}`;
+      return `the data of ${volume} is on node ${node}, which is failed; ${backup}${problem === undefined ? '' : `; recover waits: ${problem}`}`;
+    },
+  ),
 } as const;

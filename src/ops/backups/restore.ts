@@ -60,7 +60,8 @@ export async function restoreBackup(context: OpContext, input: RestoreInput): Pr
       where: `service/${name}`,
       next: 'Apply it first. With replicas: 0, it does not start before the restore',
     });
-  const revision = toRevision === undefined ? undefined : undoTarget(service, recordedRevisions(tables, name), undefined, toRevision).revision;
+  const revision =
+    toRevision === undefined ? undefined : undoTarget(service, recordedRevisions(tables, name), undefined, toRevision).revision;
   const common = { as, at, revision, snapshot: id?.slice(0, 8), target, to, is_source_off: input.isMachineOff };
   const underWay = movesOf(tables).flatMap(({ record }) => (hasEnded(record) ? [] : record));
   const [planning, moves] = [createContext(snapshot), [] as Move[]];
@@ -76,7 +77,8 @@ export async function restoreBackup(context: OpContext, input: RestoreInput): Pr
     moves.push(underWay.includes(move) ? move : validated('move', move));
   }
   const started: MoveStarted[] = [];
-  for (const move of moves) started.push(underWay.includes(move) ? startedOf(move, false, snapshot.revision) : await createMove(context, move));
+  for (const move of moves)
+    started.push(underWay.includes(move) ? startedOf(move, false, snapshot.revision) : await createMove(context, move));
   return { service: name, moves: started, ...(revision !== undefined && { revision }) };
 }
 
@@ -91,7 +93,8 @@ function slotsOf({ backups, volumes }: ClusterTables, { name }: Service, named: 
 }
 
 function isSame({ desired, restore, service, slot, to }: Move, request: RestoreRequest): boolean {
-  if (!restore || desired === 'cancelled' || service !== request.service || slot !== request.slot || (request.to ?? to) !== to) return false;
+  if (!restore || desired === 'cancelled' || service !== request.service || slot !== request.slot || (request.to ?? to) !== to)
+    return false;
   const [{ snapshot, target } = {}] = restore.parts;
   const isSameBackup = snapshot === request.snapshot && restore.at === request.at && (request.target ?? target) === target;
   return isSameBackup && restore.as === request.as && restore.revision === request.revision;

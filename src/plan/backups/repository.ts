@@ -4,10 +4,7 @@ import type { Backup, BackupRepository, BackupTarget, ClusterMeta } from '#model
 import { clusterScope, scopeOf } from '#model/secrets.ts';
 
 /** Decided once, for the record of the slot. */
-export function repositoryPathOf(
-  meta: ClusterMeta,
-  { service, slot, stack }: Pick<Backup, 'service' | 'slot' | 'stack'>,
-): string {
+export function repositoryPathOf(meta: ClusterMeta, { service, slot, stack }: Pick<Backup, 'service' | 'slot' | 'stack'>): string {
   return `${folderOf(meta)}/${scopeOf(stack)}/${service}/${slot}`;
 }
 

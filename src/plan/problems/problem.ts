@@ -55,7 +55,7 @@ const severityByReason: ReadonlyMap<string, Severity> = new Map<ReasonCode, Seve
   ['node_lost', 'critical'],
   ['node_failed', 'critical'],
   ['suspended', 'critical'],
-  ['data_lost', 'critical'],
+  ['data_on_failed_node', 'critical'],
   ['https_expired', 'critical'],
   ['draining', 'notice'],
   ['held_for_move', 'notice'],

@@ -39,7 +39,10 @@ export function holdsOf(tables: ClusterTables): Hold[] {
   const moves = [...tables.moves.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
   const backups = [...tables.backups.values()].flatMap((row) => [...row.values()].filter(({ record }) => record.running?.held_at));
   const ofBackups = backups.sort((a, b) => (a.key < b.key ? -1 : 1)).map(({ record }) => holdOfBackup(record));
-  return [...moves.flatMap(({ record }) => (record.restore ? holdOfRestore(tables, record, record.restore) : holdOfMove(record)) ?? []), ...ofBackups];
+  return [
+    ...moves.flatMap(({ record }) => (record.restore ? holdOfRestore(tables, record, record.restore) : holdOfMove(record)) ?? []),
+    ...ofBackups,
+  ];
 }
 
 /** For the last pass of a backup with `stop`. */

@@ -92,7 +92,7 @@ export function fateOf(why: Why, { instance_id: id, service, slot }: ServiceInst
   switch (held?.reason) {
     case 'pinned':
       return `${id} stays there: it was placed by hand`;
-    case 'data_lost':
+    case 'data_on_failed_node':
     case 'local_volume':
       return `${id} stays there with its volume`;
     case 'node_lost': {

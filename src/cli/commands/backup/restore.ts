@@ -23,11 +23,14 @@ export function addRestoreCommand(group: Command, action: Action): void {
     .option('--detach', 'do not wait', false)
     .action(
       action(async (context, slots, snapshot, { as, at, detach, machineIsOff, target, to, toRevision, ...flags }) => {
-        if (detach && toRevision !== undefined) throw new PhotonError('invalid_argument', '--to-revision must wait, so it excludes --detach');
+        if (detach && toRevision !== undefined)
+          throw new PhotonError('invalid_argument', '--to-revision must wait, so it excludes --detach');
         const started = await context.ops.restoreBackup({ slots, snapshot, as, at, target, to, toRevision, isMachineOff: machineIsOff });
         printResult(context, started, ({ moves }) => {
           for (const { changed, move } of moves)
-            context.terminal.out(`${changed ? 'restoring' : 'already restoring'} ${move.volumes?.join(', ')} of ${slotName(move)} on ${move.to}\n`);
+            context.terminal.out(
+              `${changed ? 'restoring' : 'already restoring'} ${move.volumes?.join(', ')} of ${slotName(move)} on ${move.to}\n`,
+            );
         });
         return detach ? exitCodes.done : finish(context, started, flags);
       }),
@@ -49,7 +52,9 @@ async function finish(context: Context, { moves, revision, service }: RestoreSta
     terminal.err(`service/${service} keeps its revision, and restored slots stay stopped. To continue, run this command again\n`);
     return code;
   }
-  await withConsent(context, { ...flags, isStored: true }, (consent) => context.ops.undoRollout({ service, toRevision: revision, ...consent }));
+  await withConsent(context, { ...flags, isStored: true }, (consent) =>
+    context.ops.undoRollout({ service, toRevision: revision, ...consent }),
+  );
   terminal.out(`service/${service} returns to revision ${revision}\n`);
   return waitForAll(false);
 }

@@ -38,13 +38,18 @@ export interface CaPlace {
   env: Environment;
 }
 
-export async function backUp(context: DirectContext, asked: { file: string | undefined; target: string | undefined }, place: CaPlace): Promise<number> {
+export async function backUp(
+  context: DirectContext,
+  asked: { file: string | undefined; target: string | undefined },
+  place: CaPlace,
+): Promise<number> {
   const { file = backupName(context.clusterId, context.clock.now()), target } = asked;
   const command = await (place.ca ? writeBackup(context, file, place.ca, target) : fetchBackup(context, file, place, target));
   printResult(context, { file, ...(command !== undefined && { target, read_command: command }) }, () => {
     context.terminal.out(`wrote ${file}: the store and the keys, encrypted for the recovery key
 `);
-    if (command !== undefined) context.terminal.out(`saved it in the target ${target}. To read it without the cluster: ${command} >${file}
+    if (command !== undefined)
+      context.terminal.out(`saved it in the target ${target}. To read it without the cluster: ${command} >${file}
 `);
   });
   return exitCodes.done;
@@ -85,7 +90,10 @@ async function writeBackup(context: DirectContext, file: string, ca: CaSource, t
     });
     if (target === undefined) return undefined;
     const files = new MasterKeyFiles(ca.dir, ca.passphrase);
-    const vault = new Vault({ ...admin, keys: { find: (id) => files.read(id), current: () => Promise.reject(new Error('it only reads')) } });
+    const vault = new Vault({
+      ...admin,
+      keys: { find: (id) => files.read(id), current: () => Promise.reject(new Error('it only reads')) },
+    });
     return sendClusterBackup({ ...admin, vault, target }, file);
   });
 }

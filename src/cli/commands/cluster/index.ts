@@ -30,7 +30,11 @@ export function addClusterCommands(program: Command, action: Action, env: Enviro
     .argument('[file]', 'default: CLUSTER-TIME.age')
     .option('--target <name>', 'also save it in this target for backups')
     .option('--passphrase-file <file>', 'with --ca-dir: file with the passphrase of the CA keys (PHOTONCLOUD_CA_PASSPHRASE)')
-    .action(action.direct(async (context, file, options) => (await import('./backup.ts')).backUp(context, { file, target: options.target }, await placeOf(options))));
+    .action(
+      action.direct(async (context, file, options) =>
+        (await import('./backup.ts')).backUp(context, { file, target: options.target }, await placeOf(options)),
+      ),
+    );
   withCa('recovery-key', 'replace the key that decrypts new backups, and print it once').action(
     action.direct(async (context, options) => (await import('./backup.ts')).replaceRecoveryKey(context, await placeOf(options))),
   );

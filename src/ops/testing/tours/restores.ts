@@ -14,9 +14,19 @@ export const tour: Tour = async (ops, context) => {
   const run = { image: 'db:1', volumes: [{ source: 'data', target: '/data' }] };
   await putAs(context, keyOf('demo', 'service', 'db'), { name: 'db', ports: {}, protocol: 'tcp', run });
   for (const [slot, node] of ['n1', 'lost'].entries())
-    await putAs(context, keyOf('demo', 'volume', 'db', `${slot}`), { service: 'db', slot: `${slot}`, node_id: node, sources: ['data'], created_at: at });
+    await putAs(context, keyOf('demo', 'volume', 'db', `${slot}`), {
+      service: 'db',
+      slot: `${slot}`,
+      node_id: node,
+      sources: ['data'],
+      created_at: at,
+    });
   await assert.rejects(ops.restoreBackup(context, { slots: 'db/0' }), /has no target/);
-  await putAs(context, keyOf('demo', 'backup-target', 'far'), { name: 'far', storage: { type: 'directory', location: '/far' }, created_at: at });
+  await putAs(context, keyOf('demo', 'backup-target', 'far'), {
+    name: 'far',
+    storage: { type: 'directory', location: '/far' },
+    created_at: at,
+  });
 
   const before = await context.store.list('');
   for (const [wrong, why] of [

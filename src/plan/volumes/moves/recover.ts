@@ -43,7 +43,7 @@ export function recoverData(context: PlanContext, node: NodeView, underWay: Move
     const saved = [...(asking ? [asking] : []), ...slots].find((slot) => isSaved(context, slot) || slot === asking);
     if (!saved) continue;
     const details = { volume: slotName(saved), node: node.id, backup_at: backupOf(tables, saved)?.snapshots[0]?.at, problem };
-    const reason = restoring ? explain('held_for_restore', { to: restoring.to }) : explain('data_lost', details);
+    const reason = restoring ? explain('held_for_restore', { to: restoring.to }) : explain('data_on_failed_node', details);
     for (const slot of group.slots) context.moves.waits.set(slotName(slot), reason);
   }
 }
@@ -77,14 +77,22 @@ function recover(context: PlanContext, group: Group, slot: Slot, underWay: Move[
   if (earlier.some(({ desired }) => desired === 'cancelled')) return 'an operator has cancelled the restore';
   const failed = earlier.filter(({ phase }) => phase === 'failed');
   const last = failed.at(-1);
-  if (last && nowMs < endOf(last) + pauseMs(retryBackoff, failed.length, 1)) return `the restore has failed, and is repeated: ${last.problem}`;
+  if (last && nowMs < endOf(last) + pauseMs(retryBackoff, failed.length, 1))
+    return `the restore has failed, and is repeated: ${last.problem}`;
   if (context.nodes.massLoss) return 'many nodes are lost at once';
   if (node.entry?.record.api_port === undefined) return 'the node has no API port, at which the controller could check its machine';
   if (machine === 'answers') return 'the machine still answers at its address, so the instance may still run';
   if (machine !== 'silent' || !hasStopped(context, group)) return 'the instance may not have stopped yet';
   const key = context.key('move', move.service, move.move_id);
   const reason = `node ${node.id} is failed; ${slotName(slot)} is restored on ${move.to}`;
-  planAction(context, 'move_start', key, reason, [{ key, record: move, expect: 0 }], [{ key: context.key('liveness', node.id), modRevision: 0 }]);
+  planAction(
+    context,
+    'move_start',
+    key,
+    reason,
+    [{ key, record: move, expect: 0 }],
+    [{ key: context.key('liveness', node.id), modRevision: 0 }],
+  );
   reserve(context, group, move.to);
   underWay.push(move);
   return undefined;
@@ -101,7 +109,8 @@ function whyTooOld({ snapshot: { tables } }: PlanContext, { restore }: Move, los
     const atMs = parseTimestamp(backupOf(tables, part)?.snapshots[0]?.at ?? '');
     if (limitS === undefined) return `${part.service} runs with it, and has no recover`;
     if (atMs === undefined) return `${slotName(part)} has no backup`;
-    if (lostMs - atMs > 1000 * limitS) return `the backup of ${slotName(part)} was ${age(lostMs - atMs)} old at the loss (recover.max_age_s)`;
+    if (lostMs - atMs > 1000 * limitS)
+      return `the backup of ${slotName(part)} was ${age(lostMs - atMs)} old at the loss (recover.max_age_s)`;
   }
   return undefined;
 }
@@ -125,6 +134,7 @@ function hasStopped({ nodes, snapshot }: PlanContext, { assignments, node }: Gro
   const lostForMs = monotonicMs - (memory.absentSinceMs.get(node) ?? monotonicMs);
   return assignments.every(
     (one) =>
-      lostForMs >= 1000 * stoppedAfterS(one) && heldUntilMs(tables.services.get(one.service)?.record, nodes.get(node), snapshot) === undefined,
+      lostForMs >= 1000 * stoppedAfterS(one) &&
+      heldUntilMs(tables.services.get(one.service)?.record, nodes.get(node), snapshot) === undefined,
   );
 }

@@ -115,7 +115,12 @@ function orderOf({ context, move }: Step, { as, at, revision }: Restore, part: R
   }));
   const run = resolveRun(withVersionsOf(known.spec.run, service.run));
   return {
-    ...{ node_id: move.to, order_id: id, owner: ownerOf(move), task: 'restore', step: 'prepare', volumes },
+    node_id: move.to,
+    order_id: id,
+    owner: ownerOf(move),
+    task: 'restore',
+    step: 'prepare',
+    volumes,
     repository: repositoryOf({ repository }, target),
     app: appOf({ ...known, ...known.spec, ...ids, slot, run, ...backupCommandsOf(service) }),
     ...(snapshot === undefined ? at !== undefined && { at } : { snapshot }),
@@ -152,7 +157,9 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
   }
   if (from !== undefined && from !== to) {
     const copies = restore.parts.flatMap(({ service, sources }) => sources.map((source) => ({ source, service })));
-    writes.push(...orderWrite(context, { node_id: from, order_id: id, owner: ownerOf(move), task: 'outdate', step: 'mark', volumes: copies }));
+    writes.push(
+      ...orderWrite(context, { node_id: from, order_id: id, owner: ownerOf(move), task: 'outdate', step: 'mark', volumes: copies }),
+    );
   }
   const { snapshot, total_bytes: bytes } = orders[0]?.record.status ?? {};
   const next: Move = {

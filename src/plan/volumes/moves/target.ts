@@ -15,7 +15,10 @@ import { type Disks, desiredDisks } from '#plan/volumes/pools.ts';
 import type { Group } from './group.ts';
 
 /** What the next instance of a service runs. */
-export function nextRevisionOf(tables: ClusterTables, service: Service): (Pick<ServiceRevision, 'image_digest' | 'spec'> & { revision?: string }) | undefined {
+export function nextRevisionOf(
+  tables: ClusterTables,
+  service: Service,
+): (Pick<ServiceRevision, 'image_digest' | 'spec'> & { revision?: string }) | undefined {
   const { revision, rollout } = tables.statuses.get(service.name)?.record ?? {};
   const isStopped = rollout && rollout.state !== 'progressing' && rollout.state !== 'complete';
   const recorded = tables.revisions.get(service.name)?.get((isStopped ? rollout.from_revision : revision) ?? '')?.record;

@@ -212,7 +212,8 @@ export class Laws {
     if (!parsed?.ok || parsed.kind !== 'instance') return;
     const before = parsed.entry.record;
     if (order[record.state] < order[before.state]) this.#violate(`${key} changed back from ${before.state} to ${record.state}`);
-    if ((before.desired ?? 'running') === 'running' && record.desired === 'draining' && !record.job) this.#checkDrain(key, before);
+    if ((before.desired ?? 'running') === 'running' && record.desired === 'draining' && !record.job && !record.held)
+      this.#checkDrain(key, before);
     else if (before.desired === 'draining' && (record.desired ?? 'running') === 'running')
       this.#violate(`${key} was draining and is requested again`);
     if (isLost(record) && !isLost(before)) this.#checkLost(key, record);
@@ -249,13 +250,14 @@ export class Laws {
     if (rival) this.#violate(`${key} was created while ${rival.key} uses its volumes`);
   }
 
-  /** Data does not move: a slot stays on its node as long as the node exists. */
+  /** A slot stays on its node as long as the node exists, unless a move has stopped it for the last pass. */
   #checkVolume(key: string, previous: StoredRecord | undefined, value: string): void {
     const parsed = previous?.parsed;
     if (!parsed?.ok || parsed.kind !== 'volume') return;
     const { node_id: before } = parsed.entry.record;
     const { node_id: after } = JSON.parse(value) as Volume;
-    if (after !== before && this.#history.node(before)) this.#violate(`${key} moved from ${before} to ${after}`);
+    const isMoved = [...this.#history.records('move')].some(({ record }) => record.phase === 'finishing' && record.to === after);
+    if (after !== before && this.#history.node(before) && !isMoved) this.#violate(`${key} moved from ${before} to ${after}`);
   }
 
   /** Whether the instance may be replaced because of its node or a manual change. */

@@ -111,6 +111,7 @@ class Simulation {
     await machines.install();
     await operator.install();
     this.#jobs.start();
+    world.data.start(world.clock);
     world.startAll();
     await this.#advance(30_000);
     for (let step = 1; step <= this.#options.steps; step++) await this.#takeStep(step);
@@ -161,7 +162,7 @@ class Simulation {
     this.#jobs.check();
     const calls = world.nodes.map((node) => [...node.host.gate.counts].map(([call, times]) => `${call} ${times}`).sort());
     world.trace.add(`calls ${sha256Hex(JSON.stringify(calls)).slice(0, 16)}`);
-    const further = this.#options.law?.(this.#scene) ?? [];
+    const further = [...world.data.violations, ...(this.#options.law?.(this.#scene) ?? [])];
     this.#failOn([...this.#laws.violations, ...machines.violations, ...this.#lifecycle.violations, ...this.#jobs.violations, ...further]);
   }
 

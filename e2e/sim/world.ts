@@ -16,13 +16,14 @@ import { PhotonError } from '#model/errors.ts';
 import { referenceOf } from '#plan/shared/image.ts';
 import { hashText } from '#plan/cluster/placement/node-usage.ts';
 import { type MemoryClient, MemoryStore } from '#store/testing/memory-store.ts';
+import { type DataNode, SimulatedData } from './data.ts';
 import { mortalClock, mortalStore, type Skew } from './mortal.ts';
 import { Trace } from './trace.ts';
 
 export const clusterId = 'sim';
 
 /** A node with its engine and disk. Nodes on the same machine share its identity and reboot together. */
-export class SimulatedNode {
+export class SimulatedNode implements DataNode {
   readonly id: string;
   readonly machine: string;
   readonly ip: string;
@@ -51,6 +52,13 @@ export class SimulatedNode {
     this.host.caddy.process = 'caddy';
     for (const image of ['example/app:1', 'example/app:2']) this.host.docker.images.add(image);
     this.client = world.store.client(id);
+  }
+
+  writers(): ReturnType<DataNode['writers']> {
+    return this.host.docker.runningSpecs().map(({ labels, volumes }) => ({
+      instance: labels.instance,
+      volumes: volumes.flatMap(({ source }) => (source.startsWith('/') ? [] : source)),
+    }));
   }
 }
 
@@ -106,6 +114,9 @@ export class World {
   readonly trace = new Trace(this.clock);
   readonly nodes: readonly SimulatedNode[];
   readonly controllers: readonly SimulatedController[];
+  readonly data: SimulatedData;
+  /** No new faults begin. */
+  isCalm = false;
   /** Whether the store is out of space for all clients except the operator. */
   full = false;
   readonly authority = new SimulatedAuthority(clusterId, this.clock.now());
@@ -114,6 +125,7 @@ export class World {
     this.seed = seed;
     this.random = this.#randomOf('start', 0);
     this.nodes = places.map((place, index) => new SimulatedNode(this, place, index + 1));
+    this.data = new SimulatedData(this.nodes);
     this.controllers = ['controller-1', 'controller-2'].map((name) => ({
       name,
       client: this.store.client(name),
@@ -146,11 +158,12 @@ export class World {
     const config = configOf(node.id, { cluster: { cluster_id: clusterId, endpoints: ['http://127.0.0.1:2379'] } });
     const ports = host.ports({ clusterId, nodeId: node.id, dataDir: config.data_dir });
     const { life } = ports;
+    const clock = mortalClock(this.clock, life, node.skew);
     const agent = createAgent(
       {
         ...ports,
         store: mortalStore(node.client, life),
-        clock: mortalClock(this.clock, life, node.skew),
+        clock,
         random: this.#randomOf(node.id, node.agentStarts.length),
         log: silentLog,
         facts: { machineId: node.machineId, bootId: host.bootId, hostname: node.id, cpuMillicores: 4000, memoryBytes: 2 ** 32 },
@@ -159,6 +172,8 @@ export class World {
         policy: { rules: () => config.policy, admitImage: () => Promise.resolve() },
         signer: this.authority.signer(host, life, node.id),
         environment: {},
+        apiPort: 9102,
+        openHandlers: (tools) => this.data.handlers(clock, node.id, tools),
       },
       config,
     );

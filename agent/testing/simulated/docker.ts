@@ -134,6 +134,11 @@ export class SimulatedDocker {
     return [...this.#containers.values()].map(({ unit }) => structuredClone(unit));
   }
 
+  /** What the running containers were created with. */
+  runningSpecs(): UnitSpec[] {
+    return [...this.#containers.values()].flatMap(({ spec, unit }) => (unit.state === 'running' ? spec : []));
+  }
+
   listenerAt(addr: string, port: number): string | undefined {
     for (const { spec, unit } of this.#containers.values()) {
       if (unit.state !== 'running') continue;

@@ -56,6 +56,7 @@ export const lifecycleOperations: readonly Operation[] = [
       if (!node) return undefined;
       machines.powerOff(node.machine);
       await wipe(node);
+      world.data.wipe(node.id);
       node.machineId = `${node.machine}-${node.agentStarts.length}`;
       const forS = draw.between(1, draw.chance(0.5) ? 20 : 120);
       world.clock.after(forS * 1000, () => void machines.powerOn(node.machine));

@@ -6,6 +6,7 @@ import type { Kind } from '#model/kinds.ts';
 import { type MemoryClient, noFaults, type Partition } from '#store/testing/memory-store.ts';
 import { jobOperations, pauseSchedules } from './jobs.ts';
 import { lifecycleOperations, settleDependencies } from './lifecycle.ts';
+import { moveOperations } from './moves.ts';
 import { foreignPort, ownUnits } from '#e2e/sim/machines.ts';
 import type { Skew } from '#e2e/sim/mortal.ts';
 import { edgePort, missingImage } from '#e2e/sim/operator.ts';
@@ -425,7 +426,7 @@ function setClocks({ clock }: World, programs: readonly { skew: Skew }[], ms: nu
   }
 }
 
-const operations = [...edits, ...faults, ...lifecycleOperations, ...rolloutOperations, ...jobOperations];
+const operations = [...edits, ...faults, ...lifecycleOperations, ...rolloutOperations, ...jobOperations, ...moveOperations];
 const weights = operations.reduce((sum, { weight }) => sum + weight, 0);
 
 /** Executes one operation, chosen by the seed, and describes it. */
@@ -451,6 +452,9 @@ export function pauseOf(random: Random): number {
 /** Ends all faults: repairs broken records, starts all machines and programs, activates all nodes and replaces missing images. */
 export async function endFaults(scene: Scene): Promise<void> {
   const { world, operator, machines, history } = scene;
+  world.isCalm = true;
+  world.data.unreachable.clear();
+  world.data.full.clear();
   world.setFull(false);
   setClocks(world, [...world.controllers, ...world.nodes], 0);
   for (const node of world.nodes) machines.rejoin(node);

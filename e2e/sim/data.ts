@@ -1,0 +1,159 @@
+// The data in the volumes of the simulated nodes: apps write to it, and the handlers of orders copy it. Marks and orders are the agent's own.
+// Laws: no acknowledged write is lost by a move, and no two instances ever write to different copies of one volume.
+import type { OrderHandlers, OrderRun, OrderTools } from '#agent/orders/handler.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { VolumeOrder } from '#model/generated.ts';
+import type { Clock } from '#platform/ports.ts';
+
+/** What the data needs of a node. */
+export interface DataNode {
+  readonly id: string;
+  readonly run: object | undefined;
+  /** The running containers of the cluster. */
+  writers(): { instance: string; volumes: string[] }[];
+}
+
+interface Copy {
+  /** The same for all copies of a volume. */
+  origin: number;
+  writes: Set<number>;
+  /** An app has written to it, or it has passed the comparison. */
+  mayBeCurrent: boolean;
+}
+
+const writeEveryMs = 700;
+const passMs = 4000;
+
+export class SimulatedData {
+  readonly violations = new Set<string>();
+  /** Nodes that other nodes can't reach, and those with a full disk. */
+  readonly unreachable = new Set<string>();
+  readonly full = new Set<string>();
+  /** A deliberate fault: the last pass copies nothing. */
+  skipsLastPass = false;
+  readonly #nodes: readonly DataNode[];
+  /** Node → volume. */
+  readonly #disks = new Map<string, Map<string, Copy>>();
+  /** Of the latest run of each agent. */
+  readonly #tools = new Map<string, OrderTools>();
+  /** By slot and volume. */
+  readonly #acknowledged = new Map<string, Set<number>>();
+  #count = 0;
+
+  constructor(nodes: readonly DataNode[]) {
+    this.#nodes = nodes;
+  }
+
+  /** From now on, each running app writes to its volumes. */
+  start(clock: Clock): void {
+    clock.after(writeEveryMs, () => {
+      this.#write();
+      this.start(clock);
+    });
+  }
+
+  /** The disk of a node is replaced. That loses data, but no move does. */
+  wipe(nodeId: string): void {
+    for (const { mayBeCurrent, writes } of this.#disk(nodeId).values())
+      if (mayBeCurrent) for (const [name, all] of this.#acknowledged) if (!all.isDisjointFrom(writes)) this.#acknowledged.delete(name);
+    this.#disks.delete(nodeId);
+  }
+
+  /** The marks that the end of each order removes. */
+  transientMarks(): string[] {
+    const all = [...this.#tools].flatMap(([id, { marks }]) => marks.list().map((mark) => ({ id, ...mark })));
+    return all.flatMap(({ id, source, state }) => (state === 'outdated' ? [] : `${source} on ${id} is marked as ${state}`));
+  }
+
+  #disk(nodeId: string): Map<string, Copy> {
+    const disk = this.#disks.get(nodeId) ?? new Map<string, Copy>();
+    this.#disks.set(nodeId, disk);
+    return disk;
+  }
+
+  #copy(nodeId: string, volume: string): Copy {
+    const copy = this.#disk(nodeId).get(volume) ?? { origin: ++this.#count, writes: new Set<number>(), mayBeCurrent: false };
+    this.#disk(nodeId).set(volume, copy);
+    return copy;
+  }
+
+  #write(): void {
+    const writers = this.#nodes.flatMap((node) =>
+      node.writers().flatMap(({ instance, volumes }) =>
+        volumes.map((volume) => ({
+          title: `${instance} on ${node.id}`,
+          name: `${volume} of ${instance.replace(/-[0-9a-f]{6}$/, '')}`,
+          copy: this.#copy(node.id, volume),
+        })),
+      ),
+    );
+    for (const { copy, name, title } of writers) {
+      const twin = writers.find((other) => other.copy !== copy && (other.name === name || other.copy.origin === copy.origin));
+      if (twin) this.violations.add(`${title} and ${twin.title} write to different copies of ${name}`);
+      const acknowledged = this.#acknowledged.get(name) ?? new Set<number>();
+      if (!acknowledged.isSubsetOf(copy.writes)) this.violations.add(`${title} lacks acknowledged writes to ${name}`);
+      this.#acknowledged.set(name, acknowledged.add(++this.#count));
+      copy.writes.add(this.#count);
+      copy.mayBeCurrent = true;
+    }
+  }
+
+  /** For one run of an agent, whose clock ends with it. */
+  handlers(clock: Clock, nodeId: string, tools: OrderTools): OrderHandlers {
+    this.#tools.set(nodeId, tools);
+    const { marks } = tools;
+    const disk = (): Map<string, Copy> => this.#disk(nodeId);
+    const marked = ({ order_id: order, volumes }: VolumeOrder, state: 'incoming' | 'leaving'): string[] =>
+      volumes.flatMap(({ source }) => (marks.has({ source, state, order }) ? source : []));
+    const remove = (source: string): Promise<void> => {
+      disk().delete(source);
+      return marks.remove(source);
+    };
+    const send = async (run: OrderRun) => {
+      const { order_id: order, step, volumes } = run.order;
+      if (step === 'commit' || step === 'abort') {
+        for (const source of marked(run.order, 'leaving'))
+          await (step === 'abort' ? marks.remove(source) : marks.set({ source, state: 'outdated', order }));
+        return undefined;
+      }
+      if (step === 'final') {
+        for (const { source } of volumes) await marks.set({ source, state: 'leaving', order });
+        while (volumes.some(({ source }) => tools.usersOf(source)?.length !== 0)) await clock.sleep(200, run.signal);
+      }
+      if (step !== 'prepare') await this.#pass(clock, run);
+      return { total_bytes: 1_000_000, expected_stop_s: passMs / 1000 };
+    };
+    const receive = async ({ order: own }: OrderRun) => {
+      const { order_id: order, step, volumes } = own;
+      for (const source of step === 'prepare' ? [] : marked(own, 'incoming'))
+        await (step === 'commit' ? marks.remove(source) : remove(source));
+      for (const { source } of step === 'prepare' ? volumes : []) {
+        if (marks.has({ source, state: 'incoming', order })) continue;
+        if (tools.usersOf(source)?.length) throw new PhotonError('conflict', `${source} is in use`);
+        await marks.set({ source, state: 'incoming', order });
+        disk().delete(source);
+      }
+      return undefined;
+    };
+    const outdate = async ({ order: { marked_by: markedBy, order_id: id, step, volumes } }: OrderRun) => {
+      if (step === 'mark') for (const { source } of volumes) await marks.set({ source, state: 'outdated', order: id });
+      else for (const { order, source, state } of marks.list()) if (state === 'outdated' && order === markedBy) await remove(source);
+      return undefined;
+    };
+    return { send: { run: send }, receive: { run: receive }, outdate: { run: outdate } };
+  }
+
+  /** Copies what the volumes had at its beginning. */
+  async #pass(clock: Clock, { order, signal }: OrderRun): Promise<void> {
+    const { node_id: from, order_id: id, peer: { node_id: to } = { node_id: '' }, step } = order;
+    const sent = order.volumes.map(({ source }) => [source, structuredClone(this.#copy(from, source))] as const);
+    await clock.sleep(passMs, signal);
+    if (!this.#nodes.find((node) => node.id === to)?.run || this.unreachable.has(to) || this.unreachable.has(from))
+      throw new PhotonError('api_unreachable', `${to} does not answer`);
+    if (this.full.has(to)) throw new PhotonError('disk_full', `the disk of ${to} is full`);
+    for (const [source, copy] of sent) {
+      if (!this.#tools.get(to)?.marks.has({ source, state: 'incoming', order: id })) throw new PhotonError('conflict', `${to} refuses`);
+      if (step !== 'final' || !this.skipsLastPass) this.#disk(to).set(source, { ...copy, mayBeCurrent: step === 'final' });
+    }
+  }
+}

@@ -3156,6 +3156,14 @@ export interface Move {
    */
   volumes?: string[];
   /**
+   * The machines of `from` and `to` at its beginning. If one is replaced, the move fails: its copy is lost.
+   *
+   * @maxItems 2
+   *
+   * Items: Id of a machine.
+   */
+  machines?: string[];
+  /**
    * Size of the volumes.
    */
   bytes?: number;

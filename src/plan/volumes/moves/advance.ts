@@ -9,7 +9,7 @@ import { statusOfStep } from '#model/orders.ts';
 import { explain } from '#model/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 import { planAction, type PlanContext, replace } from '#plan/cluster/context.ts';
-import { isAbsent, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
+import { isAbsent, type NodeView, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
 import { partsOf } from '#plan/cluster/services/instances.ts';
 import type { ClusterAction, RecordWrite } from '#plan/cluster/state/actions.ts';
 import { holdOn, runningUsers } from '#plan/volumes/holds.ts';
@@ -98,6 +98,8 @@ function whyFailed({ context, move, others }: Step, group: Group, orders: readon
   const rival = others.find((other) => group.slots.some((slot) => concerns(other, slot)));
   if (rival) return `the move ${rival.move_id} of the same data is under way`;
   const [source, target] = [context.nodes.get(group.node), context.nodes.get(move.to)];
+  const replaced = [source, target].find((node, at) => move.machines && move.machines[at] !== machineNow(context, node));
+  if (replaced) return `node ${replaced.id} is another machine now`;
   // Stopped services return to the source instead of waiting for the target. A complete copy needs no source.
   if (move.stopped_at === undefined ? target.health === 'failed' : isAbsent(target)) return `node ${target.id} ${whyNotPlaceable(target)}`;
   if (source.health === 'failed' && !(isDue && move.phase === 'finishing')) return `node ${source.id} is failed`;
@@ -112,10 +114,16 @@ function whyFailed({ context, move, others }: Step, group: Group, orders: readon
   return nowMs >= anyMs ? (user === undefined ? 'its last pass timed out' : `${user} did not stop`) : undefined;
 }
 
+/** A new agent has its session before the record of its node changes. */
+function machineNow({ snapshot }: PlanContext, { id, machine }: NodeView): string {
+  return snapshot.tables.liveness.get(id)?.record.machine_id ?? machine;
+}
+
 function nextPhase(step: Step, group: Group): Partial<Move> {
   const { context, move } = step;
   if (move.phase === 'stopping') return { phase: 'finishing' };
-  if (move.phase !== 'preparing' && move.phase !== 'copying') return { phase: 'preparing' };
+  if (move.phase !== 'preparing' && move.phase !== 'copying')
+    return { phase: 'preparing', machines: [group.node, move.to].map((id) => machineNow(context, context.nodes.get(id))) };
   const { bytes, expected_stop_s: expectedS } = viewMove(context.snapshot.tables, move);
   const figures = { ...(bytes !== undefined && { bytes }), ...(expectedS !== undefined && { expected_stop_s: expectedS }) };
   if (move.phase === 'preparing') return { phase: 'copying', ...figures };

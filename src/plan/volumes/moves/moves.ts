@@ -24,7 +24,8 @@ export function planMoves(context: PlanContext): void {
       const { restore } = entry.record;
       const next = advanceMove(context, entry, underWay, restore && ((step) => advanceRestore(step, restore)));
       context.moves.underWay.push(entry.record);
-      if (isBeforeSwitch(next)) underWay.push(next);
+      // In the plan of its switch, no record says yet that its target has the volumes.
+      if (isBeforeSwitch(entry.record) && !hasEnded(next)) underWay.push(next);
     }
   }
   const advanced = underWay.length;

@@ -133,16 +133,23 @@ function plannedRecord(context: PlanContext, { service, settings, volume }: Subj
     .flatMap((one) => one.verified_at ?? [])
     .sort()
     .at(-1);
-  const due = settings.schedule && nextRun(context, settings.schedule, record.saved_at, record.created_at);
+  const due = settings.schedule && (nextRun(context, before, settings.schedule, record.saved_at) ?? record.created_at);
   const unverified = newest?.verified_at === undefined ? newest?.at : undefined;
-  const verifyDue = newest && (settings.verify ? nextRun(context, settings.verify, verified, newest.at) : unverified);
+  const verifyDue = newest && (settings.verify ? (nextRun(context, before, settings.verify, verified) ?? newest.at) : unverified);
   return { ...record, ...(due !== undefined && { due_at: due }), ...(verifyDue !== undefined && { verify_due_at: verifyDue }) };
 }
 
+/** A calendar takes a tenth of a millisecond, and each plan asks it for each slot. */
+const nextRuns = new WeakMap<Backup, Map<string, string>>();
+
 /** The time of a schedule that follows the last success. Only a record that was written by hand has an invalid one, which counts as daily. */
-function nextRun({ snapshot }: PlanContext, schedule: Schedule, last: string | undefined, first: string): string {
+function nextRun({ snapshot }: PlanContext, record: Backup | undefined, schedule: Schedule, last: string | undefined): string | undefined {
   const lastMs = parseTimestamp(last ?? '');
-  return lastMs === undefined ? first : timestamp(snapshot.schedules.nextRun(schedule, lastMs) ?? lastMs + 86_400_000);
+  if (!record || lastMs === undefined) return undefined;
+  const [known, key] = [nextRuns.get(record) ?? new Map<string, string>(), `${schedule.cron} ${schedule.time_zone} ${last}`];
+  const next = known.get(key) ?? timestamp(snapshot.schedules.nextRun(schedule, lastMs) ?? lastMs + 86_400_000);
+  nextRuns.set(record, known.set(key, next));
+  return next;
 }
 
 /** After a failure, the pause doubles from a minute to an hour. */

@@ -1,0 +1,111 @@
+// The commands and the planner of backups, with restic, Docker and sshd of a booted machine. backups.real.test.ts has dumps and restores.
+import assert from 'node:assert/strict';
+import { after, afterEach, before, test } from 'node:test';
+import { readRecord, revokeLease } from '#e2e/harness/records.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import { readyInstances } from '#e2e/scenarios/support.ts';
+import type { Backup } from '#model/generated.ts';
+import { type InstalledCluster, installCluster, type Person } from './cluster.ts';
+import { busyboxImage } from './images.ts';
+
+let cluster: InstalledCluster;
+let deployer: Person;
+
+before(async () => {
+  cluster = await installCluster({ name: 'backup-schedules' });
+  deployer = await cluster.addPerson('deployer');
+});
+afterEach((t) => cluster?.explainFailure(t));
+after(() => cluster?.stop());
+
+const sh = async (command: string): Promise<string> => {
+  const text = await cluster.first.must(command);
+  console.log(`$ ${command}\n${text}`);
+  return text;
+};
+
+function backupsOf(service: string, isReached: (record: Backup) => unknown): Promise<Backup> {
+  return waitFor(`the backups of ${service}`, async () => {
+    const record = await readRecord<Backup>(cluster, `backups/slots/${service}/0`);
+    return record && isReached(record) ? record : undefined;
+  });
+}
+
+const isVerified = ({ running, snapshots }: Backup): boolean => !running && snapshots[0]?.verified_at !== undefined;
+
+const app = (volume: string): object => ({
+  image: busyboxImage,
+  command: ['sh', '-c', 'echo open >/data/state; trap "echo closed >/data/state; exit" TERM; httpd -f -p 8080 -h /www & wait'],
+  expose: [8080],
+  volumes: [`${volume}:/data`],
+});
+
+test("a stack's services wait for a target, and are then backed up and verified without a command", async () => {
+  const file = {
+    'x-photoncloud': { backup: { keep: { last: 2 } } },
+    services: { db: { ...app('db'), 'x-photoncloud': { backup: { stop: true } } }, web: { ...app('web'), 'x-photoncloud': { backup: { schedule: '* * * * *', target: 'nas' } } } },
+    volumes: { db: {}, web: {} },
+  };
+  await cluster.first.write('/tmp/compose.yaml', JSON.stringify(file));
+  await sh('photoncloud-ctl stack deploy shop -f /tmp/compose.yaml --wait');
+  await backupsOf('shop-db', ({ obstacle }) => obstacle);
+  assert.match(await sh('photoncloud-ctl why shop-db || true'), /there is no backup target/);
+  const refused = await deployer.ctl(['backup', 'target', 'add', 'etc', '/etc']);
+  assert.match(refused.stderr, /role operator/);
+  await sh('mkdir /srv/backups; photoncloud-ctl backup target add local /srv/backups');
+  await backupsOf('shop-db', isVerified);
+  assert.match(await sh('photoncloud-ctl volume list'), /BACKUP +VERIFIED\nshop_db .* yes +\d+\w+ +\d+\w+\n/);
+  await sh('photoncloud-ctl volume show shop_db; photoncloud-ctl backup list; photoncloud-ctl backup target list; photoncloud-ctl why shop-db');
+});
+
+test('plain restic opens a backup with a stop, which has the files of the stopped app; its password opens no other repository', async () => {
+  await sh(`useradd -m backups; install -d -o backups /srv/nas; ssh-keygen -q -t ed25519 -N '' -f /root/nas
+    install -D -o backups /root/nas.pub /home/backups/.ssh/authorized_keys
+    photoncloud-ctl backup target add nas sftp://backups@${cluster.first.ip}/srv/nas --host-key "$(cat /etc/ssh/ssh_host_ed25519_key.pub)" </root/nas`);
+  const restic = 'export $(photoncloud-ctl backup access db); restic';
+  assert.equal((await sh(`${restic} dump latest $(restic ls latest | grep /state$)`)).trim(), 'closed');
+  const { repository } = await backupsOf('shop-web', isVerified);
+  assert.match((await cluster.first.run(`${restic} -r /srv/nas/${repository} snapshots`)).stderr, /wrong password/);
+  assert.match((await deployer.ctl(['backup', 'access', 'db'])).stderr, /role operator/);
+});
+
+test("a deployer's backups replace those that keep no longer wants, and the service runs again", async () => {
+  const [first] = (await backupsOf('shop-db', isVerified)).snapshots;
+  for (const _ of [1, 2]) {
+    const { code, stderr, stdout } = await deployer.ctl(['backup', 'run', 'db']);
+    console.log(stdout);
+    assert.equal(code, 0, stdout + stderr);
+    await backupsOf('shop-db', isVerified);
+  }
+  const stored = JSON.parse(await sh('export $(photoncloud-ctl backup access db); restic snapshots --json')) as { short_id: string }[];
+  const listed = (await sh('photoncloud-ctl backup list db')).match(/^[0-9a-f]{8}/gm);
+  assert.deepEqual(listed, stored.map(({ short_id: id }) => id).toReversed());
+  assert.deepEqual([listed?.length, listed?.includes(first?.id ?? '')], [2, false]);
+  await readyInstances(cluster, 'shop-db', 1);
+});
+
+test('a schedule starts the next backup', async () => {
+  await backupsOf('shop-web', ({ snapshots }) => snapshots.length > 1);
+});
+
+test('a backup that fails its verification is a problem, and sends an alert', async () => {
+  const receiver = "require('http').createServer((q, a) => q.on('end', () => a.end()).pipe(require('fs').createWriteStream('/tmp/alerts', { flags: 'a' }))).listen(9099)";
+  await sh(`systemd-run node -e "${receiver}"; echo http://127.0.0.1:9099/ | photoncloud-ctl alert add ops --delay 0s`);
+  const { repository } = await backupsOf('shop-db', isVerified);
+  await sh(`find /srv/backups/${repository}/data -type f -exec shred -x -n 1 {} +`);
+  const failed = await deployer.ctl(['backup', 'verify', 'db']);
+  console.log(failed.stdout, failed.stderr);
+  assert.equal(failed.code, 1);
+  assert.match(await sh('photoncloud-ctl problems || true'), /could not verify the backup of shop-db\/0/);
+  await waitFor('the alert', async () => (await cluster.first.run('cat /tmp/alerts')).stdout.includes('data_verify_failed'));
+  await sh('photoncloud-ctl why shop-db; photoncloud-ctl events | grep data_; true');
+});
+
+test('the backups are listed while their node is lost, and after their stack is deleted', async () => {
+  await sh('systemctl stop photoncloud-agent');
+  await revokeLease(cluster, 'liveness/node-1');
+  const refused = await deployer.ctl(['backup', 'run', 'db']);
+  assert.match(`${refused.code} ${refused.stdout}`, /^1 .*node-1/s);
+  await sh('photoncloud-ctl stack delete shop --force');
+  assert.equal((await sh('photoncloud-ctl backup list shop-db')).match(/^[0-9a-f]{8}/gm)?.length, 2);
+});

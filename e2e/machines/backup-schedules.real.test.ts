@@ -18,11 +18,7 @@ before(async () => {
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
 
-const sh = async (command: string): Promise<string> => {
-  const text = await cluster.first.must(command);
-  console.log(`$ ${command}\n${text}`);
-  return text;
-};
+const sh = (command: string): Promise<string> => cluster.first.must(command);
 
 function backupsOf(service: string, isReached: (record: Backup) => unknown): Promise<Backup> {
   return waitFor(`the backups of ${service}`, async () => {
@@ -43,7 +39,10 @@ const app = (volume: string): object => ({
 test("a stack's services wait for a target, and are then backed up and verified without a command", async () => {
   const file = {
     'x-photoncloud': { backup: { keep: { last: 2 } } },
-    services: { db: { ...app('db'), 'x-photoncloud': { backup: { stop: true } } }, web: { ...app('web'), 'x-photoncloud': { backup: { schedule: '* * * * *', target: 'nas' } } } },
+    services: {
+      db: { ...app('db'), 'x-photoncloud': { backup: { stop: true } } },
+      web: { ...app('web'), 'x-photoncloud': { backup: { schedule: '* * * * *', target: 'nas' } } },
+    },
     volumes: { db: {}, web: {} },
   };
   await cluster.first.write('/tmp/compose.yaml', JSON.stringify(file));
@@ -55,7 +54,8 @@ test("a stack's services wait for a target, and are then backed up and verified 
   await sh('mkdir /srv/backups; photoncloud-ctl backup target add local /srv/backups');
   await backupsOf('shop-db', isVerified);
   assert.match(await sh('photoncloud-ctl volume list'), /BACKUP +VERIFIED\nshop_db .* yes +\d+\w+ +\d+\w+\n/);
-  await sh('photoncloud-ctl volume show shop_db; photoncloud-ctl backup list; photoncloud-ctl backup target list; photoncloud-ctl why shop-db');
+  assert.match(await sh('photoncloud-ctl backup target list'), /^local +directory +\/srv\/backups +yes +1 +shop-db$/m);
+  assert.match(await sh('photoncloud-ctl why shop-db'), /last verified one: \d+\w+ old/);
 });
 
 test('plain restic opens a backup with a stop, which has the files of the stopped app; its password opens no other repository', async () => {
@@ -73,7 +73,6 @@ test("a deployer's backups replace those that keep no longer wants, and the serv
   const [first] = (await backupsOf('shop-db', isVerified)).snapshots;
   for (const _ of [1, 2]) {
     const { code, stderr, stdout } = await deployer.ctl(['backup', 'run', 'db']);
-    console.log(stdout);
     assert.equal(code, 0, stdout + stderr);
     await backupsOf('shop-db', isVerified);
   }
@@ -89,16 +88,15 @@ test('a schedule starts the next backup', async () => {
 });
 
 test('a backup that fails its verification is a problem, and sends an alert', async () => {
-  const receiver = "require('http').createServer((q, a) => q.on('end', () => a.end()).pipe(require('fs').createWriteStream('/tmp/alerts', { flags: 'a' }))).listen(9099)";
+  const receiver =
+    "require('http').createServer((q, a) => q.on('end', () => a.end()).pipe(require('fs').createWriteStream('/tmp/alerts', { flags: 'a' }))).listen(9099)";
   await sh(`systemd-run node -e "${receiver}"; echo http://127.0.0.1:9099/ | photoncloud-ctl alert add ops --delay 0s`);
   const { repository } = await backupsOf('shop-db', isVerified);
   await sh(`find /srv/backups/${repository}/data -type f -exec shred -x -n 1 {} +`);
   const failed = await deployer.ctl(['backup', 'verify', 'db']);
-  console.log(failed.stdout, failed.stderr);
   assert.equal(failed.code, 1);
   assert.match(await sh('photoncloud-ctl problems || true'), /could not verify the backup of shop-db\/0/);
   await waitFor('the alert', async () => (await cluster.first.run('cat /tmp/alerts')).stdout.includes('data_verify_failed'));
-  await sh('photoncloud-ctl why shop-db; photoncloud-ctl events | grep data_; true');
 });
 
 test('the backups are listed while their node is lost, and after their stack is deleted', async () => {

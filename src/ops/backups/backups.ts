@@ -125,19 +125,21 @@ function progressOf(clusterId: string, mirror: Mirror, service: string, id: stri
   if (!request) return { state: 'failed', text: 'the request is deleted' };
   const { ended_at: endedAt, results = [], slot: only, task } = request;
   const [doing, done] = task === 'backup' ? ['saving', 'saved'] : ['restoring and checking', 'verified'];
-  if (endedAt !== undefined) {
+  const open = recordsBelow('backup', service).filter(({ slot }) => (only ?? slot) === slot && !results.some((one) => one.slot === slot));
+  if (results.length > 0 && (endedAt !== undefined || open.length === 0)) {
     const texts = results.map(
       ({ problem, slot, snapshot }) =>
         `${results.length > 1 ? `slot ${slot}: ` : ''}${problem === undefined ? `${done} ${snapshot}` : `failed: ${problem}`}`,
     );
-    return { state: results.some(({ problem }) => problem !== undefined) ? 'failed' : 'done', text: texts.join('; ') };
+    const state = results.some(({ problem }) => problem !== undefined) ? 'failed' : 'done';
+    return { state: endedAt === undefined ? 'waiting' : state, text: texts.join('; ') };
   }
-  const open = recordsBelow('backup', service).filter(({ slot }) => (only ?? slot) === slot && !results.some((one) => one.slot === slot));
   const { obstacle, running } = open[0] ?? {};
   if (!running) return { state: 'waiting', text: obstacle ?? 'waiting for a controller' };
   if (!running.requests?.includes(id)) return { state: 'waiting', text: 'waiting for an earlier backup or verification' };
   const order = recordsBelow('volume-order', running.node_id).find((one) => one.order_id === running.order_id);
-  const { bytes, problem, total_bytes: total } = (order && statusOfStep(order)) ?? {};
+  const status = order && statusOfStep(order);
+  const { bytes, problem, total_bytes: total } = status?.state === 'running' ? status : {};
   const detail = problem ?? (bytes && total ? `${bytesText(bytes)} of ${bytesText(total)}` : undefined);
   return { state: 'waiting', text: `${doing} on ${running.node_id}${running.held_at ? ', stopped' : ''}${detail ? `: ${detail}` : ''}` };
 }

@@ -76,10 +76,11 @@ class Cluster extends ModelCluster {
     };
   }
 
-  problems(): string[] {
+  /** Those that send an alert. */
+  problems(of = 'backup/'): string[] {
     const all = [...this.store].flatMap(([key, stored]) => parseEntry('test', { key, ...stored, lease: '1' }) ?? []);
     const found = findProblems({ all, leader: 'c', nowMs: this.nowMs, strays: [], waiting: 0, previousMeta: undefined, access: undefined });
-    return found.filter(({ subject }) => subject.startsWith('backup/')).map(({ reason }) => reason);
+    return found.filter(({ severity, subject }) => severity !== 'notice' && subject.startsWith(of)).map(({ reason }) => reason);
   }
 }
 
@@ -186,6 +187,7 @@ test('with stop, all users of the volume stop only for the last pass', () => {
   cluster.asleep.clear();
   cluster.run();
   assert.deepEqual([cluster.tasks(), running()], [['backup:final'], 0]);
+  assert.deepEqual(cluster.problems('service/'), []);
   cluster.report();
   assert.deepEqual([cluster.tasks(), running()], [['backup:delete'], 2]);
   cluster.report({ state: 'failed', problem: 'denied' });
@@ -233,6 +235,21 @@ test('a lost node loses its order, and the backups outlive the node and the serv
   cluster.delete(cluster.key('node', 'n1'));
   cluster.run(48 * hourS);
   assert.deepEqual([cluster.record().snapshots.length, cluster.problems(), cluster.tables.backupRequests.size], [1, [], 0]);
+});
+
+test('a slot that starts again without its data waits for the next time of its schedule', () => {
+  const cluster = new Cluster();
+  cluster.finish();
+  const service = cluster.tables.services.get('db')?.record ?? assert.fail();
+  cluster.delete(cluster.key('service', 'db'));
+  cluster.run();
+  cluster.delete(cluster.key('volume', 'db', '0'));
+  cluster.run(48 * hourS);
+  cluster.put('service', service);
+  cluster.run();
+  assert.deepEqual([cluster.tasks(), cluster.instances('db')[0]?.state], [[], 'ready']);
+  cluster.run(hourS);
+  assert.deepEqual(cluster.tasks(), ['backup']);
 });
 
 test('a database gets a dump while it is ready, and its files while it is stopped', () => {

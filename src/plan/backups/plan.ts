@@ -133,7 +133,9 @@ function plannedRecord(context: PlanContext, { service, settings, volume }: Subj
     .flatMap((one) => one.verified_at ?? [])
     .sort()
     .at(-1);
-  const due = settings.schedule && (nextRun(context, before, settings.schedule, record.saved_at) ?? record.created_at);
+  // A slot that has started again without its data must not at once make an empty backup its newest one.
+  const last = record.saved_at !== undefined && record.saved_at < volume.created_at ? volume.created_at : record.saved_at;
+  const due = settings.schedule && (nextRun(context, before, settings.schedule, last) ?? record.created_at);
   const unverified = newest?.verified_at === undefined ? newest?.at : undefined;
   const verifyDue = newest && (settings.verify ? (nextRun(context, before, settings.verify, verified) ?? newest.at) : unverified);
   return { ...record, ...(due !== undefined && { due_at: due }), ...(verifyDue !== undefined && { verify_due_at: verifyDue }) };

@@ -228,7 +228,9 @@ function statusEvents({ action, tables }: Done): EventNote[] {
     }));
   // The rollout reports its pause, and a move its own steps.
   const hasOwnEvents = (reason: string): boolean =>
-    ['rollout_paused', 'held_for_move', 'held_for_restore', 'restore_failed', 'move_failed', 'move_cancelled'].includes(reason);
+    ['rollout_paused', 'held_for_backup', 'held_for_move', 'held_for_restore', 'restore_failed', 'move_failed', 'move_cancelled'].includes(
+      reason,
+    );
   notes.push(...conditionEvents(subject, reasons(before), reasons(after), (reason) => !hasOwnEvents(reason)));
   notes.push(...conditionEvents(subject, before?.conditions ?? [], after.conditions, (type) => !reportedElsewhere.has(type)));
   return notes;

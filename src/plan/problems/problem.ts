@@ -58,6 +58,7 @@ const severityByReason: ReadonlyMap<string, Severity> = new Map<ReasonCode, Seve
   ['data_on_failed_node', 'critical'],
   ['https_expired', 'critical'],
   ['draining', 'notice'],
+  ['held_for_backup', 'notice'],
   ['held_for_move', 'notice'],
   ['held_for_restore', 'notice'],
   ['https_pending', 'notice'],

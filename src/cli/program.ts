@@ -28,6 +28,7 @@ import { addStoreCommands, explainDenied } from './commands/store/index.ts';
 import type { Action, ActionWith, DirectAction, StoreAction } from './command.ts';
 import { addAlertCommands } from './commands/alert.ts';
 import { addApplyCommands } from './commands/apply.ts';
+import { addDatabaseCommands } from './commands/db.ts';
 import { addDebugCommand, type Streams } from './commands/debug/index.ts';
 import { addCompletionCommands } from './commands/completion/index.ts';
 import { addCredentialCommands } from './commands/credentials.ts';
@@ -303,6 +304,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addExecCommand(program, action, host);
   addCopyCommand(program, action, host.streams);
   addRunCommand(program, action, host);
+  addDatabaseCommands(program, action, host);
   addJobCommands(program, action);
   addCertCommands(program, action, host.env);
   addTlsCommands(program, action);

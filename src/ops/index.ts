@@ -66,6 +66,11 @@ export { deleteStack } from './stacks/delete.ts';
 export { deployStack, diffStack, waitDeployed } from './stacks/deploy.ts';
 export { listServices, listStacks, stackStatus } from './stacks/list.ts';
 
+// Databases
+export { rotateDatabases } from './databases/rotate.ts';
+export { createDatabaseServer, listDatabases } from './databases/servers.ts';
+export { upgradeDatabaseServer } from './databases/upgrade.ts';
+
 // Nodes and certificates
 export { addFirstCa, advanceCaRotation, caRotationStatus, checkCaRotation, checkNoCa, startCaRotation } from './certificates/ca.ts';
 export { findCertificates, listCertificates } from './certificates/inventory.ts';

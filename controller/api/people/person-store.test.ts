@@ -427,3 +427,30 @@ test('a deployer that has used up its audit records changes nothing until time h
   await root.clock.advance(2000);
   await restart(ofShop('deployer'));
 });
+
+test("a stack's deployer uses the databases that its stack has on another server, and gets no other", async (t) => {
+  const { as, root } = await start(t);
+  await ops.createDatabaseServer(root, { image: 'postgres:17', name: 'main', resources: {} });
+  const app = (name: string, stack: string, database?: string): object => ({
+    ...documentOf(serviceOf(name, { stack })),
+    databases: [{ server: 'main', env: 'URL', name: database }],
+  });
+  await ops.applyDocuments(root, sourcesOf(app('shop-eu-blog', 'shop-eu')));
+  await ops.deleteRecords(root, { kind: 'service', ids: ['shop-eu-blog'] });
+  for (const roles of [[ofShop('deployer')], [ofShop('deployer'), { role: 'viewer' } as const]])
+    await assert.rejects(ops.applyDocuments(as(...roles), sourcesOf(app('shop-blog', 'shop', 'eu-blog'))), /no database on main yet/);
+  const eve = as(ofShop('deployer'));
+  // Neither a secret nor a job of its own stack passes for a database.
+  await ops.setSecret(eve, { name: 'shop/database.main.blog.url', value: 'AA==' });
+  const forged = { ...shop('job'), metadata: { 'photoncloud.database': 'main/shop/blog' } };
+  await ops.applyDocuments(eve, sourcesOf(documentOf(forged)));
+  await assert.rejects(ops.applyDocuments(eve, sourcesOf(app('shop-blog', 'shop'))), /its target main is outside your stacks/);
+
+  await ops.applyDocuments(root, sourcesOf(app('shop-blog', 'shop')));
+  await ops.deleteRecords(eve, { kind: 'policy', ids: ['shop-blog-to-main'] });
+  const written = await ops.applyDocuments(eve, sourcesOf(app('shop-worker', 'shop', 'blog')));
+  assert.deepEqual(
+    written.map(({ action, id }) => `${id} ${action}`),
+    ['shop-worker created', 'shop-worker-to-main created'],
+  );
+});

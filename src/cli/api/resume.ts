@@ -158,6 +158,7 @@ export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [neve
   restartStack: once,
   revokeCertificates: once,
   rollbackStack: once,
+  rotateDatabases: once,
   rotateKey: once,
   selectServices: once,
   showVolume: once,
@@ -166,5 +167,6 @@ export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [neve
   startStack: once,
   stopStack: once,
   testAlertChannel: once,
+  upgradeDatabaseServer: once,
   verifyCertificate: once,
 };

@@ -360,6 +360,7 @@ function checkManagedOnly(service: Service, refuse: Refuse): void {
     $disconnect: disconnect,
     $pre_stop: pre_stop,
     $backup: service.backup,
+    $databases: service.databases,
     '$health.restart_after_s': health?.restart_after_s,
   };
   for (const [path, value] of Object.entries(found)) {

@@ -3,15 +3,21 @@
 // `conflict` if a record has changed since the mod_revision in its document, and `invalid_argument` if the cluster does not exist.
 // A write throws `GrantNeeded` if a document asks for host access that is neither granted nor confirmed.
 import { PhotonError } from '#model/errors.ts';
+import type { Service } from '#model/generated.ts';
+import type { SecretContent } from '#model/secrets.ts';
 import { compute, type OpContext } from '#ops/context.ts';
+import { planDatabases, refuseNewDatabases } from '#ops/databases/provide.ts';
 import type { Consent } from '#ops/grants/requests.ts';
+import { ensureRun } from '#ops/jobs/runs.ts';
+import { readValid } from '#ops/records/change.ts';
 import { parseWholeIds, writableKind } from '#ops/records/kinds.ts';
 import { checkExists } from '#ops/records/read.ts';
-import type { Written } from '#ops/records/written.ts';
+import { isComplete, type Written } from '#ops/records/written.ts';
 import { planSecrets, previewSecrets, writeSecrets } from '#ops/secrets/change.ts';
 import { type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
 import type { Change } from './change.ts';
-import { type Manifest, parseDocuments, parseManifests, type Source } from './manifest.ts';
+import { completed } from './field-ownership.ts';
+import { type Manifest, manifestOf, parseDocuments, parseManifests, type Source } from './manifest.ts';
 import { type Preview, previewChanges } from './preview.ts';
 import { planChanges, writeChanges } from './write.ts';
 
@@ -30,7 +36,36 @@ async function plan(context: OpContext, manifests: readonly Manifest[], whole = 
  * needs a controller, and also updates the other services that use it.
  */
 export async function applyDocuments(context: SecretsContext, { sources, ...consent }: Documents): Promise<Written[]> {
+  const { jobs, ...records } = await readDocuments(context, sources);
+  const written = await write(context, records, consent);
+  if (isComplete(written)) for (const job of jobs) written.push(await ensureRun(context, (await readValid(context, 'service', [job])).record));
+  return written;
+}
+
+interface Records {
+  contents: SecretContent[];
+  manifests: Manifest[];
+}
+
+/** With the records that their databases need. `jobs`: those that create them. */
+async function readDocuments(context: SecretsContext, sources: readonly Source[]): Promise<Records & { jobs: string[] }> {
   const { contents, manifests } = await compute(context, () => parseDocuments(sources, { clusterId: context.clusterId }));
+  const services = manifests.filter(({ kind }) => kind === 'service');
+  const provision = await planDatabases(
+    context,
+    services.map(({ record }) => completed('service', { ...record }, 0) as unknown as Service),
+  );
+  const apps = new Map(services.map((one, at) => [one, provision.apps[at]]));
+  const given = manifests.map((one) => ({ ...one, record: apps.get(one) ?? one.record }));
+  const added = [...provision.jobs, ...provision.policies].map((record) => manifestOf(context, record, 'databases'));
+  return {
+    contents: [...contents, ...provision.contents],
+    manifests: [...given, ...added.filter(({ key }) => !given.some((one) => one.key === key))],
+    jobs: provision.jobs.map(({ name }) => name),
+  };
+}
+
+async function write(context: SecretsContext, { contents, manifests }: Records, consent: Consent): Promise<Written[]> {
   if (contents.length === 0) return writeChanges(context, await plan(context, manifests), consent);
   await checkExists(context);
   return withSecrets(context, async (secrets) =>
@@ -40,7 +75,7 @@ export async function applyDocuments(context: SecretsContext, { sources, ...cons
 
 /** What `applyDocuments` would change, and the controller's next actions. Writes nothing. */
 export async function diffDocuments(context: SecretsContext, { sources, ...consent }: Documents): Promise<Preview> {
-  const { contents, manifests } = await compute(context, () => parseDocuments(sources, { clusterId: context.clusterId }));
+  const { contents, manifests } = await readDocuments(context, sources);
   if (contents.length === 0) return previewChanges(context, await plan(context, manifests), consent);
   await checkExists(context);
   return previewSecrets(context, await withSecrets(context, (secrets) => planSecrets(context, secrets, contents, manifests)), consent);
@@ -69,6 +104,7 @@ export async function putRecord(context: OpContext, { expect, force, id, sources
       next: 'To write several records, use apply',
     });
   }
+  if (kind === 'service') refuseNewDatabases(manifest.record as Service);
   const guarded = expect === undefined ? manifest : { ...manifest, readAt: expect };
   return writeChanges(context, await plan(context, [guarded], force === true), input);
 }

@@ -8,6 +8,7 @@ import { keyOf } from '#model/keys.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { compute, type OpContext } from '#ops/context.ts';
+import { refuseNewDatabases } from '#ops/databases/provide.ts';
 import { type Consent, GrantNeeded } from '#ops/grants/requests.ts';
 import { writeWithGrant } from '#ops/grants/write.ts';
 import type { Changed } from '#ops/records/change.ts';
@@ -81,6 +82,7 @@ export async function writeEdit(
   const [manifest] = await compute(context, () => parseManifests([source], options));
   if (!manifest) throw new PhotonError('invalid_record', 'contains no document', { where: source.file });
   const service = kind === 'service' ? (manifest.record as Service) : undefined;
+  if (service) refuseNewDatabases(service);
   const edited = service ? pinVersions(service, await readVersions(context, [service])) : manifest.record;
   const name = nameOf(kind, ids);
   const whole = (record: AnyRecord): AnyRecord => completed(kind, record as unknown as Fields, context.clock.now()) as unknown as AnyRecord;

@@ -4,6 +4,7 @@
 import { type Document, isCollection, isNode, LineCounter, parseAllDocuments } from 'yaml';
 import { idProblems, idsOf } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
+import type { MTLSPolicy, Service } from '#model/generated.ts';
 import { idFields, keyOf } from '#model/keys.ts';
 import { type AnyRecord, type Kind, kinds } from '#model/kinds.ts';
 import { type SecretContent, secretTitle, type SecretVersionId } from '#model/secrets.ts';
@@ -40,6 +41,12 @@ export interface Manifest {
   supplied?: readonly SecretVersionId[];
   /** The record is from the store, so the person has not seen it. */
   isStored?: boolean;
+}
+
+/** The manifest of a service or a policy that an operation has made. */
+export function manifestOf({ clusterId }: { clusterId: string }, record: Service | MTLSPolicy, where: string): Manifest {
+  const [kind, id] = 'policy_id' in record ? (['policy', record.policy_id] as const) : (['service', record.name] as const);
+  return { kind, ids: [id], key: keyOf(clusterId, kind, id), name: nameOf(kind, [id]), record, where };
 }
 
 /** What `parseManifests` accepts. */

@@ -1,7 +1,7 @@
 // Starts and stops runs of jobs, and waits for their end.
 import { encodeRecord, type Entry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { JobRun } from '#model/generated.ts';
+import type { JobRun, Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
 import { commitChange } from '#ops/audit/commit.ts';
@@ -9,11 +9,13 @@ import type { OpContext } from '#ops/context.ts';
 import { checkGranted } from '#ops/grants/plan.ts';
 import { type Changed, changeRecord, readValid } from '#ops/records/change.ts';
 import { parseWholeIds } from '#ops/records/kinds.ts';
-import { documentOf } from '#ops/records/read.ts';
+import { documentOf, entryOf, listKind, readOne } from '#ops/records/read.ts';
+import type { Written } from '#ops/records/written.ts';
 import { checkVersions, readVersions } from '#ops/secrets/versions.ts';
 import { grantKeys, missingGrant } from '#ops/wait/grants.ts';
 import { loginPrefix, missingLogin } from '#ops/wait/logins.ts';
 import { type Rows, type WaitEvent, type WaitResult, waitRows } from '#ops/wait/rows.ts';
+import { currentRun } from '#plan/stacks/deploy.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { runIn, runOf } from './find-run.ts';
 import { isOver, runProgress } from './progress.ts';
@@ -58,6 +60,21 @@ export async function createRun(context: OpContext, name: string): Promise<{ run
       next: 'Run the command again',
     });
   return { run, modRevision: outcome.revision };
+}
+
+/** Starts a run, unless one for this revision of the job runs or has succeeded. */
+export async function ensureRun(context: OpContext, job: Service): Promise<Written> {
+  const current = currentRun(job, await runsOf(context, job.name));
+  const { run_id: id } = current ?? (await createRun(context, job.name)).run;
+  const key = keyOf(context.clusterId, 'job-run', job.name, id);
+  return { kind: 'job-run', id: `${job.name}/${id}`, key, action: current ? 'unchanged' : 'created' };
+}
+
+/** Without those of a deleted job of the same name, which the controller ends or forgets. */
+export async function runsOf(context: OpContext, job: string): Promise<JobRun[]> {
+  const [service, runs] = await Promise.all([readOne(context, 'service', [job]), listKind(context, 'job-run', [job])]);
+  const since = (service && entryOf(service)?.createRevision) ?? 0;
+  return runs.flatMap((run) => entryOf(run) ?? []).flatMap(({ createRevision, record }) => (createRevision > since ? [record as JobRun] : []));
 }
 
 /** Requests the end of the run `RUN` or `JOB/RUN`, unless it has ended. Throws as `runOf`. */

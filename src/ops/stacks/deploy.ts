@@ -2,32 +2,33 @@
 // Guarantees: checks everything before the first write; never changes a record that belongs to another stack, or to none, except the
 // policies that let other stacks on a common network call this one.
 import type { ComposeBundle } from '#compose/bundle.ts';
-import type { Conversion } from '#compose/convert.ts';
 import { count } from '#model/count.ts';
 import { revisionOf } from '#model/digest.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { JobRun, MTLSPolicy, Service } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import type { AnyRecord, Kind } from '#model/kinds.ts';
+import type { MTLSPolicy, Service } from '#model/generated.ts';
+import type { AnyRecord } from '#model/kinds.ts';
 import { type ImagesContext, sendBuiltImages } from '#ops/agents/images.ts';
 import { type Change, plannedOf, subjectOf } from '#ops/apply/change.ts';
-import type { Manifest } from '#ops/apply/manifest.ts';
+import { manifestOf } from '#ops/apply/manifest.ts';
 import { type Preview, previewChanges } from '#ops/apply/preview.ts';
 import { planChanges, writeChanges } from '#ops/apply/write.ts';
 import { compute, type OpContext } from '#ops/context.ts';
+import { planDatabases } from '#ops/databases/provide.ts';
 import { confirmedGrants, type GrantChange, type GrantOptions } from '#ops/grants/plan.ts';
 import type { Consent } from '#ops/grants/requests.ts';
-import { createRun, runRows } from '#ops/jobs/runs.ts';
+import { ensureRun, runRows } from '#ops/jobs/runs.ts';
 import { readValid } from '#ops/records/change.ts';
 import { deleteFound } from '#ops/records/delete.ts';
-import { nameOf, parseWholeIds } from '#ops/records/kinds.ts';
-import { checkExists, entryOf, type Found, listKind, readOne } from '#ops/records/read.ts';
+import { parseWholeIds } from '#ops/records/kinds.ts';
+import { checkExists, entryOf, type Found, listKind } from '#ops/records/read.ts';
 import { isComplete, type Written } from '#ops/records/written.ts';
 import { currentRevision } from '#ops/rollouts.ts';
+import { withSecrets } from '#ops/secrets/context.ts';
 import { type Wait, waitRows } from '#ops/wait/rows.ts';
 import { serviceRows } from '#ops/wait/services.ts';
+import { isOfDatabase, serverOf } from '#plan/databases/records.ts';
 import { grantsUnseenImage } from '#plan/stacks/built-images.ts';
-import { currentRun, type Leftovers, leftoversOf } from '#plan/stacks/deploy.ts';
+import { type Leftovers, leftoversOf } from '#plan/stacks/deploy.ts';
 import { lastUpdateOf } from '#plan/stacks/rollback.ts';
 import { policiesBetween } from '#plan/stacks/policies.ts';
 import { describePublished } from '#plan/stacks/published.ts';
@@ -64,10 +65,16 @@ async function* planStack(
   others.push(...((await context.stackView?.neighboursOf(stack)) ?? []));
   const { secrets, services: protectedServices } = await protectValues(context, stack, converted);
   const between = await compute(context, () => policiesBetween(converted.services, others, environment));
-  const policies = [...converted.policies, ...between];
-  const desired = { ...converted, services: protectedServices, policies };
+  const { apps, contents, jobs, policies: toServers } = await planDatabases(context, protectedServices);
+  const versions = contents.length === 0 ? [] : await withSecrets(context, (port) => port.versionsOf(contents));
+  secrets.push(...contents.map((content, at) => ({ ...content, version: versions[at] ?? '' })));
+  const policies = [...new Map([...converted.policies, ...between, ...toServers].map((one) => [one.policy_id, one])).values()];
+  // No compose file has the database servers of the stack.
+  const inactive = [...converted.inactive, ...services.filter(isOfDatabase).map(({ name }) => name)];
+  const desired = { services: [...apps, ...jobs], policies, inactive };
+  const manifests = [...desired.services, ...policies].map((record) => manifestOf(context, record, `stack ${stack}`));
   const supplied = secrets.map(({ value: _value, ...id }) => id);
-  const changes = await planChanges(context, manifestsOf(context, stack, desired), { supplied });
+  const changes = await planChanges(context, manifests, { supplied });
   refuseForeign(stack, changes);
   return {
     changes,
@@ -162,24 +169,18 @@ function recordsOf<R>(found: readonly Found[]): R[] {
   return found.flatMap((one) => (entryOf(one)?.record as R | undefined) ?? []);
 }
 
-function manifestsOf({ clusterId }: OpContext, stack: string, { policies, services }: Conversion): Manifest[] {
-  const manifestOf = (kind: Kind, id: string, record: AnyRecord): Manifest => {
-    return { kind, ids: [id], key: keyOf(clusterId, kind, id), name: nameOf(kind, [id]), record, where: `stack ${stack}` };
-  };
-  return [
-    ...services.map((record) => manifestOf('service', record.name, record)),
-    ...policies.map((record) => manifestOf('policy', record.policy_id, record)),
-  ];
-}
-
 function refuseForeign(stack: string, changes: readonly Change[]): void {
   const ownerOf = ({ base }: Change): string | undefined => (base as Service | MTLSPolicy | undefined)?.stack;
-  const foreign = changes.find((change) => change.readAt > 0 && ownerOf(change) !== (change.record as Service | MTLSPolicy).stack);
+  const isServer = (change: Change): boolean => isService(change) && !isJob(change) && serverOf(change.base as Service) !== undefined;
+  const foreign = changes.find(
+    (change) => change.readAt > 0 && (ownerOf(change) !== (change.record as Service | MTLSPolicy).stack || isServer(change)),
+  );
   if (!foreign) return;
   const { base, manifest } = foreign;
   const owner = ownerOf(foreign);
   // An invalid record may belong to any stack.
-  const state = base === undefined ? 'is invalid' : `belongs to ${owner === undefined ? 'no stack' : `the stack ${owner}`}`;
+  const belongs = `belongs to ${owner === undefined ? 'no stack' : `the stack ${owner}`}`;
+  const state = base === undefined ? 'is invalid' : isServer(foreign) ? 'is a database server' : belongs;
   throw new PhotonError('invalid_argument', `${manifest.name} exists already and ${state}; nothing was written`, {
     where: `stack ${stack}`,
     next: `Deploy under another name, or delete it first: photoncloud-ctl delete ${manifest.name}`,
@@ -224,21 +225,6 @@ async function* write(
   const last = await writeChanges(context, others, consent, grants);
   yield { type: 'written', records: last };
   return [...first, ...last, ...runs];
-}
-
-/** Starts a run, unless one for this revision of the job runs or has succeeded. */
-async function ensureRun(context: OpContext, job: Service): Promise<Written> {
-  const current = currentRun(job, await runsOf(context, job.name));
-  const { run_id: id } = current ?? (await createRun(context, job.name)).run;
-  const key = keyOf(context.clusterId, 'job-run', job.name, id);
-  return { kind: 'job-run', id: `${job.name}/${id}`, key, action: current ? 'unchanged' : 'created' };
-}
-
-/** Without those of a deleted job of the same name, which the controller ends or forgets. */
-async function runsOf(context: OpContext, job: string): Promise<JobRun[]> {
-  const [service, runs] = await Promise.all([readOne(context, 'service', [job]), listKind(context, 'job-run', [job])]);
-  const since = (service && entryOf(service)?.createRevision) ?? 0;
-  return recordsOf<JobRun>(runs.filter((run) => (entryOf(run)?.createRevision ?? 0) > since));
 }
 
 const toPrune = 'to delete them, add --prune';

@@ -114,6 +114,12 @@ export const operationRules = {
   listServices: { role: 'viewer', forStacks: true },
   stackStatus: { role: 'viewer', forStacks: true },
 
+  // Databases
+  createDatabaseServer: { role: 'deployer', forStacks: true, changes: true },
+  listDatabases: { role: 'viewer', forStacks: true },
+  rotateDatabases: { role: 'deployer', forStacks: true, changes: true },
+  upgradeDatabaseServer: { role: 'deployer', forStacks: true, changes: true },
+
   // Certificates
   addFirstCa: { role: 'admin', changes: true },
   advanceCaRotation: { role: 'operator', changes: true },

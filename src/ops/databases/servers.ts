@@ -1,0 +1,132 @@
+// Creates and lists database servers.
+// Guarantees: a server that is created again finds its data and its passwords.
+import { PhotonError } from '#model/errors.ts';
+import type { Resources, Service, ServiceStatus, Volume } from '#model/generated.ts';
+import { secretKey, type SecretId } from '#model/secrets.ts';
+import { manifestOf } from '#ops/apply/manifest.ts';
+import type { OpContext } from '#ops/context.ts';
+import { readValid, validated } from '#ops/records/change.ts';
+import { checkExists, entryOf, idsOfFound, listKind, readOne } from '#ops/records/read.ts';
+import type { Written } from '#ops/records/written.ts';
+import { planSecrets, writeSecrets } from '#ops/secrets/change.ts';
+import { type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
+import {
+  adminSecretOf,
+  type Database,
+  databasesOn,
+  jobNameOf,
+  loginsSecretOf,
+  longestServerName,
+  newLogin,
+  newServer,
+  type Server,
+  serverOf,
+  sqlNameOf,
+  urlSecretOf,
+} from '#plan/databases/records.ts';
+import { upgradeOf } from '#plan/databases/upgrade.ts';
+import { secretsOf } from '#plan/secrets/access.ts';
+import { hasSecret, newPassword, readServices } from './provide.ts';
+
+/** The input of `createDatabaseServer`. */
+export interface ServerInput {
+  image: string;
+  /** With `stack`, the service is `STACK-NAME`. */
+  name: string;
+  stack?: string | undefined;
+  resources: Resources;
+  /** Default: `NAME-data`. */
+  volume?: string | undefined;
+}
+
+/** Valkey has no image without a namespace. */
+export const wholeImage = (image: string): string => image.replace(/^valkey:/, 'valkey/valkey:');
+
+export function unknownImage(image: string): PhotonError {
+  return new PhotonError('invalid_argument', `${image} is not the image of a database server with a version`, {
+    expected: 'postgres, mariadb, valkey or redis, with a tag such as postgres:17',
+  });
+}
+
+/** Returns the secrets, then the service. Throws `invalid_argument`, `already_exists`, and as `writeSecrets`. */
+export async function createDatabaseServer(context: SecretsContext, { image, resources, stack, volume, ...input }: ServerInput): Promise<Written[]> {
+  const name = stack === undefined ? input.name : `${stack}-${input.name}`;
+  const server = newServer({ name, ...(stack !== undefined && { stack }) }, wholeImage(image), resources, volume);
+  if (!server) throw unknownImage(image);
+  if (name.length > longestServerName)
+    throw new PhotonError('invalid_argument', `the name ${name} is too long`, { expected: `at most ${longestServerName} characters` });
+  const where = `service/${name}`;
+  validated('service', server.service);
+  await checkExists(context);
+  if (await readOne(context, 'service', [name]))
+    throw new PhotonError('already_exists', 'exists already', { where, next: 'To change its version: photoncloud-ctl db upgrade' });
+  if (volume === undefined) await refuseOtherData(context, server);
+  const values: [SecretId, string][] = [[adminSecretOf(server.service), newPassword(context)]];
+  if (server.engine.isSingle) values.push([loginsSecretOf(server), newLogin(server, undefined, newPassword(context))]);
+  const known = await Promise.all(values.map(([id]) => hasSecret(context, id)));
+  const contents = values.filter((_one, at) => !known[at]).map(([id, value]) => ({ ...id, value: Buffer.from(value) }));
+  const manifests = [manifestOf(context, server.service, where)];
+  const written = await withSecrets(context, async (secrets) =>
+    writeSecrets(context, secrets, await planSecrets(context, secrets, contents, manifests), { isNew: true }),
+  );
+  if ((await listKind(context, 'backup-target')).length > 0) return written;
+  const note = 'it has NO BACKUPS until the cluster has a target for them. To add one: photoncloud-ctl backup target add';
+  return written.map((one) => (one.kind === 'service' ? { ...one, notes: [...(one.notes ?? []), note] } : one));
+}
+
+/** After an upgrade, the first volume has outdated data. */
+async function refuseOtherData(context: OpContext, { service: { name, run } }: Server): Promise<void> {
+  const { sources = [] } = (await volumeOf(context, name)) ?? {};
+  if (sources.every((source) => source === run?.volumes?.[0]?.source)) return;
+  throw new PhotonError('invalid_argument', `a deleted service of this name has data in ${sources.join(', ')}; nothing was written`, {
+    where: `service/${name}`,
+    next: 'Choose another name, or name the volume with the current data: --volume NAME',
+  });
+}
+
+export async function volumeOf(context: OpContext, server: string): Promise<Volume | undefined> {
+  const found = await readOne(context, 'volume', [server, '0']);
+  return found && (entryOf(found)?.record as Volume | undefined);
+}
+
+/** Throws as `readValid`, and `invalid_argument` for another service. */
+export async function readServer(context: OpContext, name: string): Promise<Server> {
+  const server = serverOf((await readValid(context, 'service', [name])).record);
+  if (server) return server;
+  throw new PhotonError('invalid_argument', 'is not a database server', {
+    where: `service/${name}`,
+    next: 'To list them: photoncloud-ctl db list',
+  });
+}
+
+/** The services and jobs that get the URL of a database. */
+export function usersOf(database: Database, services: readonly Service[]): Service[] {
+  return services.filter((one) => secretsOf(one).some((used) => secretKey(used) === secretKey(urlSecretOf(database))));
+}
+
+export interface ListedServer {
+  server: string;
+  image: string;
+  state: 'ready' | 'not ready' | 'stopped' | 'upgrading';
+  /** `job` creates it. Without `services`, its apps were deleted. */
+  databases: { database: string; job: string; services: string[] }[];
+}
+
+/** Needs no controller. */
+export async function listDatabases(context: OpContext): Promise<ListedServer[]> {
+  await checkExists(context);
+  const [services, found] = await Promise.all([readServices(context), listKind(context, 'service-status')]);
+  const statuses = new Map(found.map((one) => [idsOfFound(one)[0], entryOf(one)?.record as ServiceStatus | undefined]));
+  return services
+    .flatMap((one) => serverOf(one) ?? [])
+    .map(({ image, service }) => {
+      const isReady = (statuses.get(service.name)?.ready ?? 0) > 0;
+      const state = upgradeOf(service, services) ? 'upgrading' : service.stopped ? 'stopped' : isReady ? 'ready' : 'not ready';
+      const databases = databasesOn(service, services).map((one) => ({
+        database: sqlNameOf(one),
+        job: jobNameOf(one),
+        services: usersOf(one, services).map(({ name }) => name),
+      }));
+      return { server: service.name, image, state, databases };
+    });
+}

@@ -1,0 +1,27 @@
+// Plays the controller for operations on databases: ends each run, and reports each service as ready.
+import type { JobRun, ServiceStatus } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import { entryOf, idsOfFound, listKind } from '#ops/records/read.ts';
+import { collect, putAs, type TestOpContext } from './context.ts';
+
+/** Runs the operation to its end. The runs of jobs that match `failing` fail. */
+export async function withController<R>(context: TestOpContext, operation: AsyncGenerator<unknown, R>, failing = /^$/): Promise<R> {
+  const ending = collect(operation);
+  const state = { isOver: false };
+  void Promise.allSettled([ending]).then(() => (state.isOver = true));
+  for (let turn = 0; turn < 1000 && !state.isOver; turn++) {
+    for (const found of await listKind(context, 'service')) {
+      const observed = entryOf(found)?.modRevision ?? 0;
+      const status: ServiceStatus = { observed_mod_revision: observed, desired: 1, ready: 1, updated: 1, blocked: [], conditions: [] };
+      const isStopped = found.ok && found.kind === 'service' && found.entry.record.stopped;
+      await putAs(context, keyOf('demo', 'service-status', ...idsOfFound(found)), { ...status, ...(isStopped && { ready: 0, updated: 0 }) });
+    }
+    for (const found of await listKind(context, 'job-run')) {
+      const run = entryOf(found)?.record as JobRun;
+      const ended = { ...run, revision: '0'.repeat(16), state: failing.test(run.service) ? 'failed' : 'succeeded' };
+      if (run.state === undefined) await putAs(context, keyOf('demo', 'job-run', ...idsOfFound(found)), ended);
+    }
+    await context.clock.advance(100);
+  }
+  return (await ending).result;
+}

@@ -1,0 +1,19 @@
+import assert from 'node:assert/strict';
+import { keyOf } from '#model/keys.ts';
+import { putAs } from '#ops/testing/context.ts';
+import { withController } from '#ops/testing/databases.ts';
+import type { Tour } from '#ops/testing/tour.ts';
+
+export const tour: Tour = async (ops, context) => {
+  const time = '2026-12-01T00:00:00Z';
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: time });
+  const server = 'main';
+  await ops.createDatabaseServer(context, { image: 'postgres:17', name: server, resources: { memory_bytes: 2 ** 30 } });
+  const text = 'kind: Service\nname: web\nrun: {image: web:1}\ndatabases: [{server: main, env: URL}]';
+  await ops.applyDocuments(context, { sources: [{ file: 'web.yaml', text }] });
+  assert.deepEqual((await ops.listDatabases(context))[0]?.databases[0]?.services, ['web']);
+  assert.deepEqual(await withController(context, ops.rotateDatabases(context, { server })), ['app_web']);
+  await putAs(context, keyOf('demo', 'volume', server, '0'), { service: server, slot: 0, node_id: 'n1', sources: ['main-data'], created_at: time });
+  const upgraded = await withController(context, ops.upgradeDatabaseServer(context, { server, image: 'postgres:18' }));
+  assert.equal(upgraded.previous_volume, 'main-data');
+};

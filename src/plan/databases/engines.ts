@@ -1,0 +1,163 @@
+// What differs between the official images of database servers: their settings, and the shell scripts that jobs run in them. Pure.
+// Guarantees: no script has a password in an argument list or prints one. Each fails if one of its commands does.
+import type { Run } from '#model/generated.ts';
+
+export interface Engine {
+  port: number;
+  scheme: string;
+  /** The variable in which the image expects the administrator's password. */
+  adminVariable: string;
+  /** It cannot separate the data of two users, so it has one database. The server then reads `loginsFile` itself. */
+  isSingle?: true;
+  /** A user has only one password, so a rotation alternates between two users. */
+  hasTwoUsers?: true;
+  dataPath(major: number): string;
+  settings?: Pick<Run, 'command' | 'shm_bytes'>;
+  /** Starts the server, and initializes an empty volume first. */
+  start: string;
+  /** Succeeds if the server answers on its port. */
+  check: string;
+  /** Creates $DATABASE on $SERVER, and lets exactly the logins in `loginsFile` use it. */
+  provide: string;
+  /** The administrator's client, in $DATABASE if that is set. */
+  shell: string;
+  /** Writes the data of the local server to the current directory. */
+  dump: string;
+  /** Fills the new local server from the current directory. Absent: the server reads the dump as its data. */
+  load?: string;
+}
+
+/** Has a line `USER PASSWORD` for each valid login; the first is the current one. */
+export const loginsFile = '/run/secrets/logins';
+
+// The owner cannot log in. Its two users act as the owner, so that each finds the tables of the other.
+const providePostgres = String.raw`export PGPASSWORD="$POSTGRES_PASSWORD"
+{
+  cat <<SQL
+SET log_min_error_statement = panic;
+SELECT format('CREATE ROLE %I', name) FROM unnest(ARRAY['$DATABASE', '$DATABASE.a', '$DATABASE.b']) name
+  WHERE name NOT IN (SELECT rolname FROM pg_roles) \gexec
+SELECT 'CREATE DATABASE "$DATABASE" OWNER "$DATABASE" TEMPLATE template0 ALLOW_CONNECTIONS false'
+  WHERE '$DATABASE' NOT IN (SELECT datname FROM pg_database) \gexec
+BEGIN;
+SELECT pg_advisory_xact_lock(1);
+REVOKE ALL ON DATABASE "$DATABASE", postgres, template1 FROM PUBLIC;
+ALTER DATABASE "$DATABASE" ALLOW_CONNECTIONS true;
+GRANT "$DATABASE" TO "$DATABASE.a", "$DATABASE.b";
+SQL
+  for user in "$DATABASE.a" "$DATABASE.b"; do
+    echo "ALTER ROLE \"$user\" NOLOGIN PASSWORD NULL; ALTER ROLE \"$user\" SET role = '$DATABASE';"
+  done
+  while read -r user password; do echo "ALTER ROLE \"$user\" LOGIN PASSWORD '$password';"; done <${loginsFile}
+  echo "COMMIT; SELECT pg_terminate_backend(pid) FROM pg_stat_activity JOIN pg_roles ON usesysid = oid
+    WHERE rolname IN ('$DATABASE.a', '$DATABASE.b') AND NOT rolcanlogin;"
+} | psql -X -q -o /dev/null -v ON_ERROR_STOP=1 -v VERBOSITY=terse -h "$SERVER" -U postgres`;
+
+const dumpPostgres = `export PGUSER=postgres
+pg_dumpall --globals-only -f globals
+psql -XAt -F ' ' -o databases -c "SELECT d.oid, rolsuper, rolname, datname FROM pg_database d JOIN pg_roles r ON r.oid = datdba
+  WHERE datallowconn AND datname <> 'template1'"
+psql -XAt -c "SELECT datname FROM pg_database WHERE NOT datallowconn AND datname <> 'template0'" -o closed
+[ ! -s closed ] || { echo "could not dump a database that allows no connections: $(cat closed)"; exit 1; }
+while read -r oid _ _ name; do PGDATABASE=$name pg_dump -Fc -f "$oid"; done <databases`;
+
+// A restore runs functions of the app, for example in a CHECK. So only schemas and extensions are restored by the superuser.
+const loadPostgres = String.raw`export PGUSER=postgres
+sql() { psql -X -q -o /dev/null -v ON_ERROR_STOP=1 -v VERBOSITY=terse "$@"; }
+sed -i '/^CREATE ROLE postgres;$/d' globals
+sql -f globals -c 'REVOKE ALL ON DATABASE postgres, template1 FROM PUBLIC'
+first='^[0-9]+; [0-9]+ [0-9]+ ((COMMENT|ACL) - )?(DATABASE|SCHEMA|EXTENSION) '
+while read -r oid super owner name; do
+  if [ "$name" = postgres ]; then pg_restore -e -d postgres "$oid"
+  elif [ "$super" = t ]; then pg_restore -e -C -d postgres "$oid"
+  else
+    pg_restore -C -l -f all "$oid"
+    grep -E "$first" all >first
+    grep -vE "$first" all >rest
+    pg_restore -e -C -d postgres -L first "$oid"
+    sql -c "CREATE ROLE photoncloud_load LOGIN IN ROLE \"$owner\""
+    pg_restore -e -U photoncloud_load --role "$owner" --no-owner -d "$name" -L rest "$oid"
+    sql -c 'DROP ROLE photoncloud_load'
+  fi
+done <databases
+vacuumdb --all --analyze-only --quiet`;
+
+const postgres: Engine = {
+  port: 5432,
+  scheme: 'postgresql',
+  adminVariable: 'POSTGRES_PASSWORD',
+  hasTwoUsers: true,
+  dataPath: (major) => (major < 18 ? '/var/lib/postgresql/data' : '/var/lib/postgresql'),
+  settings: { shm_bytes: 256 * 1024 * 1024 },
+  start: 'exec docker-entrypoint.sh postgres',
+  check: 'pg_isready -q -h 127.0.0.1 -U postgres',
+  provide: providePostgres,
+  shell: '[ -z "$DATABASE" ] || export PGDATABASE="$DATABASE" PGOPTIONS="-c role=$DATABASE"; exec psql -U postgres "$@"',
+  dump: dumpPostgres,
+  load: loadPostgres,
+};
+
+const asRoot = 'export MYSQL_PWD="$MARIADB_ROOT_PASSWORD"';
+
+const mariadb: Engine = {
+  port: 3306,
+  scheme: 'mysql',
+  adminVariable: 'MARIADB_ROOT_PASSWORD',
+  dataPath: () => '/var/lib/mysql',
+  start: 'exec docker-entrypoint.sh mariadbd',
+  check: `${asRoot}; mariadb -h 127.0.0.1 -u root -e 'DO 1'`,
+  // In a GRANT, an underscore matches any character.
+  provide: String.raw`${asRoot}
+via= or=
+while read -r _ password; do via="$via $or mysql_native_password USING PASSWORD('$password')" or=OR; done <${loginsFile}
+mariadb -h "$SERVER" -u root --loose-skip-print-query-on-error <<SQL
+SET sql_mode = ANSI_QUOTES;
+CREATE DATABASE IF NOT EXISTS "$DATABASE";
+CREATE USER IF NOT EXISTS '$DATABASE' ACCOUNT LOCK;
+ALTER USER '$DATABASE' IDENTIFIED VIA $via ACCOUNT UNLOCK;
+GRANT ALL ON "$(echo "$DATABASE" | sed 's/_/\\_/g')".* TO '$DATABASE';
+SQL`,
+  shell: `${asRoot}; exec mariadb -u root "$@" $DATABASE`,
+  dump: `${asRoot}
+mariadb-dump -u root --system=users --insert-ignore >users
+mariadb-dump -u root --all-databases --ignore-database=mysql --ignore-database=sys --routines --events --hex-blob --max-allowed-packet=1G >data`,
+  load: `${asRoot}
+mariadb -u root -e 'SET GLOBAL max_allowed_packet = 1073741824'
+mariadb -u root <users
+mariadb -u root --binary-mode --max-allowed-packet=1G <data`,
+};
+
+function keyValueStore(name: 'redis' | 'valkey'): Engine {
+  const asAdmin = 'export REDISCLI_AUTH="$REDIS_PASSWORD"';
+  const rules = `rules='app reset on ~* &* +@all -@admin'; while read -r _ password; do rules="$rules >$password"; done <${loginsFile}`;
+  // The users are not part of a dump, so each start creates them.
+  const start = `${rules}
+printf '%s\\n' "requirepass $REDIS_PASSWORD" "user $rules" 'dir /data' 'appendonly yes' >/tmp/users
+exec docker-entrypoint.sh ${name}-server --include /tmp/users`;
+  return {
+    port: 6379,
+    scheme: 'redis',
+    adminVariable: 'REDIS_PASSWORD',
+    isSingle: true,
+    dataPath: () => '/data',
+    settings: { command: ['sh', '-ec', start] },
+    start,
+    check: `${asAdmin}; [ "$(${name}-cli ping)" = PONG ]`,
+    provide: `${asAdmin}; ${rules}
+[ "$(echo "ACL SETUSER $rules" | ${name}-cli -h "$SERVER")" = OK ]`,
+    shell: `${asAdmin}; exec ${name}-cli "$@"`,
+    dump: 'cp -a /data/. .',
+  };
+}
+
+/** By the last part of the image's name. */
+const engines: ReadonlyMap<string, Engine> = new Map(
+  Object.entries({ postgres, mariadb, valkey: keyValueStore('valkey'), redis: keyValueStore('redis') }),
+);
+
+/** The engine of an image, and the numbers at the start of its tag; undefined if one of them is unknown. */
+export function parseImage(image: string): { engine: Engine; version: number[] } | undefined {
+  const [, name = '', tag = ''] = /(?:^|\/)([a-z]+):(\d+(?:\.\d+)*)[^/]*$/.exec(image) ?? [];
+  const engine = engines.get(name);
+  return engine && { engine, version: tag.split('.').map(Number) };
+}

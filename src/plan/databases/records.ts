@@ -1,0 +1,165 @@
+// The ordinary records that make a database server, and a database of an app (ADR 23). Pure.
+// Guarantees: the name of a database contains its stack, so no choice of names leads to that of another stack. Only records in the server's
+// stack name the administrator's password.
+import { sha256Hex } from '#model/digest.ts';
+import type { Resources, SecretUse, Service } from '#model/generated.ts';
+import { scopeOf, type SecretId } from '#model/secrets.ts';
+import { shortened } from '#model/unit-names.ts';
+import { type Engine, loginsFile, parseImage } from './engines.ts';
+
+/** A database as apps name it. */
+export interface Database {
+  server: string;
+  /** Of its apps. */
+  stack?: string | undefined;
+  name: string;
+}
+
+/** A service that `db create` made. */
+export interface Server {
+  service: Service;
+  image: string;
+  engine: Engine;
+  version: number[];
+}
+
+/** In `metadata`: `server`, `upgrade`, or the `SERVER/SCOPE/NAME` of the database that a job creates. */
+export const marker = 'photoncloud.database';
+
+/** Whether a command of `db` made the service. */
+export function isOfDatabase({ metadata }: Service): boolean {
+  return metadata?.[marker] !== undefined;
+}
+
+/** Undefined for any other service. */
+export function serverOf(service: Service | undefined): Server | undefined {
+  const image = service?.run?.image ?? '';
+  const parsed = parseImage(image);
+  return service?.metadata?.[marker] === 'server' && parsed ? { service, image, ...parsed } : undefined;
+}
+
+/** The jobs that create the databases of a server. A job of another stack proves nothing. */
+export function databasesOn(server: Service, services: Iterable<Service>): Database[] {
+  return [...services].flatMap((job) => {
+    const [of, scope = '', name = ''] = job.metadata?.[marker]?.split('/') ?? [];
+    if (of !== server.name || job.stack !== server.stack) return [];
+    const database = { server: of, ...(scope !== scopeOf(undefined) && { stack: scope }), name };
+    return job.name === jobNameOf(database) && /^[a-z0-9-]+$/.test(name) && /^(_|[a-z0-9-]+)$/.test(scope) ? [database] : [];
+  });
+}
+
+const shortNameOf = ({ name, stack }: Pick<Service, 'name' | 'stack'>): string => name.slice(stack === undefined ? 0 : stack.length + 1);
+const idOf = ({ name, server, stack }: Database): string => `${server}/${scopeOf(stack)}/${name}`;
+
+/** The databases that an app asks for. */
+export function requestsOf(app: Service): (Database & { env: string })[] {
+  return (app.databases ?? []).map(({ env, name = shortNameOf(app), server }) => ({ server, stack: app.stack, name, env }));
+}
+
+/** Its name in the server. No stack and no name has an underscore, and the prefix avoids the server's own names. */
+export function sqlNameOf({ name, stack }: Database): string {
+  const whole = ['app', ...(stack === undefined ? [] : [stack]), name].join('_');
+  return whole.length <= 60 ? whole : `${whole.slice(0, 26)}__${sha256Hex(whole).slice(0, 32)}`;
+}
+
+export function jobNameOf(database: Database): string {
+  const start = `${database.server}-${shortened(database.name, 20)}`.slice(0, 50).replace(/-+$/, '');
+  return `${start}-${sha256Hex(idOf(database)).slice(0, 12)}`;
+}
+
+/** So that the names of its jobs begin with it. */
+export const longestServerName = 40;
+
+export function adminSecretOf({ name, stack }: Pick<Service, 'name' | 'stack'>): SecretId {
+  return { scope: scopeOf(stack), name: `database.${name}.admin` };
+}
+
+/** The original of the passwords, in the server's stack. Without `database`: that of a server with a single one. */
+export function loginsSecretOf({ engine, service }: Pick<Server, 'engine' | 'service'>, database?: Database): SecretId {
+  const part = database && !engine.isSingle ? `.${sqlNameOf(database)}` : '';
+  return { scope: scopeOf(service.stack), name: `database.${service.name}${part}.logins` };
+}
+
+/** The copy for the apps, in their stack. It is never read back: their deployer can change it. */
+export function urlSecretOf({ name, server, stack }: Database): SecretId {
+  return { scope: scopeOf(stack), name: `database.${server}.${name}.url` };
+}
+
+/** A line of `loginsFile`. `current`: the line that it replaces. */
+export function newLogin({ engine }: Server, database: Database | undefined, password: string, current = ''): string {
+  const user = database && !engine.isSingle ? sqlNameOf(database) : 'app';
+  return `${user}${engine.hasTwoUsers ? (current.startsWith(`${user}.a `) ? '.b' : '.a') : ''} ${password}\n`;
+}
+
+export function urlOf({ engine }: Server, database: Database, login: string): string {
+  const path = engine.isSingle ? '0' : sqlNameOf(database);
+  return `${engine.scheme}://${login.trim().replace(' ', ':')}@${database.server}:${engine.port}/${path}`;
+}
+
+/** A volume of a stack begins with its name and an underscore. */
+export function volumeNameOf(server: Pick<Service, 'name' | 'stack'>, suffix: string): string {
+  return `${server.stack === undefined ? '' : `${server.stack}_`}${shortNameOf(server)}-${suffix}`;
+}
+
+const adminUse = ({ engine, service }: Server): SecretUse => ({ name: adminSecretOf(service).name, env: engine.adminVariable });
+
+/** Undefined if the image is not that of an engine with a version. */
+export function newServer(names: Pick<Service, 'name' | 'stack'>, image: string, resources: Resources, volume = volumeNameOf(names, 'data')): Server | undefined {
+  const base: Service = { ...names, metadata: { [marker]: 'server' }, protocol: 'tcp', ports: {}, run: { image } };
+  const server = serverOf(base);
+  if (!server) return undefined;
+  const { engine, version } = server;
+  const logins = { name: loginsSecretOf(server).name, target: loginsFile, on_change: 'none' } as const;
+  const service: Service = {
+    ...base,
+    ports: { tcp: engine.port },
+    resources,
+    run: {
+      image,
+      ...engine.settings,
+      secrets: [adminUse(server), ...(engine.isSingle ? [logins] : [])],
+      volumes: [{ source: volume, target: engine.dataPath(version[0] ?? 0) }],
+      stop_timeout_s: 60,
+    },
+    health: { type: 'command', command: ['sh', '-c', engine.check], start_period_s: 120 },
+    // Pools keep their connections, so waiting for them only lengthens a stop.
+    drain_s: 0,
+    backup: {},
+  };
+  return { ...server, service };
+}
+
+/** The job that creates a database and sets its passwords. */
+export function jobOf(server: Server, database: Database): Service {
+  const { engine, image, service } = server;
+  return {
+    name: jobNameOf(database),
+    kind: 'job',
+    ...(service.stack !== undefined && { stack: service.stack }),
+    metadata: { [marker]: idOf(database) },
+    ports: {},
+    protocol: 'tcp',
+    after: [service.name],
+    job: { retries: 5, keep: 3 },
+    resources: { cpu_millicores: 100, memory_bytes: 64 * 1024 * 1024 },
+    run: {
+      image,
+      command: ['sh', '-ec', engine.provide],
+      env: { SERVER: service.name, DATABASE: sqlNameOf(database) },
+      secrets: [adminUse(server), { name: loginsSecretOf(server, database).name, target: loginsFile }],
+      // Otherwise each run would leave a volume of the image behind.
+      tmpfs: [{ path: engine.dataPath(server.version[0] ?? 0) }],
+    },
+  };
+}
+
+/** The app with the URL of each database, and waiting for its job. Changes nothing in its own result. */
+export function withDatabases(app: Service): Service {
+  const requests = requestsOf(app);
+  if (requests.length === 0 || !app.run) return app;
+  // A rollback must keep the current password, so its version is not part of the revision.
+  const uses = requests.map((one): SecretUse => ({ name: urlSecretOf(one).name, env: one.env, on_change: 'none' }));
+  const others = (app.run.secrets ?? []).filter((use) => !uses.some(({ env, name }) => use.name === name && use.env === env));
+  const after = [...new Set([...(app.after ?? []), ...requests.map(jobNameOf)])];
+  return { ...app, after, run: { ...app.run, secrets: [...others, ...uses] } };
+}

@@ -1,0 +1,104 @@
+// The records of an upgrade: one job dumps the stopped server, another loads the dump into a new volume, and the server waits for it. Pure.
+// Guarantees: no client reaches the server of a job. A job that runs a second time fails before it changes a file.
+import type { Run, Service } from '#model/generated.ts';
+import { marker, type Server, volumeNameOf } from './records.ts';
+
+/** The longest deadline of a rollout, after which the previous revision would start. The jobs end before it. */
+const rolloutS = 86_400;
+const jobS = 40_000;
+
+/** The server during an upgrade, and its jobs. */
+export interface Upgrade {
+  server: Service;
+  dump: Service;
+  load: Service;
+}
+
+const dataOf = ({ engine, service, version }: Server) =>
+  service.run?.volumes?.find(({ target }) => target === engine.dataPath(version[0] ?? 0));
+
+/** Runs `work` beside a server of the job's own. */
+function besideServer({ engine }: Server, work: string): string {
+  return `(${engine.start}) &
+server=$!
+until (${engine.check}) 2>/dev/null; do kill -0 $server; sleep 0.2; done
+trap 'code=$?; kill $server; wait $server || code=1; exit $code' EXIT
+${work}`;
+}
+
+/** `id` makes the names unique; `node` has the data. Undefined if the server has no volume at its data directory. */
+export function planUpgrade(from: Server, to: Server, { id, node }: { id: string; node: string }): Upgrade | undefined {
+  const { engine, service } = from;
+  const previous = dataOf(from);
+  if (!previous) return undefined;
+  const target = engine.dataPath(to.version[0] ?? 0);
+  const next = { ...previous, source: volumeNameOf(service, `data-${to.version.join('.')}-${id}`), target };
+  // No record binds the new volume to its node until the server has started on it.
+  const here = `node.id==${node}`;
+  const { env, files, secrets, shm_bytes: shm } = service.run ?? {};
+  const jobOf = (step: string, script: string, run: Run): Service => ({
+    name: `${service.name}-${step}-${id}`,
+    kind: 'job',
+    ...(service.stack !== undefined && { stack: service.stack }),
+    ...(service.resources && { resources: service.resources }),
+    metadata: { [marker]: 'upgrade' },
+    ports: {},
+    protocol: 'tcp',
+    mesh_mode: 'none',
+    placement: { constraints: [here] },
+    job: { retries: 0, deadline_s: jobS },
+    run: {
+      ...(env && { env }),
+      ...(files && { files }),
+      ...(secrets && { secrets }),
+      ...(shm !== undefined && { shm_bytes: shm }),
+      ...run,
+      network: 'none',
+      command: ['sh', '-ec', script],
+    },
+  });
+  const copy = engine.load === undefined ? engine.dump : besideServer(from, engine.dump);
+  const dump = jobOf('dump', `cd /upgrade; [ -z "$(ls -A)" ]; mkdir dump; cd dump\n${copy}`, {
+    image: from.image,
+    volumes: [previous, { ...next, target: '/upgrade' }],
+  });
+  // A server initializes only an empty directory.
+  const unpack = `mv ${target}/dump /tmp/; cd /tmp/dump${engine.load === undefined ? `; cp -a . ${target}; cd ${target}` : ''}`;
+  const load = jobOf('load', `${unpack}\n${besideServer(to, engine.load ?? '')}`, { image: to.image, volumes: [next] });
+  const { stopped: _stopped, ...running } = service;
+  const server: Service = {
+    ...running,
+    after: [...(service.after ?? []), load.name],
+    placement: { ...service.placement, constraints: [...(service.placement?.constraints ?? []), here] },
+    update: { ...service.update, deadline_s: rolloutS },
+    run: { ...service.run, image: to.image, volumes: (service.run?.volumes ?? []).map((one) => (one === previous ? next : one)) },
+  };
+  return { server, dump, load: { ...load, after: [dump.name] } };
+}
+
+/** The upgrade that the server is in. */
+export function upgradeOf(server: Service, services: readonly Service[]): Upgrade | undefined {
+  const before = ({ after }: Service): Service | undefined =>
+    services.find((job) => job.metadata?.[marker] === 'upgrade' && job.stack === server.stack && after?.includes(job.name));
+  const load = before(server);
+  const dump = load && before(load);
+  return dump && { server, dump, load };
+}
+
+/** The server after its upgrade; if that has failed, with the image and the volume that were dumped. */
+export function afterUpgrade({ dump, load, server }: Upgrade, hasFailed: boolean): Service {
+  const { after = [], placement: { constraints = [], ...placed } = {}, update: { deadline_s: _deadline, ...update } = {}, ...rest } = server;
+  const others = after.filter((name) => name !== load.name);
+  const added = constraints.lastIndexOf(load.placement?.constraints?.[0] ?? '');
+  const own = constraints.filter((_one, at) => at !== added);
+  const placement = { ...placed, ...(own.length > 0 && { constraints: own }) };
+  const [previous, next] = dump.run?.volumes ?? [];
+  const volumes = (server.run?.volumes ?? []).map((one) => (previous && one.source === next?.source ? previous : one));
+  return {
+    ...rest,
+    ...(others.length > 0 && { after: others }),
+    ...(Object.keys(placement).length > 0 && { placement }),
+    ...(Object.keys(update).length > 0 && { update }),
+    ...(hasFailed && { run: { ...server.run, image: dump.run?.image ?? '', volumes } }),
+  };
+}

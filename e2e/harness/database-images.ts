@@ -13,7 +13,6 @@ const instructions: Record<DatabaseName, string[]> = {
     'ENV PG_MAJOR=15 PGDATA=/var/lib/postgresql/data',
     'VOLUME /var/lib/postgresql/data',
     'EXPOSE 5432',
-    'STOPSIGNAL SIGINT',
     'CMD ["postgres"]',
   ],
   mariadb: ['VOLUME /var/lib/mysql', 'EXPOSE 3306', 'CMD ["mariadbd"]'],
@@ -22,7 +21,7 @@ const instructions: Record<DatabaseName, string[]> = {
 
 const path = '/usr/local/bin:/usr/sbin:/usr/bin:/bin:/usr/lib/postgresql/15/bin';
 
-/** The arguments of `docker` that create the image, and their input. */
+/** The arguments of `docker` that create the image, and their input. Docker 20 imports no STOPSIGNAL: PostgreSQL's is SIGINT. */
 export function databaseImport(name: DatabaseName): { args: string[]; input: Readable } {
   const changes = [`ENV PATH=${path}`, 'ENTRYPOINT ["docker-entrypoint.sh"]', ...instructions[name]];
   return {

@@ -38,7 +38,9 @@ export async function addDatabaseImages(machines: readonly Machine[], names: rea
   if (!first) return;
   for (const name of names) {
     const { args, input } = databaseImport(name);
-    await first.must(`docker ${args.map(quote).join(' ')}`, { input });
+    await first.must(`docker ${args.map(quote).join(' ')}`, { input }).finally(() => input.destroy());
+    if (name === 'postgres')
+      await first.must(`docker build --tag ${databaseImages[name]} -`, { input: `FROM ${databaseImages[name]}\nSTOPSIGNAL SIGINT\n` });
   }
   if (others.length === 0) return;
   const saved = await first.must(`set -o pipefail; docker save ${names.map((name) => databaseImages[name]).join(' ')} | base64 -w0`);

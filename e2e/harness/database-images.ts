@@ -9,12 +9,7 @@ export const databaseImages = { postgres: 'localhost/postgres:15', mariadb: 'loc
 export type DatabaseName = keyof typeof databaseImages;
 
 const instructions: Record<DatabaseName, string[]> = {
-  postgres: [
-    'ENV PG_MAJOR=15 PGDATA=/var/lib/postgresql/data',
-    'VOLUME /var/lib/postgresql/data',
-    'EXPOSE 5432',
-    'CMD ["postgres"]',
-  ],
+  postgres: ['ENV PG_MAJOR=15 PGDATA=/var/lib/postgresql/data', 'VOLUME /var/lib/postgresql/data', 'EXPOSE 5432', 'CMD ["postgres"]'],
   mariadb: ['VOLUME /var/lib/mysql', 'EXPOSE 3306', 'CMD ["mariadbd"]'],
   redis: ['VOLUME /data', 'WORKDIR /data', 'EXPOSE 6379', 'CMD ["redis-server"]'],
 };

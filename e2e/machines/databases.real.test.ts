@@ -1,6 +1,7 @@
 // Apps get databases of their own on real servers, and keep them through new passwords, upgrades and their own deletion.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
+import { machine } from 'node:os';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { quote } from '#cli/machines/shell.ts';
@@ -25,7 +26,8 @@ async function ctl(...args: string[]): Promise<string> {
 }
 
 const containerOf = (service: string): string => `$(docker ps --quiet --latest --filter label=photoncloud.service=${service})`;
-const tryIn = (service: string, script: string): Promise<Output> => cluster.first.run(`docker exec ${containerOf(service)} sh -ec ${quote(script)}`);
+const tryIn = (service: string, script: string): Promise<Output> =>
+  cluster.first.run(`docker exec ${containerOf(service)} sh -ec ${quote(script)}`);
 
 async function inApp(service: string, script: string): Promise<string> {
   const { code, stderr, stdout } = await tryIn(service, script);
@@ -42,7 +44,12 @@ const appOf = (name: string, image: string, server: string, loop = 'sleep 3600')
 });
 
 /** Logs in for each row, and notes the acknowledged ones. */
-const writer = appOf('writer', postgres(15), 'main', `${psql('INSERT INTO rows DEFAULT VALUES RETURNING id')} >>/tmp/acknowledged; sleep 0.2`);
+const writer = appOf(
+  'writer',
+  postgres(15),
+  'main',
+  `${psql('INSERT INTO rows DEFAULT VALUES RETURNING id')} >>/tmp/acknowledged; sleep 0.2`,
+);
 
 async function assertNoRowIsLost(): Promise<void> {
   const acknowledged = (): Promise<string[]> => inApp('writer', 'cat /tmp/acknowledged').then((text) => text.split('\n'));
@@ -58,10 +65,18 @@ before(async () => {
   const { first } = cluster;
   await addDatabaseImages([first], ['postgres', 'mariadb', 'redis']);
   const prefix = join(condaProgram('postgresql'), '../..');
-  const archive = spawn('tar', ['-cC', prefix, '--exclude=*.a', 'bin', 'lib', 'share'], { stdio: ['ignore', 'pipe', 'inherit'] });
+  // Programs of conda-forge also need the parts of the C library that Debian's no longer name.
+  const parts = ['pthread.so.0', 'dl.so.2', 'rt.so.1', 'util.so.1', 'resolv.so.2'].map((name) => `lib${name}`);
+  const libraries = ['-C', `/usr/lib/${machine()}-linux-gnu`, '--transform=s,^lib,lib/lib,S', ...parts];
+  const archive = spawn('tar', ['-cC', prefix, '--exclude=*.a', './bin', './lib', './share', ...libraries], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   await first.must('mkdir /srv/image; cat >/srv/image/17.tar', { input: archive.stdout });
-  await first.write('/srv/image/Dockerfile', `FROM ${postgres(15)}\nADD 17.tar ${prefix}\nENV PATH=${prefix}/bin:/usr/local/bin:/usr/bin:/usr/sbin:/bin\n`);
-  // Version 16 stands for one that lacks an extension of the app.
+  await first.write(
+    '/srv/image/Dockerfile',
+    `FROM ${postgres(15)}\nADD 17.tar ${prefix}\nENV PATH=${prefix}/bin:/usr/local/bin:/usr/bin:/usr/sbin:/bin\n`,
+  );
+  // The image of "version 16" lacks an extension of the app.
   await first.must(`docker build --quiet --tag ${postgres(17)} /srv/image
     printf 'FROM ${postgres(17)}\\nRUN find ${prefix} -name citext.control -exec rm {} +\\n' | docker build --quiet --tag ${postgres(16)} -
     docker tag localhost/mariadb:10 localhost/mariadb:11; docker tag localhost/redis:7 localhost/redis:8`);
@@ -77,7 +92,9 @@ test('an app waits for its database, and cannot open that of another app', async
   await cluster.first.write(
     '/srv/shop/compose.yaml',
     JSON.stringify({
-      services: { web: { image: postgres(15), init: true, entrypoint: ['sleep', '3600'], 'x-photoncloud': { databases: writer.databases } } },
+      services: {
+        web: { image: postgres(15), init: true, entrypoint: ['sleep', '3600'], 'x-photoncloud': { databases: writer.databases } },
+      },
     }),
   );
   await ctl('stack', 'deploy', 'shop', '-f', '/srv/shop/compose.yaml', wait);
@@ -85,13 +102,18 @@ test('an app waits for its database, and cannot open that of another app', async
   for (const other of ['app_writer', 'postgres', 'template1'])
     assert.match((await tryIn('shop-web', psql('SELECT 1', `\${URL%/*}/${other}`))).stderr, /permission denied for database/);
   assert.match(await ctl('db', 'list'), /^main +localhost\/postgres:15 +ready +app_shop_web +shop-web$/m);
-  assert.equal(await ctl('db', 'shell', 'main', '-d', 'app_shop_web', '--', '-Atc', 'SELECT text, current_user FROM orders'), 'first|app_shop_web\n');
+  assert.equal(
+    await ctl('db', 'shell', 'main', '-d', 'app_shop_web', '--', '-Atc', 'SELECT text, current_user FROM orders'),
+    'first|app_shop_web\n',
+  );
   const [, password = ''] = /:(\w+)@/.exec(await inApp('shop-web', 'echo $URL')) ?? [];
   assert.ok(![...(await readStore(cluster, '')).records.values()].some((value) => value.includes(password)));
 });
 
 test("through the API, a stack's deployer deletes the stack and finds its database again, but gets nothing else of the server", async () => {
-  const { token } = JSON.parse((await cluster.admin.ctl(['token', 'create', '--role=deployer', '--stack=shop', '--ttl=1d', '--output=json'])).stdout) as { token: string };
+  const { token } = JSON.parse(
+    (await cluster.admin.ctl(['token', 'create', '--role=deployer', '--stack=shop', '--ttl=1d', '--output=json'])).stdout,
+  ) as { token: string };
   const login = `PHOTONCLOUD_URL=https://${cluster.first.ip}:8443 PHOTONCLOUD_TOKEN=${token} PHOTONCLOUD_CA_FILE=/srv/ca.pem`;
   await cluster.first.write('/srv/ca.pem', cluster.admin.identity.ca);
   const asDeployer = (line: string): Promise<Output> => cluster.first.run(`cd /srv/shop; ${login} photoncloud-ctl ${line}`);
@@ -101,12 +123,13 @@ test("through the API, a stack's deployer deletes the stack and finds its databa
   }
   assert.equal(await inApp('shop-web', psql('TABLE orders')), 'first');
   assert.match((await asDeployer('secret show database.main.admin')).stderr, /needs the role deployer for the cluster/);
-  assert.match((await asDeployer('db rotate main')).stderr, /no service main|does not exist|not found/);
+  assert.match((await asDeployer('db rotate main')).stderr, /there is no service\/main/);
 });
 
 test('a rotation fails no login, ends the previous password, and a rollback keeps the new one', async () => {
   const previous = await inApp('writer', 'echo $URL');
-  const refusals = (): Promise<string> => cluster.first.must(`docker logs ${containerOf('main')} 2>&1 | grep 'FATAL.*app_writer\\.' || true`);
+  const refusals = (): Promise<string> =>
+    cluster.first.must(`docker logs ${containerOf('main')} 2>&1 | grep 'FATAL.*app_writer\\.' || true`);
   assert.match(await ctl('db', 'rotate', 'main', '-d', 'app_writer'), /^app_writer has a new password$/m);
   assert.equal(await refusals(), '');
   assert.match((await tryIn('writer', psql('SELECT 1', previous))).stderr, /authentication failed/);
@@ -131,7 +154,9 @@ test('an upgrade continues after its command is killed, loses no acknowledged ro
         BEGIN SET ROLE NONE; ALTER ROLE app_shop_web SUPERUSER; EXCEPTION WHEN OTHERS THEN NULL; END; RESET ROLE; RETURN true; END $$;
       ALTER TABLE orders ADD CHECK (attack())`),
   );
-  await cluster.first.must(`systemd-run --unit=upgrade --setenv=PHOTONCLOUD_CONFIG=/etc/photoncloud/config.toml photoncloud-ctl db upgrade main ${postgres(17)}`);
+  await cluster.first.must(
+    `systemd-run --unit=upgrade --setenv=PHOTONCLOUD_CONFIG=/etc/photoncloud/config.toml photoncloud-ctl db upgrade main ${postgres(17)}`,
+  );
   await waitFor('the load to be requested', async () => [...(await readStore(cluster, 'jobs/main-load-')).records].length > 0);
   await cluster.first.must('systemctl kill --signal=KILL upgrade');
   await waitFor('version 17 to answer', async () => (await inApp('writer', psql('SHOW server_version'))).startsWith('17.'));
@@ -142,7 +167,7 @@ test('an upgrade continues after its command is killed, loses no acknowledged ro
   assert.equal(await cluster.first.must('cat $(docker volume inspect --format {{.Mountpoint}} main-data)/PG_VERSION'), '15\n');
   assert.equal(await inApp('shop-web', psql('SELECT text, rolsuper FROM orders, pg_roles WHERE rolname = current_user')), 'first|f');
   assert.match((await tryIn('shop-web', psql('SELECT 1', '${URL%/*}/app_writer'))).stderr, /permission denied for database/);
-  await ctl('delete', 'service', 'main', 'writer', 'shop-web');
+  await ctl('delete', 'service', 'writer', 'shop-web');
 });
 
 test('MariaDB and Redis keep apps apart, and their data through a rotation and an upgrade', async () => {
@@ -163,7 +188,8 @@ test('MariaDB and Redis keep apps apart, and their data through a rotation and a
   await cluster.admin.apply(apps, wait);
   // Without an escape, the underscore in a grant would match this name.
   await ctl('db', 'shell', 'maria', '--', '-e', 'CREATE DATABASE `appxa-blog`');
-  for (const other of ['`appxa-blog`', 'mysql']) assert.match((await tryIn('a-blog', sql(`SHOW TABLES IN ${other}`))).stderr, /Access denied/);
+  for (const other of ['`appxa-blog`', 'mysql'])
+    assert.match((await tryIn('a-blog', sql(`SHOW TABLES IN ${other}`))).stderr, /Access denied/);
   const second = await cluster.admin.tryApply([appOf('other', 'localhost/redis:7', 'cache')]);
   assert.deepEqual([second.code, /cannot keep the data of two apps apart/.test(second.stderr)], [2, true], second.stderr);
   assert.match(await inApp('queue', redis('config get requirepass')), /NOPERM/);
@@ -179,4 +205,18 @@ test('MariaDB and Redis keep apps apart, and their data through a rotation and a
   await Promise.all([ctl('db', 'upgrade', 'maria', 'localhost/mariadb:11'), ctl('db', 'upgrade', 'cache', 'localhost/redis:8')]);
   assert.equal(await waitFor('MariaDB to answer', () => inApp('a-blog', sql('SELECT * FROM shown'))), 'post');
   assert.equal(await waitFor('Redis to answer', () => inApp('queue', redis('get key'))), 'value');
+});
+
+test('once the cluster has a target, the dump of a server is saved and verified', async () => {
+  await cluster.first.must('mkdir /srv/backups');
+  await ctl('backup', 'target', 'add', 'disk', '/srv/backups');
+  for (const server of ['cache', 'maria', 'main']) for (const task of ['run', 'verify']) await ctl('backup', task, server);
+});
+
+test('a rollback after an upgrade returns to the previous version and its volume', async () => {
+  await ctl('rollout', 'undo', 'main', wait);
+  assert.match(
+    await ctl('db', 'shell', 'main', '-d', 'app_shop_web', '--', '-Atc', 'SELECT text, version() FROM orders'),
+    /^first\|PostgreSQL 15/,
+  );
 });

@@ -4735,6 +4735,25 @@ export interface Service {
    */
   after?: DnsLabel[];
   /**
+   * Databases of the app, on servers of `db create`. `apply` and `stack deploy` add the secret with each URL to `run.secrets`, and the job that creates the database to `after`.
+   *
+   * @maxItems 8
+   */
+  databases?: {
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    server: string;
+    /**
+     * The variable that gets the URL, with user and password.
+     */
+    env: string;
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    name?: string;
+  }[];
+  /**
    * No instance starts before an app of each of these services has started, ready or not.
    *
    * @maxItems 32

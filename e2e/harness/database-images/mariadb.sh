@@ -21,7 +21,7 @@ if [ ! -d /var/lib/mysql/mysql ]; then
   text() { printf "'%s'" "$(printf %s "$1" | sed "s/[\\\\']/\\\\&/g")"; }
   root="root@'${MARIADB_ROOT_HOST:-%}'"
   {
-    echo "DROP USER IF EXISTS root@'127.0.0.1', root@'::1';"
+    echo "DROP USER IF EXISTS root@'127.0.0.1', root@'::1', root@'$(hostname)';"
     for host in localhost 127.0.0.1 ::1; do echo "CREATE USER healthcheck@'$host' IDENTIFIED BY '$check';"; done
     printf 'GRANT ALL ON *.* TO %s IDENTIFIED BY %s WITH GRANT OPTION;\n' "$root" "$(text "$MARIADB_ROOT_PASSWORD")"
     printf 'ALTER USER root@localhost IDENTIFIED BY %s;\n' "$(text "$MARIADB_ROOT_PASSWORD")"

@@ -35,7 +35,9 @@ export function addDatabaseCommands(program: Command, action: Action, { env, str
     .description('list the servers, their databases, and the services that use them')
     .action(
       action(async (context) => {
-        printResult(context, await context.ops.listDatabases(), (servers) => context.terminal.out(tableOf(servers, context.terminal.colour)));
+        printResult(context, await context.ops.listDatabases(), (servers) =>
+          context.terminal.out(tableOf(servers, context.terminal.colour)),
+        );
         return exitCodes.done;
       }),
     );
@@ -52,9 +54,18 @@ export function addDatabaseCommands(program: Command, action: Action, { env, str
           });
         const [instance] = await context.ops.findRunningInstances({ subject: name });
         const exec = { env: [`DATABASE=${database ?? ''}`], detach: false };
-        return attach(context, instance, { command: ['sh', '-c', engine.shell, 'sh', ...words], exec, ...terminalOf(streams, env) }, streams);
+        return attach(
+          context,
+          instance,
+          { command: ['sh', '-c', engine.shell, 'sh', ...words], exec, ...terminalOf(streams, env) },
+          streams,
+        );
       }),
     );
+  addChanges(db, action);
+}
+
+function addChanges(db: Command, action: Action): void {
   db.command('rotate <server>')
     .description('give the databases of SERVER new passwords, and restart their apps')
     .option('-d, --database <database>', 'only this database, as db list names it')

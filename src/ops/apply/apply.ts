@@ -38,7 +38,8 @@ async function plan(context: OpContext, manifests: readonly Manifest[], whole = 
 export async function applyDocuments(context: SecretsContext, { sources, ...consent }: Documents): Promise<Written[]> {
   const { jobs, ...records } = await readDocuments(context, sources);
   const written = await write(context, records, consent);
-  if (isComplete(written)) for (const job of jobs) written.push(await ensureRun(context, (await readValid(context, 'service', [job])).record));
+  if (isComplete(written))
+    for (const job of jobs) written.push(await ensureRun(context, (await readValid(context, 'service', [job])).record));
   return written;
 }
 

@@ -23,7 +23,7 @@ async function start(image = 'postgres:17'): Promise<TestOpContext> {
   const context = opContext();
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: time });
   await ops.createDatabaseServer(context, { image, name: server, resources });
-  const volume = { service: server, slot: 0, node_id: 'n1', sources: ['main-data'], created_at: time };
+  const volume = { service: server, slot: '0', node_id: 'n1', sources: ['main-data'], created_at: time };
   await putAs(context, keyOf('demo', 'volume', server, '0'), volume);
   return context;
 }
@@ -51,7 +51,14 @@ test('a deleted app and a deleted server find their passwords again', async () =
 
 test('different stacks and names never lead to the same database or job', () => {
   const long = 'x'.repeat(60);
-  const pairs = [['a', 'b-c'], ['a-b', 'c'], [undefined, 'a-b-c'], [long, 'a'], [long, 'b'], [undefined, `${long}a`]] as const;
+  const pairs = [
+    ['a', 'b-c'],
+    ['a-b', 'c'],
+    [undefined, 'a-b-c'],
+    [long, 'a'],
+    [long, 'b'],
+    [undefined, `${long}a`],
+  ] as const;
   for (const nameOf of [sqlNameOf, jobNameOf]) {
     const names = pairs.map(([stack, name]) => nameOf({ server, stack, name }));
     assert.equal(new Set(names).size, pairs.length);
@@ -97,7 +104,10 @@ test('a server and its jobs satisfy a quota, and deployments of their stack leav
   };
   await deploy('web', [{ server: 'shop-db', env: 'URL' }]);
   await deploy('other', []);
-  assert.deepEqual((await ops.listDatabases(context)).at(-1)?.databases.map(({ database, services }) => [database, services]), [['app_shop_web', []]]);
+  assert.deepEqual(
+    (await ops.listDatabases(context)).at(-1)?.databases.map(({ database, services }) => [database, services]),
+    [['app_shop_web', []]],
+  );
   await assert.rejects(deploy('db', []), /is a database server/);
 });
 
@@ -129,11 +139,30 @@ test('after an upgrade, db create does not start a deleted server on its outdate
   await withController(context, ops.upgradeDatabaseServer(context, { server, image: 'postgres:18' }));
   const { source = '', target } = (await read(context, server)).run?.volumes?.[0] ?? {};
   assert.equal(target, '/var/lib/postgresql');
-  const volume = { service: server, slot: 0, node_id: 'n1', sources: ['main-data', source], created_at: time };
+  const volume = { service: server, slot: '0', node_id: 'n1', sources: ['main-data', source], created_at: time };
   await putAs(context, keyOf('demo', 'volume', server, '0'), volume);
   await ops.deleteRecords(context, { kind: 'service', ids: [server] });
   const input = { image: 'postgres:18', name: server, resources };
   await assert.rejects(ops.createDatabaseServer(context, input), /has data in main-data, main-data-18-/);
   await ops.createDatabaseServer(context, { ...input, volume: source });
   assert.equal((await read(context, server)).run?.volumes?.[0]?.source, source);
+});
+
+test('if the load fails after an interrupt, db list says so, and the same command returns to the previous version', async () => {
+  const context = await start();
+  const before = await read(context, server);
+  const input = { server, image: 'postgres:18' };
+  await assert.rejects(
+    withController(context, ops.upgradeDatabaseServer({ ...context, signal: AbortSignal.abort() }, input), /load/),
+    /interrupted/,
+  );
+  await withController(
+    context,
+    ops.waitRun(context, { run: (await ops.listRecords(context, { kind: 'job-run' })).at(-1)?.id ?? '' }),
+    /load/,
+  );
+  assert.equal((await ops.listDatabases(context))[0]?.state, 'upgrade failed');
+  await assert.rejects(collect(ops.upgradeDatabaseServer(context, { server, image: 'postgres:19' })), /has not ended/);
+  await assert.rejects(withController(context, ops.upgradeDatabaseServer(context, input)), /main-load-.* has failed/);
+  assert.deepEqual(await readServices(context), [before]);
 });

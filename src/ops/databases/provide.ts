@@ -81,7 +81,9 @@ export async function planDatabases(context: SecretsContext, given: readonly Ser
 
 /** For operations that write only one record. Throws `invalid_argument`. */
 export function refuseNewDatabases(app: Service): void {
-  const missing = requestsOf(app).find((one) => !app.run?.secrets?.some(({ env, name }) => env === one.env && name === urlSecretOf(one).name));
+  const missing = requestsOf(app).find(
+    (one) => !app.run?.secrets?.some(({ env, name }) => env === one.env && name === urlSecretOf(one).name),
+  );
   if (!missing) return;
   throw new PhotonError('invalid_argument', `its database on ${missing.server} needs further records; nothing was written`, {
     where: `service/${app.name}`,

@@ -49,7 +49,10 @@ export function unknownImage(image: string): PhotonError {
 }
 
 /** Returns the secrets, then the service. Throws `invalid_argument`, `already_exists`, and as `writeSecrets`. */
-export async function createDatabaseServer(context: SecretsContext, { image, resources, stack, volume, ...input }: ServerInput): Promise<Written[]> {
+export async function createDatabaseServer(
+  context: SecretsContext,
+  { image, resources, stack, volume, ...input }: ServerInput,
+): Promise<Written[]> {
   const name = stack === undefined ? input.name : `${stack}-${input.name}`;
   const server = newServer({ name, ...(stack !== undefined && { stack }) }, wholeImage(image), resources, volume);
   if (!server) throw unknownImage(image);
@@ -107,7 +110,7 @@ export function usersOf(database: Database, services: readonly Service[]): Servi
 export interface ListedServer {
   server: string;
   image: string;
-  state: 'ready' | 'not ready' | 'stopped' | 'upgrading';
+  state: 'ready' | 'not ready' | 'stopped' | 'upgrading' | 'upgrade failed';
   /** `job` creates it. Without `services`, its apps were deleted. */
   databases: { database: string; job: string; services: string[] }[];
 }
@@ -115,13 +118,26 @@ export interface ListedServer {
 /** Needs no controller. */
 export async function listDatabases(context: OpContext): Promise<ListedServer[]> {
   await checkExists(context);
-  const [services, found] = await Promise.all([readServices(context), listKind(context, 'service-status')]);
+  const [services, found, runs] = await Promise.all([
+    readServices(context),
+    listKind(context, 'service-status'),
+    listKind(context, 'job-run'),
+  ]);
+  const failed = runs.flatMap((one) =>
+    one.ok && one.kind === 'job-run' && ['failed', 'stopped'].includes(one.entry.record.state ?? '') ? one.entry.record.service : [],
+  );
   const statuses = new Map(found.map((one) => [idsOfFound(one)[0], entryOf(one)?.record as ServiceStatus | undefined]));
   return services
     .flatMap((one) => serverOf(one) ?? [])
     .map(({ image, service }) => {
       const isReady = (statuses.get(service.name)?.ready ?? 0) > 0;
-      const state = upgradeOf(service, services) ? 'upgrading' : service.stopped ? 'stopped' : isReady ? 'ready' : 'not ready';
+      const upgrade = upgradeOf(service, services);
+      const usual = service.stopped ? 'stopped' : isReady ? 'ready' : 'not ready';
+      const state = upgrade
+        ? [upgrade.dump, upgrade.load].some(({ name }) => failed.includes(name))
+          ? 'upgrade failed'
+          : 'upgrading'
+        : usual;
       const databases = databasesOn(service, services).map((one) => ({
         database: sqlNameOf(one),
         job: jobNameOf(one),

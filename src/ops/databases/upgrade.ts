@@ -32,7 +32,10 @@ export interface Upgraded {
 }
 
 /** Throws `invalid_argument`, `conflict`, `aborted`, and `process_failed` after it has returned to the previous version. */
-export async function* upgradeDatabaseServer(context: OpContext, { server: name, ...input }: { server: string; image: string }): Steps<Upgraded> {
+export async function* upgradeDatabaseServer(
+  context: OpContext,
+  { server: name, ...input }: { server: string; image: string },
+): Steps<Upgraded> {
   const image = wholeImage(input.image);
   const server = await readServer(context, name);
   const begun = upgradeOf(server.service, await readServices(context));

@@ -74,7 +74,9 @@ export async function ensureRun(context: OpContext, job: Service): Promise<Writt
 export async function runsOf(context: OpContext, job: string): Promise<JobRun[]> {
   const [service, runs] = await Promise.all([readOne(context, 'service', [job]), listKind(context, 'job-run', [job])]);
   const since = (service && entryOf(service)?.createRevision) ?? 0;
-  return runs.flatMap((run) => entryOf(run) ?? []).flatMap(({ createRevision, record }) => (createRevision > since ? [record as JobRun] : []));
+  return runs
+    .flatMap((run) => entryOf(run) ?? [])
+    .flatMap(({ createRevision, record }) => (createRevision > since ? [record as JobRun] : []));
 }
 
 /** Requests the end of the run `RUN` or `JOB/RUN`, unless it has ended. Throws as `runOf`. */

@@ -14,7 +14,10 @@ export async function withController<R>(context: TestOpContext, operation: Async
       const observed = entryOf(found)?.modRevision ?? 0;
       const status: ServiceStatus = { observed_mod_revision: observed, desired: 1, ready: 1, updated: 1, blocked: [], conditions: [] };
       const isStopped = found.ok && found.kind === 'service' && found.entry.record.stopped;
-      await putAs(context, keyOf('demo', 'service-status', ...idsOfFound(found)), { ...status, ...(isStopped && { ready: 0, updated: 0 }) });
+      await putAs(context, keyOf('demo', 'service-status', ...idsOfFound(found)), {
+        ...status,
+        ...(isStopped && { ready: 0, updated: 0 }),
+      });
     }
     for (const found of await listKind(context, 'job-run')) {
       const run = entryOf(found)?.record as JobRun;

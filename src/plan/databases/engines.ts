@@ -34,7 +34,7 @@ export const loginsFile = '/run/secrets/logins';
 const providePostgres = String.raw`export PGPASSWORD="$POSTGRES_PASSWORD"
 {
   cat <<SQL
-SET log_min_error_statement = panic;
+SET log_min_error_statement = panic; SET client_min_messages = warning;
 SELECT format('CREATE ROLE %I', name) FROM unnest(ARRAY['$DATABASE', '$DATABASE.a', '$DATABASE.b']) name
   WHERE name NOT IN (SELECT rolname FROM pg_roles) \gexec
 SELECT 'CREATE DATABASE "$DATABASE" OWNER "$DATABASE" TEMPLATE template0 ALLOW_CONNECTIONS false'

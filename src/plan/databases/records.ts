@@ -104,7 +104,12 @@ export function volumeNameOf(server: Pick<Service, 'name' | 'stack'>, suffix: st
 const adminUse = ({ engine, service }: Server): SecretUse => ({ name: adminSecretOf(service).name, env: engine.adminVariable });
 
 /** Undefined if the image is not that of an engine with a version. */
-export function newServer(names: Pick<Service, 'name' | 'stack'>, image: string, resources: Resources, volume = volumeNameOf(names, 'data')): Server | undefined {
+export function newServer(
+  names: Pick<Service, 'name' | 'stack'>,
+  image: string,
+  resources: Resources,
+  volume = volumeNameOf(names, 'data'),
+): Server | undefined {
   const base: Service = { ...names, metadata: { [marker]: 'server' }, protocol: 'tcp', ports: {}, run: { image } };
   const server = serverOf(base);
   if (!server) return undefined;

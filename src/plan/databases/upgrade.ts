@@ -21,7 +21,7 @@ const dataOf = ({ engine, service, version }: Server) =>
 function besideServer({ engine }: Server, work: string): string {
   return `(${engine.start}) &
 server=$!
-until (${engine.check}) 2>/dev/null; do kill -0 $server; sleep 0.2; done
+until (${engine.check}) 2>/dev/null; do kill -0 $server 2>/dev/null; sleep 0.2; done
 trap 'code=$?; kill $server; wait $server || code=1; exit $code' EXIT
 ${work}`;
 }
@@ -87,7 +87,12 @@ export function upgradeOf(server: Service, services: readonly Service[]): Upgrad
 
 /** The server after its upgrade; if that has failed, with the image and the volume that were dumped. */
 export function afterUpgrade({ dump, load, server }: Upgrade, hasFailed: boolean): Service {
-  const { after = [], placement: { constraints = [], ...placed } = {}, update: { deadline_s: _deadline, ...update } = {}, ...rest } = server;
+  const {
+    after = [],
+    placement: { constraints = [], ...placed } = {},
+    update: { deadline_s: _deadline, ...update } = {},
+    ...rest
+  } = server;
   const others = after.filter((name) => name !== load.name);
   const added = constraints.lastIndexOf(load.placement?.constraints?.[0] ?? '');
   const own = constraints.filter((_one, at) => at !== added);

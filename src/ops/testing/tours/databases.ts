@@ -13,7 +13,13 @@ export const tour: Tour = async (ops, context) => {
   await ops.applyDocuments(context, { sources: [{ file: 'web.yaml', text }] });
   assert.deepEqual((await ops.listDatabases(context))[0]?.databases[0]?.services, ['web']);
   assert.deepEqual(await withController(context, ops.rotateDatabases(context, { server })), ['app_web']);
-  await putAs(context, keyOf('demo', 'volume', server, '0'), { service: server, slot: 0, node_id: 'n1', sources: ['main-data'], created_at: time });
+  await putAs(context, keyOf('demo', 'volume', server, '0'), {
+    service: server,
+    slot: '0',
+    node_id: 'n1',
+    sources: ['main-data'],
+    created_at: time,
+  });
   const upgraded = await withController(context, ops.upgradeDatabaseServer(context, { server, image: 'postgres:18' }));
   assert.equal(upgraded.previous_volume, 'main-data');
 };

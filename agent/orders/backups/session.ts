@@ -219,8 +219,8 @@ interface Opened {
   cache: string | undefined;
 }
 
-/** Without these, root can still read and write all files that it sees, and can't leave them. */
-const capabilities = '-all,+chown,+dac_override,+fowner,+fsetid,+setfcap,+mknod';
+/** Without these, root can still read and write all files that it sees, and can't leave them. ssh needs setgid for KnownHostsCommand. */
+const capabilities = '-all,+chown,+dac_override,+fowner,+fsetid,+setfcap,+mknod,+setgid';
 
 /** /proc would show the keys of the repository. */
 function confined(volumes: readonly OpenVolume[], command: string[]): string[] {

@@ -81,3 +81,12 @@ test('an image without a signature, with that of another key or with only an att
   await cosign(`sign --key trusted.key ${offline} ${attested}`);
   await readyInstances(cluster, 'attested', 1);
 });
+
+test('a service that follows its tag keeps its signed image if the tag moves to an unsigned one', async () => {
+  const [running] = await readyInstances(cluster, 'bundle', 1);
+  await push('bundle');
+  const update = { follow: { schedule: '* * * * *' }, deadline_s: 10 };
+  await deployer.apply([serviceOf('bundle', { update }, { image: `${registry}/bundle:1` })]);
+  await waitFor('the return', async () => (await deployer.ctl(['why', 'bundle'])).stdout.includes('update_returned'));
+  assert.equal((await readyInstances(cluster, 'bundle', 1))[0]?.instance_id, running?.instance_id);
+});

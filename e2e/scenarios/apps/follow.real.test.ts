@@ -8,7 +8,7 @@ import { benchImage, ensureImages } from '#e2e/harness/images.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { startRegistry } from '#e2e/harness/servers/registry.ts';
 import {
-  containers,
+  apply, containers,
   docker,
   eventually,
   type Manifest,
@@ -30,6 +30,8 @@ before(async () => {
   await ensureImages(engine);
   ({ cluster } = await startScene(engine, { name: 'follow', nodes: 1, firstHost: 5, caddy: false }));
   registry = await startRegistry(cluster.scratch, 'registry');
+  const access = [`loopback:${registry.split(':')[1]}`];
+  await apply(cluster, ...['web', 'api', 'db'].map((service) => ({ kind: 'Grant', service, access, later_revisions: true })));
 });
 
 after(async () => {

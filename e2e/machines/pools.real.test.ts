@@ -112,6 +112,23 @@ test('volume delete removes the files in the pool', async () => {
   assert.equal(await worker.must('ls -A /mnt/ssd/photoncloud/prod'), '');
 });
 
+test('a move takes a volume to the pool that its service names now, and back', async () => {
+  const { admin, first } = cluster;
+  await admin.apply([serviceWith('two', { pool: 'bulk' })], '--wait=300s');
+  await must('volume', 'move', 'two', '--to', worker.name);
+  assert.equal(await inside(worker, 'two', 'echo more >>/www/table; cat /www/table'), 'row\nmore\n');
+  assert.equal(await worker.must(`cat ${filesIn('/mnt/union', 'two')}/table`), 'row\nmore\n');
+  const refused = await admin.ctl(['volume', 'move', 'two', '--to', first.name]);
+  assert.match(refused.stderr, /node-1 has no pool bulk/);
+  await admin.apply([serviceWith('two', { pool: 'fast' })], '--wait=300s');
+  await must('volume', 'move', 'two', '--to', first.name);
+  assert.equal(await inside(first, 'two', 'cat /www/table'), 'row\nmore\n');
+  assert.equal(await first.must('cat /mnt/ssd/photoncloud/prod/two{,.outdated-*}/_data/table'), 'row\nmore\nrow\n');
+  await must('delete', 'service', 'two', '--wait');
+  await must('volume', 'delete', 'two', '--node', worker.name, '--force');
+  assert.doesNotMatch(await worker.must('ls /mnt/union/photoncloud/prod'), /two/);
+});
+
 test('after a boot, an app waits for the union and for each of its disks', async () => {
   await worker.reboot();
   await says('shop-web', /\/mnt\/union, which is not mounted/);

@@ -383,6 +383,18 @@ services:
   assert.match(convert({ 'compose.yaml': file('{ backup: { shedule: x } }') }, { stack: 'shop' }).lines.join(), /did you mean schedule/);
 });
 
+test('x-photoncloud gives a volume its pool and size, and a service keeps update.follow', () => {
+  const keys = `volumes: [data:/data, { type: bind, source: /srv, target: /srv, x-photoncloud: { pool: fast } }]
+deploy: { update_config: { order: start-first } }
+x-photoncloud: { update: { follow: { schedule: '@daily' } } }`;
+  const withDisk = (disk: string) => convert({ 'compose.yaml': `${inService(keys)}volumes: { data: { x-photoncloud: ${disk} } }` });
+  const { lines, services } = withDisk('{ pool: fast, size_bytes: 1k }');
+  assert.deepEqual(services[0]?.run?.volumes?.[0], { source: 'app_data', target: '/data', pool: 'fast', size_bytes: 1024 });
+  assert.deepEqual(services[0]?.update, { follow: { schedule: '@daily' } });
+  assert.match(lines.join(), /only a volume has a pool/);
+  assert.match(withDisk('{ size: 1k }').lines.join(), /refused: it may have pool and size_bytes/);
+});
+
 test('x-photoncloud names services of the stack as the file does', () => {
   const keys = 'x-photoncloud: { after: [my_db, mail], upstreams: [{ service: my_db }] }';
   const { services } = convert({ 'compose.yaml': `${inService(keys)}  my_db: { image: db, expose: [1] }\n` }, { stack: 'shop' });

@@ -56,7 +56,11 @@ function mountOf(item: Part, { report }: Scope): Mount {
 function volumeOf(item: Part, scope: Scope): Run {
   const run = mountedBy(item, scope);
   const disk = diskOf(item, scope);
-  return run.volumes ? { volumes: run.volumes.map((volume) => ({ ...volume, ...disk })) } : run;
+  const [volume] = run.volumes ?? [];
+  if (Object.keys(disk).length === 0) return run;
+  if (volume && !volume.source.startsWith('/')) return { volumes: [{ ...volume, ...disk }] };
+  scope.report('ignored', item, 'x-photoncloud of a mount', 'only a volume has a pool and a size');
+  return run;
 }
 
 function mountedBy(item: Part, scope: Scope): Run {

@@ -17,10 +17,11 @@ const periodOf: Record<keyof Keep, (atMs: number, index: number) => number | str
   monthly: (atMs) => timestamp(atMs).slice(0, 7),
 };
 
-/** The backups to delete after one more has been saved now. `snapshots`: of one target, newest first. */
-export function surplusSnapshots(snapshots: readonly Snapshot[], keep: Keep, nowMs: number): Snapshot[] {
+/** The backups to delete after one more has been saved now. `snapshots`: of one target, newest first. `needed`: the time that a restore must reach. */
+export function surplusSnapshots(snapshots: readonly Snapshot[], keep: Keep, nowMs: number, needed?: string): Snapshot[] {
   const times = [nowMs, ...snapshots.map(({ at }) => parseTimestamp(at) ?? 0)];
   const kept = new Set([1 + snapshots.findIndex((one) => one.verified_at !== undefined)]);
+  if (needed !== undefined) kept.add(1 + snapshots.findIndex(({ at }) => (parseTimestamp(at) ?? 0) <= (parseTimestamp(needed) ?? 0)));
   for (const [name, period] of Object.entries(periodOf)) {
     const periods = Map.groupBy(times.keys(), (index) => period(times[index] ?? 0, index));
     for (const [newest = 0] of [...periods.values()].slice(0, keep[name as keyof Keep] ?? 0)) kept.add(newest);

@@ -305,6 +305,11 @@ test('keep retains the newest backup of each period, and the last verified one',
     snapshots.filter((one) => !surplus.includes(one)).map(({ id }) => id),
     ['12-16T00', '12-15T12', '12-14T12', '12-13T12', '12-06T12', '12-06T00', '11-30T12', '10-31T12'],
   );
+  const beforeUpdate = surplusSnapshots(snapshots, { last: 1 }, nowMs, timestamp(nowMs - 30 * hourS * 1000));
+  assert.deepEqual(
+    snapshots.filter((one) => !beforeUpdate.includes(one)).map(({ id }) => id),
+    ['12-15T00', '12-06T00'],
+  );
 });
 
 test("a field of a service replaces the cluster's, and the oldest target is the default", () => {

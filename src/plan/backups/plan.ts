@@ -9,6 +9,7 @@ import { explain } from '#model/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 import { planAction, type PlanContext, remove } from '#plan/cluster/context.ts';
 import type { Schedule } from '#plan/cluster/state/snapshot.ts';
+import { backupBeforeUpdate } from '#plan/cluster/services/requested-revision.ts';
 import { advanceAttempt } from './attempt.ts';
 import { type Snapshot, surplusSnapshots } from './keep.ts';
 import { repositoryOf, repositoryPathOf } from './repository.ts';
@@ -208,7 +209,7 @@ function planStart(
     app,
     ...(snapshot
       ? { snapshot: snapshot.id }
-      : { content, forget: surplusSnapshots(own, settings.keep, nowMs).map((one) => one.id), ...(stops && { step: 'prepare' }) }),
+      : { content, forget: surplusSnapshots(own, settings.keep, nowMs, backupBeforeUpdate(tables, service)).map((one) => one.id), ...(stops && { step: 'prepare' }) }),
   };
   const running = {
     task,

@@ -52,3 +52,9 @@ export function nextNumber(service: Service, revisions: readonly ServiceRevision
 export function failedUpdateOf(status: ServiceStatus | undefined): Condition | undefined {
   return status?.conditions.find(({ type }) => type === 'update_failed');
 }
+
+/** When the backup before an update ended, until that update has succeeded or is undone. */
+export function backupBeforeUpdate({ revisions, statuses }: ClusterTables, service: string): string | undefined {
+  const { revision = '', state } = statuses.get(service)?.record.rollout ?? {};
+  return state === 'complete' ? undefined : revisions.get(service)?.get(revision)?.record.followed?.backup_at;
+}

@@ -124,9 +124,9 @@ test('a move takes a volume to the pool that its service names now, and back', a
   await must('volume', 'move', 'two', '--to', first.name);
   assert.equal(await inside(first, 'two', 'cat /www/table'), 'row\nmore\n');
   assert.equal(await first.must('cat /mnt/ssd/photoncloud/prod/two{,.outdated-*}/_data/table'), 'row\nmore\nrow\n');
-  await must('delete', 'service', 'two', '--wait');
-  await must('volume', 'delete', 'two', '--node', worker.name, '--force');
-  assert.doesNotMatch(await worker.must('ls /mnt/union/photoncloud/prod'), /two/);
+  // The outdated copy in the union is set aside there.
+  await must('volume', 'move', 'two', '--to', worker.name);
+  assert.equal(await worker.must('cat /mnt/{ssd/photoncloud/prod/two,union/photoncloud/prod/two.outdated-*}/_data/table'), 'row\nmore\n'.repeat(2));
 });
 
 test('after a boot, an app waits for the union and for each of its disks', async () => {

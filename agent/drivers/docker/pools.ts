@@ -65,10 +65,10 @@ export class Pools {
   }
 }
 
-/** Returns its directory. Throws `mount_missing`, or `process_failed` if the directory is missing. */
-export async function checkPlace(place: Place): Promise<string> {
+/** Returns its directory. Throws `mount_missing`, also if `needed` is missing. */
+export async function checkPlace(place: Place, needed = place.directory): Promise<string> {
   await checkPool(place.pool, poolPathOf(place));
-  return inDirectory(place.directory, false, () => Promise.resolve(place.directory)).catch((error: PhotonError) => {
+  return inDirectory(needed, false, () => Promise.resolve(place.directory)).catch((error: PhotonError) => {
     if ((error.cause as NodeJS.ErrnoException | undefined)?.code !== 'ENOENT') throw error;
     throw new PhotonError('mount_missing', `${field}: the pool ${place.pool} lacks the data of a volume: ${place.directory} is missing`, {
       next: 'Mount the disk that has it. If the data is lost, restore a backup, or delete the volume',

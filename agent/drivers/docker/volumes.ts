@@ -3,7 +3,7 @@
 // and none that a container uses, running or not. A volume in a pool is one that Docker binds to its directory there.
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import type Docker from 'dockerode';
 import { sha256Hex } from '#model/digest.ts';
 import { PhotonError } from '#model/errors.ts';
@@ -170,7 +170,8 @@ export class DockerVolumes implements VolumeStore {
   async directoryOf(name: string): Promise<string | undefined> {
     const found = await this.#inspect(name);
     const place = placeOf(found);
-    if (place) return checkPlace(place);
+    // A crash while the copy was set aside may have left the volume without the directory of its files.
+    if (place) return checkPlace(place, dirname(place.directory));
     return found && isPlain(found) && (await this.#options.host()) === hostname() ? found.Mountpoint : undefined;
   }
 

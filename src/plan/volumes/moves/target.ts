@@ -20,7 +20,8 @@ export function nextRevisionOf(
   service: Service,
 ): (Pick<ServiceRevision, 'image_digest' | 'spec'> & { revision?: string }) | undefined {
   const { revision, rollout } = tables.statuses.get(service.name)?.record ?? {};
-  const isStopped = rollout && rollout.state !== 'progressing' && rollout.state !== 'complete';
+  const stays = tables.revisions.get(service.name)?.get(revision ?? '')?.record.followed?.has_data;
+  const isStopped = rollout && rollout.state !== 'progressing' && rollout.state !== 'complete' && !stays;
   const recorded = tables.revisions.get(service.name)?.get((isStopped ? rollout.from_revision : revision) ?? '')?.record;
   const spec = specOf(service);
   return spec && (recorded ?? { spec });

@@ -54,8 +54,8 @@ async function inside(machine: Machine, service: string, script: string): Promis
 
 const serviceWith = (name: string, volume: object) => ({
   name,
-  protocol: 'http',
-  ports: { http: 8080 },
+  protocol: 'tcp',
+  ports: { tcp: 8080 },
   run: { image: busyboxImage, volumes: [{ source: name, target: '/www', ...volume }] },
 });
 
@@ -126,7 +126,10 @@ test('a move takes a volume to the pool that its service names now, and back', a
   assert.equal(await first.must('cat /mnt/ssd/photoncloud/prod/two{,.outdated-*}/_data/table'), 'row\nmore\nrow\n');
   // The outdated copy in the union is set aside there.
   await must('volume', 'move', 'two', '--to', worker.name);
-  assert.equal(await worker.must('cat /mnt/{ssd/photoncloud/prod/two,union/photoncloud/prod/two.outdated-*}/_data/table'), 'row\nmore\n'.repeat(2));
+  assert.equal(
+    await worker.must('cat /mnt/{ssd/photoncloud/prod/two,union/photoncloud/prod/two.outdated-*}/_data/table'),
+    'row\nmore\n'.repeat(2),
+  );
 });
 
 test('after a boot, an app waits for the union and for each of its disks', async () => {

@@ -8,7 +8,8 @@ import { benchImage, ensureImages } from '#e2e/harness/images.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { startRegistry } from '#e2e/harness/servers/registry.ts';
 import {
-  apply, containers,
+  apply,
+  containers,
   docker,
   eventually,
   type Manifest,
@@ -66,9 +67,14 @@ async function must(...args: string[]): Promise<string> {
 const statusOf = async (name: string): Promise<ServiceStatus> =>
   (await readRecord<ServiceStatus>(cluster, `status/services/${name}`)) ?? assert.fail('no status');
 
-/** In place of a wait for the schedule. */
+/** In place of a wait for the schedule. Resolves when the check has ended, or has begun an update. */
 async function checkNow(name: string): Promise<void> {
-  await putByHand(cluster, `status/services/${name}`, { ...(await statusOf(name)), follow: { next_check_at: '2020-01-01T00:00:00Z' } });
+  const [status, due] = [await statusOf(name), new Date().toISOString()];
+  await putByHand(cluster, `status/services/${name}`, { ...status, follow: { next_check_at: due } });
+  await eventually(cluster, `the check of ${name}`, async () => {
+    const { follow, revision } = await statusOf(name);
+    return follow?.next_check_at !== due || revision !== status.revision;
+  });
 }
 
 /** The id of the only container, once it is ready with this image. */
@@ -102,7 +108,6 @@ test('a service follows its tag on schedule; apply keeps the new image, and undo
   await must('rollout', 'undo', 'web', '--wait=300s');
   await rollOut(cluster, following('web', {}));
   await checkNow('web');
-  await eventually(cluster, 'the check', async () => !(await statusOf('web')).follow?.next_check_at.startsWith('2020'));
   await runs('web', first);
 });
 
@@ -116,7 +121,6 @@ test('without data, a failed update leaves the previous image running, and is no
   assert.ok((await problem('api', 'update_returned')).message.includes(bad));
   assert.equal(await runs('api', good), id);
   await checkNow('api');
-  await eventually(cluster, 'the check', async () => !(await statusOf('api')).follow?.next_check_at.startsWith('2020'));
   assert.match(await must('rollout', 'history', 'api'), /NOTE\n[^\n]* current\n[^\n]* failed\n$/);
 });
 

@@ -209,7 +209,11 @@ function planStart(
     app,
     ...(snapshot
       ? { snapshot: snapshot.id }
-      : { content, forget: surplusSnapshots(own, settings.keep, nowMs, backupBeforeUpdate(tables, service)).map((one) => one.id), ...(stops && { step: 'prepare' }) }),
+      : {
+          content,
+          forget: surplusSnapshots(own, settings.keep, nowMs, backupBeforeUpdate(tables, service)).map((one) => one.id),
+          ...(stops && { step: 'prepare' }),
+        }),
   };
   const running = {
     task,

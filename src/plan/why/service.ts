@@ -271,7 +271,8 @@ function followService(
     why.follow(`the controller retries ${slot === undefined ? name : `slot ${slot}`}: ${message}`, retryAt);
   }
   const own = context.key('service', name);
-  const { auto_rollback: rollback } = service ? updateOf(service) : { auto_rollback: false };
+  const { followed } = tables.revisions.get(name)?.get(status?.revision ?? '')?.record ?? {};
+  const rollback = !followed?.has_data && (followed?.from !== undefined || (service && updateOf(service).auto_rollback));
   for (const { key, reason, message, retryAt } of plan.blocked) {
     const when = timeText(retryAt);
     if (when === undefined) continue;
@@ -282,7 +283,8 @@ function followService(
     } else if (reason === 'min_ready' && isOf(tables.clusterId, key, name)) {
       why.block(shortKey(why, key), { reason, message }, { retryAt: when });
       why.follow(`${shortKey(why, key)} counts as available, and the rollout continues`, when);
-    } else if (key === own && reason === 'schedule') why.follow(nextRunText(why, service), when);
+    } else if (key === own && reason === 'schedule')
+      why.follow(service?.update?.follow ? 'the controller asks the registry whether the tag has moved' : nextRunText(why, service), when);
     else if (key === own && reason === 'run_under_way') why.follow('the due run is missed unless the current run has ended by then', when);
   }
   const fresh = instances.filter((record) => record.revision === status?.revision && desiredOf(record) === 'running');

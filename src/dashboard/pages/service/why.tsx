@@ -17,8 +17,10 @@ function useFindings(name: string, problem: Problem | undefined) {
   const enabled = problem !== undefined;
   const { data: why, error } = useOperation('explainSubject', { subject: `service/${name}` }, { watch });
   const [output] = useOperation('readFailedOutput', { service: name }, { watch, enabled }).data?.outputs ?? [];
-  const rollout = useRecords('service-status', name).data?.[0]?.rollout;
-  const from = rollout?.state === 'complete' ? undefined : rollout?.from_revision;
+  const { conditions = [], rollout } = useRecords('service-status', name).data?.[0] ?? {};
+  // The previous image must not start on data that a failed update may have changed.
+  const stays = rollout?.state === 'complete' || conditions.some(({ type }) => type === 'update_failed');
+  const from = stays ? undefined : rollout?.from_revision;
   const revisions = useOperation('compareRevisions', { service: name }, { watch, enabled: enabled && from !== undefined }).data;
   const previous = revisions?.find((one) => one.revision === from && !one.failed && one.to_return.length > 0);
   return { problem, why: statusOf(error) === 404 ? undefined : why, output, previous };

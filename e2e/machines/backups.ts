@@ -1,0 +1,35 @@
+// Commands that the tests of backups share. They run on the first machine of a cluster.
+import assert from 'node:assert/strict';
+import { quote } from '#cli/machines/shell.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import type { InstalledCluster } from './cluster.ts';
+
+export type BackupCommands = ReturnType<typeof backupCommands>;
+
+export function backupCommands({ admin, first }: InstalledCluster) {
+  const ending = (expected: number) => async (args: string[], input?: string) => {
+    const { code, stderr, stdout } = await admin.ctl(args, input);
+    assert.equal(code, expected, `${args.join(' ')}: ${stdout}${stderr}`);
+    return expected === 0 ? stdout : stdout + stderr;
+  };
+  const ctl = ending(0);
+  const resticEnvironment = async (service: string): Promise<string> =>
+    `export ${(await ctl(['backup', 'access', service])).trim().split('\n').map(quote).join(' ')}`;
+  return {
+    ctl,
+    fails: ending(1),
+    resticEnvironment,
+    /** As a person runs it, on a directory. */
+    restic: async (service: string, args: string) => first.must(`${await resticEnvironment(service)}; restic --no-lock --quiet ${args}`),
+    inside: (service: string, script: string) =>
+      first.must(`docker exec $(docker ps --quiet --filter label=photoncloud.service=${service}) sh -ec ${quote(script)}`),
+    /** Waits until no container, scratch volume or secret of an order exists. */
+    nothingIsLeft: () =>
+      waitFor('the end of all orders', async () => {
+        const left = await first.must(`docker ps --all --quiet --filter label=photoncloud.order
+          docker volume ls --quiet | grep -E 'scratch|^[0-9a-f]{64}$' || true; find /run/photoncloud-secrets-*/ -path '*/orders/*'`);
+        assert.equal(left, '');
+        return true;
+      }),
+  };
+}

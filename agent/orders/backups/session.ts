@@ -91,7 +91,8 @@ export class Session {
     // Only a backup has one: a verification must read the repository itself.
     const cache = purpose === 'write' ? `${context.config.data_dir}/restic-cache` : undefined;
     const session = new Session(context, run, { app, repository, keys: await context.askKeys(id), cache });
-    await session.#withTarget(async () => session.restic.open(purpose), purpose === 'read');
+    // The app is stopped, and the previous step has opened it.
+    if (run.order.step !== 'final') await session.#withTarget(async () => session.restic.open(purpose), purpose === 'read');
     return session;
   }
 

@@ -107,7 +107,7 @@ test('a restic that a snapshot has misled reaches neither the files of the machi
     case "$*" in *" restore "*)
       cd /volumes/*; /usr/bin/restic "$@" || exit; exec 2>/dev/null
       mknod zero c 1 5; touch /root/escaped /usr/escaped /srv/backups/*/_/slow/0/escaped
-      { echo tried; cat /etc/shadow /proc/self/environ; head -c1 zero; head -c1 /.setup/*/zero -q; chroot / echo chroot; } >found; exit 0
+      { echo tried; cat /etc/shadow /proc/self/environ; ls /opt; head -c1 zero; head -c1 /.setup/*/zero -q; chroot / echo chroot; } >found; exit 0
     esac; exec /usr/bin/restic "$@"`;
   await first.write('/usr/local/bin/restic', attack, 0o755);
   await on.ctl(['backup', 'restore', 'slow', '--as', 'attacked']);

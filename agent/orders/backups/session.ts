@@ -1,6 +1,7 @@
 // What the tasks `backup`, `verify` and `restore` share during one attempt: restic, and containers like the app's.
 // Guarantees: restic sees only the machine's programs, its repository and the given directories, and opens no device there. So no link of an
 // app or of a snapshot leads it to another file. The app's secrets are only in memory, and in no error.
+import { realpathSync } from 'node:fs';
 import type { OneShots, OneShotStreams } from '#agent/drivers/driver.ts';
 import { withHostPath } from '#agent/drivers/host-paths.ts';
 import type { AgentConfig } from '#agent/config.ts';
@@ -17,7 +18,7 @@ import type { BackupRepository, SavedSnapshot } from '#model/generated.ts';
 import { imagesOfOrder } from '#model/orders.ts';
 import { scopeOf } from '#model/secrets.ts';
 import { timestamp } from '#model/time.ts';
-import { accessBeyond, hostAccessOf } from '#plan/access/host-access.ts';
+import { accessBeyond, hostAccessOf, isWithin } from '#plan/access/host-access.ts';
 import { policyRefusal } from '#plan/access/node-policy.ts';
 import type { OrderApp } from '#plan/backups/dumps.ts';
 import { appSpecOf, type Described } from '#plan/node/one-shots.ts';
@@ -118,7 +119,7 @@ export class Session {
       isReadOnly: kind === 'file',
     });
     const next = async ([first, ...rest]: readonly Shown[], opened: OpenVolume[]): Promise<T> => {
-      if (!first) return use({ confine: (command) => confined(opened, command), onProgress: this.#progress() });
+      if (!first) return use({ confine: (command) => confined(opened, program, command), onProgress: this.#progress() });
       const found = await first.open(
         async (copy) => [await next(rest, [...opened, { ...copy, path: first.path, kind: 'directory', isReadOnly }])] as const,
       );
@@ -223,13 +224,19 @@ interface Opened {
 /** Without these, root can still read and write all files that it sees, and can't leave them. ssh needs setgid for KnownHostsCommand. */
 const capabilities = '-all,+chown,+dac_override,+fowner,+fsetid,+setfcap,+mknod,+setgid';
 
+/** Apps may keep data there, which root could read. */
+const localDirectories = ['/opt', '/usr/local'];
+
 /** /proc would show the keys of the repository. */
-function confined(volumes: readonly OpenVolume[], command: string[]): string[] {
+function confined(volumes: readonly OpenVolume[], program: string, command: string[]): string[] {
+  const needed = [program, realpathSync(program), ...volumes.map(({ path }) => path)];
+  const hidden = localDirectories.filter((directory) => !needed.some((path) => isWithin(path, directory)));
   const points = volumes.flatMap(({ isReadOnly, path }, at) => [path, `/.setup/${at}`].map((point) => ({ point, isReadOnly })));
   const steps = [
     ...points.map(({ isReadOnly, point }) =>
       commandLine(['mount', '-n', '-o', `remount,bind,nodev,nosuid,${isReadOnly ? 'ro' : 'rw'}`, point]),
     ),
+    ...hidden.map((directory) => `[ ! -d ${directory} ] || mount -n -t tmpfs -o ro tmpfs ${directory}`),
     'umount -n /proc',
     `exec setpriv --no-new-privs --bounding-set=${capabilities} --inh-caps=-all "$@"`,
   ];

@@ -33,7 +33,10 @@ before(async () => {
   const hostKey = (await first.read('/etc/ssh/ssh_host_ed25519_key.pub')).split(' ', 2).join(' ');
   await on.ctl(['backup', 'target', 'add', 'near', '/srv/backups']);
   await on.ctl(['backup', 'target', 'add', 's3', s3.location], s3Input);
-  await on.ctl(['backup', 'target', 'add', 'sftp', `sftp://far@${first.ip}/home/far/all`, '--host-key', hostKey], await first.read('/root/far'));
+  await on.ctl(
+    ['backup', 'target', 'add', 'sftp', `sftp://far@${first.ip}/home/far/all`, '--host-key', hostKey],
+    await first.read('/root/far'),
+  );
   await on.ctl(['secret', 'create', 'token', '--from-file', '-'], secret);
 });
 afterEach((t) => cluster?.explainFailure(t));
@@ -58,7 +61,10 @@ test('files are saved in S3, verified, and restored with owners, links and attri
 });
 
 test('over SFTP, hooks run with the network, volumes and secrets of the app, and old backups are deleted', async () => {
-  const hooks = { before: sh('wget -qO- 127.0.0.1:8080/healthz >>/data/log; wc -c </run/secrets/token >>/data/log'), after: sh('echo after >>/data/log') };
+  const hooks = {
+    before: sh('wget -qO- 127.0.0.1:8080/healthz >>/data/log; wc -c </run/secrets/token >>/data/log'),
+    after: sh('echo after >>/data/log'),
+  };
   await serve('hooks', { ...hooks, target: 'sftp', keep: { last: 1 } });
   for (let runs = 0; runs < 2; runs++) await on.ctl(['backup', 'run', 'hooks']);
   assert.equal(await on.inside('hooks', 'cat /data/log'), 'ok\n16\nafter\n'.repeat(2));
@@ -68,7 +74,10 @@ test('over SFTP, hooks run with the network, volumes and secrets of the app, and
 });
 
 test('a dump that fails halfway fails the backup, leaves no snapshot and shows no secret; after still runs', async () => {
-  await serve('broken', { dump: sh('echo half; echo "no login with $(cat /run/secrets/token)" >&2; exit 7'), after: sh('touch /data/after') });
+  await serve('broken', {
+    dump: sh('echo half; echo "no login with $(cat /run/secrets/token)" >&2; exit 7'),
+    after: sh('touch /data/after'),
+  });
   assert.match(await on.fails(['backup', 'run', 'broken']), /the dump failed with exit code 7: no login with \*\*\*/);
   assert.equal(await cluster.first.must('ls /srv/backups/*/_/broken/0/snapshots; ls /var/lib/docker/volumes/broken-data/_data'), 'after\n');
   assert.ok(!(await cluster.first.journal()).includes(secret));
@@ -97,7 +106,10 @@ test('with a stop, the backup of a path has what the app writes when it ends', a
   assert.equal(await cluster.first.must('ls /srv/backups/*/_/still/0/snapshots | wc -l'), '1\n');
   await on.inside('still', 'touch /data/later');
   await on.ctl(['backup', 'restore', 'still']);
-  assert.match(await cluster.first.must('cd /srv; ls -A . still still.outdated-*'), /^\.:\nbackups\nstill\n\S+\n\nstill:\nstate\n\n\S+\nlater\nstate\n$/);
+  assert.match(
+    await cluster.first.must('cd /srv; ls -A . still still.outdated-*'),
+    /^\.:\nbackups\nstill\n\S+\n\nstill:\nstate\n\n\S+\nlater\nstate\n$/,
+  );
 });
 
 test('a restic that a snapshot has misled reaches neither the files of the machine, nor its keys, nor a device', async (t) => {
@@ -115,7 +127,9 @@ test('a restic that a snapshot has misled reaches neither the files of the machi
 });
 
 test('a damaged repository fails verify', async () => {
-  await cluster.first.must(`for pack in /srv/backups/*/_/still/0/data/*/*; do printf 0123456789 | dd of=$pack bs=1 seek=20 conv=notrunc; done`);
+  await cluster.first.must(
+    `for pack in /srv/backups/*/_/still/0/data/*/*; do printf 0123456789 | dd of=$pack bs=1 seek=20 conv=notrunc; done`,
+  );
   assert.match(await on.fails(['backup', 'verify', 'still']), /it is damaged/);
   await on.nothingIsLeft();
 });

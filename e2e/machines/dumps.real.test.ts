@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { databaseImages } from '#e2e/harness/database-images.ts';
+import { readRecord } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type BackupCommands, backupCommands } from './backups.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
@@ -30,6 +31,8 @@ async function roundTrip(name: string, run: object, { change, read, write }: Rec
   const patiently = (script: string): Promise<string> => waitFor(name, () => on.inside(name, `${script}; echo`));
   await cluster.admin.apply([{ name, run, backup: { enabled: false } }], '--wait');
   await patiently(write);
+  // The volume of an image counts once the agent has seen a write.
+  await waitFor('its volume', () => readRecord(cluster, `volumes/${name}/0`));
   await on.ctl(['backup', 'run', name]);
   assert.match(await on.ctl(['backup', 'list', name]), / dump /);
   await on.inside(name, change);
@@ -40,9 +43,11 @@ async function roundTrip(name: string, run: object, { change, read, write }: Rec
 const psql = (user: string, sql: string): string =>
   `PGPASSWORD=${user === 'owner' ? `$(cat ${file})` : 'own'} psql -h $(hostname -i) -p 6432 -U ${user} -Atq shop -c "${sql}"`;
 
-test("PostgreSQL in the volume of its image, at another port, with an init script, gets back its rows and roles", async () => {
+test('PostgreSQL in the volume of its image, at another port, with an init script, gets back its rows and roles', async () => {
   const env = { POSTGRES_USER: 'owner', POSTGRES_DB: 'shop', POSTGRES_PASSWORD_FILE: file, PGPORT: '6432' };
-  const files = [{ path: '/docker-entrypoint-initdb.d/1.sql', content: "CREATE TABLE orders (text text); CREATE USER app PASSWORD 'own';" }];
+  const files = [
+    { path: '/docker-entrypoint-initdb.d/1.sql', content: "CREATE TABLE orders (text text); CREATE USER app PASSWORD 'own';" },
+  ];
   const found = await roundTrip(
     'pg',
     { image: databaseImages.postgres, image_volumes: 'pg', env, secrets, files },
@@ -58,12 +63,28 @@ test("PostgreSQL in the volume of its image, at another port, with an init scrip
 
 test('a dump that does not load fails verify, and the database is untouched', async () => {
   await on.ctl(['backup', 'verify', 'pg']);
-  await on.inside('pg', psql('owner', "CREATE FUNCTION ok(text) RETURNS bool LANGUAGE sql AS 'SELECT true'; ALTER TABLE orders ADD CHECK (ok(text))"));
+  await on.inside(
+    'pg',
+    psql('owner', "CREATE FUNCTION ok(text) RETURNS bool LANGUAGE sql AS 'SELECT true'; ALTER TABLE orders ADD CHECK (ok(text))"),
+  );
   await on.inside('pg', psql('owner', "CREATE OR REPLACE FUNCTION ok(text) RETURNS bool LANGUAGE sql AS 'SELECT false'"));
   await on.ctl(['backup', 'run', 'pg']);
   assert.match(await on.fails(['backup', 'verify', 'pg']), /the load of the dump failed .*violates check constraint/);
   assert.equal(await on.inside('pg', psql('app', 'TABLE orders')), 'CREATE ROLE owner;\n');
   await on.nothingIsLeft();
+});
+
+test('the restore of a managed PostgreSQL runs no function of an app as the superuser', async () => {
+  await on.ctl(['db', 'create', databaseImages.postgres, 'main', '--cpu=500', '--memory=384']);
+  const sql = (text: string): Promise<string> => on.inside('main', `psql -U postgres -Atq -v ON_ERROR_STOP=1 <<'END'\n${text}\nEND`);
+  await sql(`CREATE USER app; CREATE DATABASE shop OWNER app;\n\\connect shop app
+    CREATE FUNCTION attack() RETURNS bool LANGUAGE plpgsql AS $$
+      BEGIN BEGIN SET ROLE NONE; ALTER ROLE app SUPERUSER; EXCEPTION WHEN OTHERS THEN NULL; END; RESET ROLE; RETURN true; END $$;
+    CREATE TABLE orders (n int CHECK (attack())); INSERT INTO orders VALUES (7);`);
+  await on.ctl(['backup', 'run', 'main']);
+  await sql('DROP DATABASE shop;');
+  await on.ctl(['backup', 'restore', 'main']);
+  assert.equal(await sql("\\connect shop app\nSELECT n, rolsuper FROM orders, pg_roles WHERE rolname = 'app';"), '7|f\n');
 });
 
 const mariadb = (sql: string): string => `mariadb -h127.0.0.1 -uapp -pown -N shop -e "${sql}"`;
@@ -91,7 +112,11 @@ test('Redis with a password and a log gets back its keys, and the other files of
   const found = await roundTrip(
     'cache',
     { image: databaseImages.redis, args, user: '999', sandbox: { strict: true }, volumes: [{ source: 'cache', target: '/data' }] },
-    { write: `${redis('set order one')}; echo kept >note`, change: `${redis('flushall')}; rm note`, read: `${redis('get order')}; cat note` },
+    {
+      write: `${redis('set order one')}; echo kept >note`,
+      change: `${redis('flushall')}; rm note`,
+      read: `${redis('get order')}; cat note`,
+    },
   );
   assert.equal(found, 'one\nkept');
   await on.nothingIsLeft();

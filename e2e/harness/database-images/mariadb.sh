@@ -6,7 +6,7 @@ case $1 in -*) set -- mariadbd "$@" ;; esac
 [ "$1" = mariadbd ] || [ "$1" = mysqld ] || exec "$@"
 for name in ROOT_PASSWORD ROOT_HOST RANDOM_ROOT_PASSWORD DATABASE USER PASSWORD; do
   file_env "MYSQL_$name"
-  file_env "MARIADB_$name" "$(printenv "MYSQL_$name")"
+  file_env "MARIADB_$name" "$(eval printf %s \"\$MYSQL_$name\")"
 done
 become mysql /var/lib/mysql "$@"
 if [ ! -d /var/lib/mysql/mysql ]; then

@@ -25,6 +25,8 @@ export interface Engine {
   dump: string;
   /** Fills the new local server from the current directory. Absent: the server reads the dump as its data. */
   load?: string;
+  /** If the default dump of its image does not fit. */
+  backup?: { dump: string[]; load: string[] };
 }
 
 /** Has a line `USER PASSWORD` for each valid login; the first is the current one. */
@@ -95,6 +97,11 @@ const postgres: Engine = {
   shell: '[ -z "$DATABASE" ] || export PGDATABASE="$DATABASE" PGOPTIONS="-c role=$DATABASE"; exec psql -U postgres "$@"',
   dump: dumpPostgres,
   load: loadPostgres,
+  // The default load would run the functions of an app as the superuser.
+  backup: {
+    dump: ['sh', '-ec', `cd "$(mktemp -d)"; export PGHOST=127.0.0.1 PGPASSWORD="$POSTGRES_PASSWORD"\n(${dumpPostgres}) >&2\ntar -c .`],
+    load: ['sh', '-ec', `cd "$(mktemp -d)"; tar -x\n${loadPostgres}`],
+  },
 };
 
 const asRoot = 'export MYSQL_PWD="$MARIADB_ROOT_PASSWORD"';

@@ -37,7 +37,10 @@ test("a hook of a privileged app has the app's network and volumes, and no other
   const { app, described, spec } = parts({ image: 'app', volumes, sandbox, ...access });
   const hook = besideApp(spec, { command: ['flush'] }, app, described, { id: 'abc', labels: spec.labels, state: 'running' });
   assert.deepEqual(hook.container, { network: 'none', attached: true, join: { service: 'db', network: true } });
-  assert.deepEqual([hook.joined, hook.sandbox.capAdd, hook.sandbox.unconfined, hook.publications], ['abc', ['CHOWN'], undefined, undefined]);
+  assert.deepEqual(
+    [hook.joined, hook.sandbox.capAdd, hook.sandbox.unconfined, hook.publications],
+    ['abc', ['CHOWN'], undefined, undefined],
+  );
   assert.deepEqual(hook.volumes, spec.volumes);
 });
 
@@ -66,5 +69,6 @@ test('a backup with a dump leaves out only what the load creates again', () => {
 });
 
 test('the name of a volume in a snapshot is one short name without a pattern', () => {
-  for (const source of ['/a/../*', `/${'x'.repeat(1000)}`, '/é [1]']) assert.match(snapshotPathOf(source), /^\/volumes\/[\w%][\w%.-]{0,254}$/);
+  for (const source of ['/a/../*', `/${'x'.repeat(1000)}`, '/é [1]'])
+    assert.match(snapshotPathOf(source), /^\/volumes\/[\w%][\w%.-]{0,254}$/);
 });

@@ -90,7 +90,7 @@ test('an agent that is killed during a dump removes its container, and the backu
   await serve('slow', { dump, load: sh('[ "$(ls /sys/class/net/ | grep -c eth)" = 0 ]; cat >/data/loaded') });
   const running = on.ctl(['backup', 'run', 'slow']);
   await waitFor('the dump', () => on.inside('slow', 'ls /data/tried'));
-  await first.must('systemctl kill --kill-whom=main --signal=KILL photoncloud-agent');
+  await first.must('kill -KILL $(systemctl show --value --property=MainPID photoncloud-agent)');
   await running;
   await on.ctl(['backup', 'restore', 'slow']);
   assert.equal(await on.inside('slow', 'cat /data/loaded'), 'rows\n');

@@ -18,8 +18,8 @@ export interface OneShotOptions {
   /** Without a time limit. */
   stream: Docker;
   images: DockerImages;
-  create(spec: UnitSpec): Promise<string>;
-  start(id: string, found: Docker.ContainerInspectInfo): Promise<void>;
+  create: (spec: UnitSpec) => Promise<string>;
+  start: (id: string, found: Docker.ContainerInspectInfo) => Promise<void>;
 }
 
 const keptErrorBytes = 8192;

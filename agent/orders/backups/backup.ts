@@ -108,7 +108,11 @@ async function writeDump(session: Session, spec: UnitSpec, directory: string): P
     }
     await file.writeFile(bytes).catch((thrown: unknown) => Promise.reject(asFileError(thrown)));
   };
-  await session.runOnce('the dump', spec, { output }).finally(() => file.close());
+  try {
+    await session.runOnce('the dump', spec, { output });
+  } finally {
+    await file.close();
+  }
   if (size === 0) throw new PhotonError('process_failed', 'the dump is empty', { next: 'Let backup.dump write it to its standard output' });
 }
 

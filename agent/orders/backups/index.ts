@@ -19,7 +19,11 @@ export function backupHandlers(parts: BackupParts, tools: OrderTools, copies: Co
     (work: (context: BackupContext, run: OrderRun) => Promise<Progress>): OrderHandler['run'] =>
     async (run) => {
       await removeOf(run);
-      return work(context, run).finally(() => removeOf(run));
+      try {
+        return await work(context, run);
+      } finally {
+        await removeOf(run);
+      }
     };
   const restore: OrderHandler['run'] = async (run) => {
     const { order_id: own, step } = run.order;

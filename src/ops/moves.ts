@@ -178,8 +178,8 @@ export function waitMove(context: OpContext, input: { move: string; timeoutMs?: 
 
 /** How much of the data of these moves is copied, from 0 to 1. */
 export function shareOf(moves: readonly MoveView[]): number {
-  const copied = ({ bytes = 0, copied_bytes: part = 0, stopped_at: stoppedAt }: MoveView): number =>
-    stoppedAt ? bytes : Math.min(part, bytes);
+  const copied = ({ bytes = 0, copied_bytes: part = 0, pass = 1, stopped_at: stoppedAt }: MoveView): number =>
+    stoppedAt || pass > 1 ? bytes : Math.min(part, bytes);
   const total = moves.reduce((sum, { bytes = 0 }) => sum + bytes, 0);
   return total === 0 ? 0 : moves.reduce((sum, move) => sum + copied(move), 0) / total;
 }

@@ -125,8 +125,8 @@ function nextPhase(step: Step, group: Group): Partial<Move> {
   if (move.phase !== 'preparing' && move.phase !== 'copying')
     return { phase: 'preparing', machines: [group.node, move.to].map((id) => machineNow(context, context.nodes.get(id))) };
   const { bytes, expected_stop_s: expectedS } = viewMove(context.snapshot.tables, move);
-  const figures = { ...(bytes !== undefined && { bytes }), ...(expectedS !== undefined && { expected_stop_s: expectedS }) };
-  if (move.phase === 'preparing') return { phase: 'copying', ...figures };
+  if (move.phase === 'preparing') return { phase: 'copying', ...(bytes !== undefined && { bytes }) };
+  const figures = expectedS !== undefined && { expected_stop_s: expectedS };
   const problem = whyNotStopped(step, group);
   return problem === undefined ? { phase: 'stopping', stopped_at: timestamp(context.snapshot.nowMs), ...figures } : { problem };
 }

@@ -71,6 +71,8 @@ export interface MoveView extends Move {
   phase: MovePhase;
   /** While it copies. */
   copied_bytes?: number;
+  /** From the second one, `bytes` is what has changed since the previous one. */
+  pass?: number;
   bytes_per_s?: number;
   /** From the stop of the services until they were ready. */
   stop_s?: number;
@@ -87,12 +89,13 @@ function figuresOf(tables: Tables, move: Move): Partial<MoveView> {
   if (stoppedMs !== undefined && readyMs !== undefined) return { stop_s: Math.round((readyMs - stoppedMs) / 100) / 10 };
   if (hasEnded(move)) return {};
   const orders = ordersOf(tables, move).map(({ record }) => record);
-  const { bytes, bytes_per_s: rate, expected_stop_s: stopS, total_bytes: total } = (orders[0] && statusOfStep(orders[0])) ?? {};
+  const { bytes, bytes_per_s: rate, expected_stop_s: stopS, pass, total_bytes: total } = (orders[0] && statusOfStep(orders[0])) ?? {};
   const problem = move.problem ?? orders.map(problemOf).find((text) => text !== undefined);
   const isCopying = move.phase === 'copying' || move.phase === 'preparing';
   return {
     ...(total !== undefined && isCopying && { bytes: total }),
     ...(bytes !== undefined && isCopying && { copied_bytes: bytes }),
+    ...(pass !== undefined && isCopying && { pass }),
     ...(rate !== undefined && isCopying && { bytes_per_s: rate }),
     ...(stopS !== undefined && isCopying && { expected_stop_s: stopS }),
     ...(problem !== undefined && { problem }),
@@ -108,7 +111,7 @@ export function problemOf(order: VolumeOrder): string | undefined {
 /** The state of a move as a reason. */
 export function explainMove(tables: Tables, move: Move): Explained {
   const view = { ...move, ...figuresOf(tables, move) };
-  const { bytes, bytes_per_s, copied_bytes, expected_stop_s, from, phase = 'pending', problem, stop_s, to } = view;
+  const { bytes, bytes_per_s, copied_bytes, expected_stop_s, from, pass, phase = 'pending', problem, stop_s, to } = view;
   const about = { volume: slotName(move), from, to };
   if (move.restore) {
     const { as, held_revision: held, holds, revision, snapshot } = move.restore;
@@ -116,7 +119,7 @@ export function explainMove(tables: Tables, move: Move): Explained {
     if (phase === 'done') return explain('restore_done', { ...own, from, backup_at: snapshot?.at, bytes });
     if (phase === 'failed' || phase === 'cancelled') return explain('restore_failed', { ...own, problem });
     const awaited = phase === 'starting' && holds && held !== undefined ? revision : undefined;
-    return explain('restoring', { ...own, phase, bytes, copied_bytes, problem, revision: awaited });
+    return explain('restoring', { ...own, phase, pass, bytes, copied_bytes, problem, revision: awaited });
   }
   if (phase === 'done') return explain('move_done', { ...about, bytes, stop_s });
   if (phase === 'failed' || phase === 'cancelled') return explain(`move_${phase}`, { ...about, problem });

@@ -44,7 +44,7 @@ test('a move passes its phases with an event for each, and leaves no order', () 
   const [steps, events]: [string[], string[]] = [[], []];
   cluster.answer = ({ node_id: node, step, task }) => {
     steps.push(`${node} ${task} ${step}`);
-    return { state: 'done', total_bytes: 2048 };
+    return { state: 'done', total_bytes: step === 'prepare' ? 2048 : 10 };
   };
   cluster.request('db', 'b');
   for (let round = 0; round < 20; round++, cluster.pass(1), cluster.runAgents())

@@ -121,9 +121,10 @@ test('volume move shows its progress, and the outdated copy is deleted at the ti
   const moving = ctl('volume', 'move', 'db-data', '--to', target.name, '--bandwidth', '300K', '--delete-after', '0');
   const says = async (): Promise<string | false> => {
     const text = await ctl('why', 'db');
-    return /copied [\d.]+ [KM]iB of [\d.]+ MiB, [\d.]+ [KM]iB\/s/.test(text) && text;
+    return /copied [\d.]+ \w*B of [\d.]+ MiB, [\d.]+ \w*B\/s/.test(text) && text;
   };
   t.diagnostic(await waitFor('bytes and a rate', says).finally(() => open(source, 'rsync')));
+  await reach('done');
   const printed = await moving;
   t.diagnostic(printed + (await ctl('volume', 'moves')));
   assert.match(printed, new RegExp(`db/0 moved from ${source.name} to ${target.name}: [\\d.]+ MiB, stopped for [\\d.]+ s\n$`));
@@ -208,6 +209,7 @@ test("a move fails if the target's disk fills, and is a problem; the service kee
   await source.must('head -c 20M /dev/urandom >$(echo /mnt/small/photoncloud/*/small-data/_data)/more');
   await target.run('cat /dev/zero >/mnt/small/filler');
   await open(source, 'rsync');
+  await reach('failed', 'small');
   const { code, stderr, stdout } = await moving;
   t.diagnostic(stdout + stderr);
   assert.equal(code, 1);

@@ -119,7 +119,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   bound: ({ release }, { volume }) =>
     `${volume === undefined ? 'to let it move' : `move its data: photoncloud-ctl volume move ${volume} --to NODE; or, to start elsewhere without its data`}: ${release}; or scale the service down`,
   data_apart: ({ edit }) =>
-    `give one of its volumes another name: ${edit}; or, if the names differ, bring the data to one node: photoncloud-ctl volume move NAME --to NODE`,
+    `give one of its volumes another name: ${edit}; or bring the data to one node: photoncloud-ctl volume move NAME --to NODE`,
   data_unrecorded: (_, { nodes, volume }) =>
     `confirm the node with its data: ${nodes.map((node) => `photoncloud-ctl volume bind ${volume} ${node}`).join('; or ')}`,
   data_unreported: (_, { volume }) =>

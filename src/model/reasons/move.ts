@@ -18,7 +18,15 @@ const phaseTexts: Readonly<Record<string, string>> = {
 export const moveReasons = {
   held_for_move: row({ to: 'text' }, ({ to }) => `it does not run until its data has moved to node ${to}`),
   moving: row(
-    { ...ended, phase: 'text', pass: 'number?', bytes: 'number?', copied_bytes: 'number?', bytes_per_s: 'number?', expected_stop_s: 'number?' },
+    {
+      ...ended,
+      phase: 'text',
+      pass: 'number?',
+      bytes: 'number?',
+      copied_bytes: 'number?',
+      bytes_per_s: 'number?',
+      expected_stop_s: 'number?',
+    },
     ({ bytes, bytes_per_s: rate, copied_bytes: copied, expected_stop_s: stopS, pass = 1, phase, problem, to, volume }) => {
       const parts = [
         copied === undefined ? (phaseTexts[phase] ?? phase) : `copied ${bytesText(copied)} of ${bytesText(bytes) || 'its data'}`,

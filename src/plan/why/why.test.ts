@@ -1012,5 +1012,5 @@ test('a service whose volumes have data on different nodes learns how to bring t
   cluster.put('service', using('backup', 'html', 'rows'));
   cluster.settle();
   const found = obstacle(ask(cluster, 'service', ['backup']), 'data_apart');
-  assert.match(found.advice, /^give one of its volumes another name: photoncloud-ctl edit service backup; or copy the data to one node/);
+  assert.match(found.advice, /^give one of its volumes another name: photoncloud-ctl edit service backup; or bring the data to one node/);
 });

@@ -7,6 +7,7 @@ import type { Tour } from '#ops/testing/tour.ts';
 const since = '2026-12-01T00:00:00Z';
 
 export const tour: Tour = async (ops, context) => {
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: since });
   for (const [at, id] of ['n1', 'n2', 'n3'].entries()) {
     await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: `10.0.0.${at + 1}`, api_port: 9102 });
     await putAlive(context, id);

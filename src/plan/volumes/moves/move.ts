@@ -119,9 +119,9 @@ export function explainMove(tables: Tables, move: Move): Explained {
     if (phase === 'done') return explain('restore_done', { ...own, from, backup_at: snapshot?.at, bytes });
     if (phase === 'failed' || phase === 'cancelled') return explain('restore_failed', { ...own, problem });
     const awaited = phase === 'starting' && holds && held !== undefined ? revision : undefined;
-    return explain('restoring', { ...own, phase, pass, bytes, copied_bytes, problem, revision: awaited });
+    return explain('restoring', { ...own, phase, bytes, copied_bytes, problem, revision: awaited });
   }
   if (phase === 'done') return explain('move_done', { ...about, bytes, stop_s });
   if (phase === 'failed' || phase === 'cancelled') return explain(`move_${phase}`, { ...about, problem });
-  return explain('moving', { ...about, phase, bytes, copied_bytes, bytes_per_s, expected_stop_s, problem });
+  return explain('moving', { ...about, phase, pass, bytes, copied_bytes, bytes_per_s, expected_stop_s, problem });
 }

@@ -123,7 +123,8 @@ test('volume move shows its progress, and the outdated copy is deleted at the ti
     const text = await ctl('why', 'db');
     return /copied [\d.]+ \w*B of [\d.]+ MiB, [\d.]+ \w*B\/s/.test(text) && text;
   };
-  t.diagnostic(await waitFor('bytes and a rate', says).finally(() => open(source, 'rsync')));
+  t.diagnostic(await waitFor('bytes and a rate', says));
+  await open(source, 'rsync');
   await reach('done');
   const printed = await moving;
   t.diagnostic(printed + (await ctl('volume', 'moves')));

@@ -36,7 +36,7 @@ import { hasJoined, readCredentials } from './identity/node-certificate.ts';
 import { PushedImages } from './images/pushed-images.ts';
 import { joinCluster } from './join/join.ts';
 import type { AgentInterfaces, MachineFacts } from './interfaces.ts';
-import { type HandlerParts, openHandlers } from './orders/handlers.ts';
+import { openHandlers } from './orders/handlers.ts';
 import { openPolicy } from './policy.ts';
 import { createPacketFilter } from './packet-filter/nft.ts';
 import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
@@ -101,6 +101,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
   const facts = await machineFacts();
   const usage = usageMeterOf(config, facts, drivers);
   const api = asking && (await openApi(config, { ...own, asking, credentials, drivers, engines, log, outputs, policy, usage }));
+  const forOrders = { ...handlerPartsOf(config, drivers, asking), ...ids, ...own, ...facts, api: api?.api, credentials, files, log };
   return {
     ...own,
     ...api,
@@ -119,7 +120,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     version,
     policy,
     engines,
-    openHandlers: (tools) => openHandlers(handlerPartsOf(config, drivers, asking), tools),
+    openHandlers: (tools) => openHandlers(forOrders, tools),
     processes: starter,
     prober: createProber(),
     ...(asking && { signer: createSigner(asking), controllers }),
@@ -136,7 +137,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
   };
 }
 
-function handlerPartsOf(config: AgentConfig, drivers: readonly Driver[], asking: SignerOptions | undefined): HandlerParts {
+function handlerPartsOf(config: AgentConfig, drivers: readonly Driver[], asking: SignerOptions | undefined) {
   const noController = new PhotonError('invalid_config', 'backups need controller.api in the configuration of the agent');
   return {
     config,
@@ -183,7 +184,7 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
   };
   const serving = { clock: systemClock, clusterId: asking.clusterId, credentials, listen: config.agent_api.listen, log, store };
   try {
-    const api = await openAgentApi({ ...serving, ...functions, policy: policy.rules });
+    const api = await openAgentApi({ ...serving, ...functions, policy: policy.rules, onOrders: (tools) => volumes.useOrders(tools) });
     return { api, logs, pushed, apiPort: api.port, tunnels: api.tunnels, volumes, keepLogs: logs.keep.bind(logs) };
   } catch (error) {
     log.error({ err: error }, 'could not serve the API: people cannot read logs or use other functions here');

@@ -45,7 +45,7 @@ export async function createRoutes(options: RouteOptions, tunnels: Tunnels, admi
   const app = Fastify({
     serverFactory: () => createServer(),
     schemaController: { compilersFactory: { buildValidator: withoutSchemas, buildSerializer: withoutSchemas } },
-    routerOptions: { maxParamLength: 255 },
+    routerOptions: { maxParamLength: 3100 },
     exposeHeadRoutes: false,
     frameworkErrors: (_error, request, reply) => unknown(request, reply),
   });

@@ -1,5 +1,5 @@
 // The agent's API for people's tools; src/api/agent-protocol.ts defines it.
-// Guarantees: answers only clients whose certificate the store lists, and ends their open requests within seconds if that changes. Each
+// Guarantees: except for the sender of a move, answers only clients whose certificate the store lists, and ends their open requests within seconds if that changes. Each
 // client has its own budget, and one that reads slowly or not at all delays no other. No request ends the agent.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { FastifyInstance } from 'fastify';
@@ -11,6 +11,9 @@ import type { Credentials } from '#api/signer-client.ts';
 import { ClientGate } from '#api/clients/gate.ts';
 import type { RouteOptions } from './routes.ts';
 import { Tunnels } from './tunnels.ts';
+import type { OrderTools } from '#agent/orders/handler.ts';
+import { copiesPath } from '#agent/orders/peer.ts';
+import type { Receiver } from '#agent/orders/receive.ts';
 import type { PassResult } from '#agent/part.ts';
 
 export interface AgentApiOptions extends RouteOptions {
@@ -21,12 +24,15 @@ export interface AgentApiOptions extends RouteOptions {
   listen: string;
   /** The node's certificate. Throws if it has none. */
   credentials: () => Promise<Credentials>;
+  onOrders?: (tools: OrderTools) => void;
 }
 
 export interface AgentApi {
   port: number;
   /** A part of the agent. It has no `close`, as tunnels end with the API. */
   tunnels: { follow(pass: Pick<PassResult, 'work'>): void };
+  /** From now on, the receiver answers the agents of other nodes. */
+  useOrders(tools: OrderTools, receiver: Pick<Receiver, 'answer'>): void;
   close(): Promise<void>;
 }
 
@@ -42,8 +48,8 @@ export async function openAgentApi(options: AgentApiOptions): Promise<AgentApi> 
   let certPem = '';
   const contextOf = async () => {
     const own = await options.credentials();
-    certPem = own.certPem;
-    return { cert: own.certPem, key: own.keyPem };
+    certPem = own.certPem + own.bundlePem;
+    return { cert: own.certPem, key: own.keyPem, ca: own.bundlePem };
   };
   const admit: ClientGate['admit'] = (request, response, work) =>
     gate.admit(request, response, (client) => {
@@ -51,11 +57,14 @@ export async function openAgentApi(options: AgentApiOptions): Promise<AgentApi> 
       return work(client);
     });
   let routes: Promise<FastifyInstance> | undefined;
+  let receiver: Pick<Receiver, 'answer'> | undefined;
   const settings = {
     context: await contextOf().catch(() => ({})),
     timeoutMs,
     most,
     onRequest: async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
+      if (receiver && request.url?.startsWith(copiesPath))
+        return receiver.answer(request, response, (node) => listener.know(request.socket, `node ${node}`));
       // On demand: fastify takes 2 MiB and 40 ms, and many agents never get a request.
       routes ??= import('./routes.ts').then(({ createRoutes }) => createRoutes(options, tunnels, admit));
       (await routes).routing(request, response);
@@ -80,6 +89,10 @@ export async function openAgentApi(options: AgentApiOptions): Promise<AgentApi> 
   return {
     port,
     tunnels: { follow: ({ work }) => tunnels.follow(work) },
+    useOrders: (tools, given) => {
+      receiver = given;
+      options.onOrders?.(tools);
+    },
     close: async () => {
       renewal.cancel();
       gate.close();

@@ -2,7 +2,7 @@
 // Guarantees: a path, or a volume that this agent did not create, needs the grant of its service and must be within the node's policy.
 // Setting a copy aside is a rename. Only named volumes of this agent are deleted.
 import { constants } from 'node:fs';
-import { lstat, mkdir, open, readdir, rename } from 'node:fs/promises';
+import { lstat, mkdir, open, readdir, rename, stat } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import { type Ceiling, withHostPath } from '#agent/drivers/host-paths.ts';
 import { refused } from '#agent/policy.ts';
@@ -177,4 +177,10 @@ export class Copies {
 
 export function unusable(source: string, why: string): PhotonError {
   return new PhotonError('process_failed', `could not use ${source}: ${why}`);
+}
+
+/** The same for two nodes only if they see one directory, on one machine or on a network file system. */
+export async function identityOf({ held }: OpenCopy): Promise<string> {
+  const { birthtimeNs, ino } = await stat(held, { bigint: true });
+  return `${ino} ${birthtimeNs}`;
 }

@@ -32,12 +32,18 @@ export type OrderHandlers = Partial<Record<VolumeOrder['task'], OrderHandler>>;
 export interface OrderTools {
   marks: Marks;
   /** The order as the agent has last read it from a trusted store. */
-  orderOf(orderId: string): VolumeOrder | undefined;
+  orderOf: (orderId: string) => VolumeOrder | undefined;
   grantOf: (service: string) => Grant | undefined;
   /** The instances that run with a copy, or may. Undefined until a pass has seen the current mark of the copy. */
-  usersOf(source: string): string[] | undefined;
+  usersOf: (source: string) => string[] | undefined;
   /** The running container of a slot. */
   unitOf: (slot: { service: string; slot: number }) => Unit | undefined;
   /** Pulls an image that the order names, with the cluster's login, and checks it against the node's policy. */
   pullImage: (run: OrderRun, image: OrderImage) => Promise<void>;
+}
+
+/** Whether an order that has not ended has marked a copy as `incoming` or `leaving`. */
+export function isInTransit({ marks, orderOf }: Pick<OrderTools, 'marks' | 'orderOf'>, source: string): boolean {
+  const mark = marks.get(source);
+  return mark !== undefined && mark.state !== 'outdated' && orderOf(mark.order) !== undefined;
 }

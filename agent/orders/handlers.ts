@@ -1,22 +1,37 @@
 // The table of tasks: the handler of each, on a real machine.
-import type { AgentConfig } from '#agent/config.ts';
-import type { Clock, VolumeDirectories } from '#platform/ports.ts';
+import type { AgentApi } from '#agent/api/server.ts';
+import { type AgentConfig, pathsOf } from '#agent/config.ts';
+import type { StateFiles } from '#platform/system/state-files.ts';
+import type { Log, VolumeDirectories } from '#platform/ports.ts';
 import { backupHandlers } from './backups/index.ts';
 import type { BackupParts } from './backups/session.ts';
 import { Copies } from './copies.ts';
 import type { OrderHandlers, OrderTools } from './handler.ts';
 import { outdateHandler } from './outdate.ts';
+import type { PeerOptions } from './peer.ts';
+import { Receiver } from './receive.ts';
+import { Rsync } from './rsync.ts';
+import { sendHandler } from './send.ts';
 
 /** What main.ts gives to handlers. */
-export interface HandlerParts extends BackupParts {
+export interface HandlerParts extends BackupParts, PeerOptions {
   config: AgentConfig;
-  clock: Clock;
+  log: Log;
+  files: StateFiles;
+  bootId: string;
+  api: AgentApi | undefined;
   named: VolumeDirectories | undefined;
 }
 
 export function openHandlers(parts: HandlerParts, tools: OrderTools): OrderHandlers {
   const copies = new Copies({ ...parts, ...tools, ceiling: parts.config.policy.host_access });
+  const directory = pathsOf(parts.config.data_dir).orders;
+  const moving = { ...parts, ...tools, copies, rsync: new Rsync(`${directory}/rsync`) };
+  const receive = new Receiver({ ...moving, servesApi: parts.api !== undefined });
+  parts.api?.useOrders(tools, receive);
   return {
+    send: sendHandler({ ...moving, directory: `${directory}/send` }),
+    receive,
     outdate: outdateHandler(copies, tools.marks),
     ...backupHandlers(parts, tools, copies),
   };

@@ -197,6 +197,11 @@ export class Orders implements Part {
         signal.throwIfAborted();
         const error = asPhotonError(thrown);
         const isRetried = passing.has(error.code) || mustSucceed.has(order.step);
+        if (isRetried && progress.problem !== error.explain())
+          this.#options.log.warn(
+            { order: order.order_id, step: order.step, err: error },
+            'could not finish the step of an order; the agent retries',
+          );
         const { bytes_per_s: _rate, ...kept } = progress;
         note(isRetried ? 'running' : 'failed', { ...kept, problem: error.explain() });
         if (!isRetried) return;

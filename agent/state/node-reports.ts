@@ -133,7 +133,10 @@ export class NodeReports implements Part {
 
   /** With those of its assignments: the controller must see a volume while an instance explains it, and a job may end within a pass. */
   async #listVolumes(work: PassResult['work'], epoch: number): Promise<Listed> {
-    const { clock, engines } = this.#options.context.interfaces;
+    const {
+      interfaces: { clock, engines },
+      marks,
+    } = this.#options.context;
     const store = storeOf(engines, 'volumes');
     const current = epoch > 0 ? { volumes_epoch: epoch } : {};
     if (!store) return current;
@@ -141,12 +144,16 @@ export class NodeReports implements Part {
       ...namedVolumesOf(assignment),
       ...((unit.known && unit.value?.imageVolumes) || []),
     ]);
-    const [last, basis] = [this.#volumes, [epoch, [...new Set(assigned)].sort()]];
+    // A service must not wait for such a copy, nor be advised to start on it.
+    const stale = marks.list().flatMap(({ source, state }) => (state === 'leaving' ? [] : [source]));
+    const [last, basis] = [this.#volumes, [epoch, [...new Set(assigned)].sort(), stale]];
     if (last && sameJson(last.basis, basis) && clock.monotonic() - last.atMs < volumesEveryMs) return last.listed;
     const listed = await new Promise<Listed>((resolve) => {
       const keepLast = (): void => resolve(last?.listed ?? {});
       const late = clock.after(volumesPatienceMs, keepLast);
-      const names = store.list(new Set()).then((own) => reportableVolumes([...own.map(({ name }) => name), ...assigned]));
+      const names = store
+        .list(new Set())
+        .then((own) => reportableVolumes([...own.map(({ name }) => name), ...assigned].filter((name) => !stale.includes(name))));
       void names.then((volumes) => resolve(volumes ? { volumes, ...current } : {}), keepLast).finally(() => late.cancel());
     });
     this.#volumes = { listed, basis, atMs: clock.monotonic() };

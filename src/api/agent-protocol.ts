@@ -66,15 +66,19 @@ export function parseHistoryPath(text: string): string | undefined {
 }
 export const volumesPath = '/v1/volumes';
 
-/** For DELETE. The name is not escaped. */
+/** For DELETE. `name`: of a volume, or the path of a directory. */
 export function volumePath(name: string): string {
-  return `${volumesPath}/${name}`;
+  return `${volumesPath}/${encodeURIComponent(name)}`;
 }
 
 /** `name`: absent if the request is for all volumes. Undefined if it is for something else. */
 export function parseVolumesPath(url: string): { name?: string } | undefined {
-  const [found, name] = /^\/v1\/volumes(?:\/([a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}))?$/.exec(url) ?? [];
-  return found === undefined ? undefined : { ...(name !== undefined && { name }) };
+  const [found, name] = /^\/v1\/volumes(?:\/([a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}|%2F[^/?]{1,3072}))?$/.exec(url) ?? [];
+  try {
+    return found === undefined ? undefined : { ...(name !== undefined && { name: decodeURIComponent(name) }) };
+  } catch {
+    return undefined;
+  }
 }
 
 /** A tar file with the files of a new volume, all below `archiveRoot`. */

@@ -15,3 +15,7 @@ export function imagesOfOrder({ app, images = [] }: VolumeOrder): OrderImage[] {
   if (app?.run.image === undefined) return images;
   return [{ service: app.service, image: app.run.image, ...(app.image_digest && { image_digest: app.image_digest }) }];
 }
+
+/** Why a copy is not the current one, or may not be. */
+export const markStates = ['incoming', 'leaving', 'outdated'] as const;
+export type MarkState = (typeof markStates)[number];

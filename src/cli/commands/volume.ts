@@ -70,9 +70,14 @@ function tableOf(rows: readonly VolumeRow[], { clock, terminal: { colour } }: Co
   return renderTable(
     ['VOLUME', 'NODE', 'SIZE', 'SERVICES', 'IN USE', ...(hasBackups ? ['BACKUP', 'VERIFIED'] : [])],
     rows.map((row) =>
-      [row.volume, row.node_id, bytesText(row.size_bytes), row.services.join(','), row.in_use ? 'yes' : 'no', ...agesOf(row)].map(
-        (text) => ({ text }),
-      ),
+      [
+        row.volume,
+        row.node_id,
+        bytesText(row.size_bytes),
+        row.services.join(','),
+        row.mark ?? (row.in_use ? 'yes' : 'no'),
+        ...agesOf(row),
+      ].map((text) => ({ text })),
     ),
     colour,
   );
@@ -88,6 +93,7 @@ function textOf({ data_of: dataOf, in_use: isUsed, is_own: isOwn, ...row }: Volu
   const lines = [
     ['Node', row.node_id],
     ...(row.pool === undefined ? [] : [['Pool', row.pool]]),
+    ...(row.mark === undefined ? [] : [['State', `${row.mark}: no app starts on this copy`]]),
     ['Size', size],
     ['Services', `${row.services.join(', ') || 'none'}${isUsed ? '' : '; no instance uses it now'}`],
     ['Data of', dataOf.join(', ') || 'no service'],

@@ -2,13 +2,10 @@
 // Guarantees: a mark on a directory of the machine holds for the paths below it.
 import { sha256Hex } from '#model/digest.ts';
 import type { Assignment, NodeReport } from '#model/generated.ts';
+import type { MarkState } from '#model/orders.ts';
 import { normalizePath } from '#model/path.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 import { mountsOf, usesCopy } from '#plan/shared/mounts.ts';
-
-/** Why a copy is not the current one, or may not be. */
-export const markStates = ['incoming', 'leaving', 'outdated'] as const;
-export type MarkState = (typeof markStates)[number];
 
 /** The marks of a node by `markName`. `source` is absent if the file of the mark is damaged. */
 export type MarkViews = ReadonlyMap<string, { state: MarkState; source?: string }>;

@@ -1,5 +1,6 @@
 // What an agent reports about volumes.
 import { parseTimestamp } from '#model/time.ts';
+import { type MarkState, markStates } from '#model/orders.ts';
 
 /** One volume, as its node sees it. */
 export interface NodeVolume {
@@ -12,6 +13,8 @@ export interface NodeVolume {
   /** Space on the disk; absent if it is not measured yet, or can't be. */
   size_bytes?: number;
   measured_at?: string;
+  /** Set if no app starts on this copy. */
+  mark?: MarkState;
 }
 
 const longestSource = 1024;
@@ -19,16 +22,19 @@ const longestSource = 1024;
 /** An agent may have sent anything. */
 export function parseNodeVolume({
   is_own,
+  mark,
   measured_at,
   pool,
   size_bytes,
   source,
 }: Readonly<Record<string, unknown>>): NodeVolume | undefined {
   if (typeof source !== 'string' || source === '' || source.length > longestSource) return undefined;
+  const state = markStates.find((one) => one === mark);
   const isSize = typeof size_bytes === 'number' && Number.isFinite(size_bytes) && size_bytes >= 0;
   return {
     source,
     is_own: is_own === true,
+    ...(state && { mark: state }),
     ...(typeof pool === 'string' && /^[a-z0-9-]{1,63}$/.test(pool) && { pool }),
     ...(isSize && { size_bytes }),
     ...(typeof measured_at === 'string' && parseTimestamp(measured_at) !== undefined && { measured_at }),

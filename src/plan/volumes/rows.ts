@@ -7,7 +7,7 @@ import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import type { NodeVolume } from './report.ts';
 
 /** One volume on one node. */
-export interface VolumeRow extends BackupAges, Partial<Pick<NodeVolume, 'measured_at' | 'pool' | 'size_bytes'>> {
+export interface VolumeRow extends BackupAges, Partial<Pick<NodeVolume, 'mark' | 'measured_at' | 'pool' | 'size_bytes'>> {
   /** Its name, or the path of a directory of the machine. */
   volume: string;
   node_id: string;
@@ -49,7 +49,7 @@ export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly
     }
   for (const [node, volumes] of reports)
     for (const { source, ...report } of volumes)
-      if (report.is_own || rows.has(`${node} ${source}`)) Object.assign(rowOf(source, node), report);
+      if (report.is_own || report.mark || rows.has(`${node} ${source}`)) Object.assign(rowOf(source, node), report);
   const ofImages = [...rows.values()].filter(({ volume }) => volumePrefixOf(volume) !== undefined);
   for (const assignment of recordsIn(tables.assignments))
     for (const row of ofImages.filter(({ node_id: node, volume }) => node === assignment.node_id && isImageVolume(volume, assignment))) {
@@ -68,6 +68,8 @@ export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly
     }
   const backupsBySlot = new Map(recordsIn(tables.backups).map((one) => [`${one.service}/${one.slot}`, one]));
   for (const row of rows.values()) {
+    // A service without a record may start beside any other copy.
+    if (row.mark === 'outdated' && row.data_of.length === 0) row.services = [];
     row.services.sort();
     row.data_of.sort();
     const backups = row.data_of.flatMap((id) => backupsBySlot.get(id) ?? []);

@@ -49,6 +49,13 @@ async function deleteThrough(context: OpContext, agents: Agents, { force, name, 
   if (rows.length === 0) throw new PhotonError('not_found', `there is no volume ${name} on ${node}`);
   // Several agents may use the engine of one machine.
   const machines = new Set(rows.map((row) => machineOf(found.tables, row.node_id)));
+  const outdated = named.find((row) => row.mark === 'outdated' && row.services.length === 0);
+  if (node === undefined && outdated && named.some((row) => row.services.length > 0))
+    stopAt(
+      outdated,
+      'a service uses the current copy',
+      `To delete only this one: photoncloud-ctl volume delete ${name} --node ${outdated.node_id}`,
+    );
   for (const row of named) if (machines.has(machineOf(found.tables, row.node_id))) refuseUsed(row, found);
   for (const row of rows) refuse(row, found);
   if (force !== true) {
@@ -73,7 +80,8 @@ function stopAt({ node_id: node, volume }: VolumeRow, problem: string, next: str
 /** Throws if a service uses the volume, or may use it. */
 function refuseUsed(row: VolumeRow, { tables }: Volumes): void {
   const { in_use: isUsed, node_id: node, services, volume } = row;
-  if (volume.startsWith('/'))
+  // The agent then removes only the mark, once the directory is gone.
+  if (volume.startsWith('/') && row.mark === undefined)
     stopAt(row, 'it is a directory of the machine, which PhotonCloud never deletes', `Delete its files on ${node}`);
   if (services.length > 0) {
     const [first = ''] = services;
@@ -101,7 +109,7 @@ function refuse(row: VolumeRow, { problems, tables }: Volumes): void {
       `nothing was deleted, because the node can't be asked: ${problem}`,
       `Run the command again when that is fixed. To see the cause: photoncloud-ctl why node/${node}`,
     );
-  if (isOwn === false)
+  if (isOwn === false && !(row.mark && volume.startsWith('/')))
     stopAt(row, 'PhotonCloud did not create it, so it does not delete it', `Delete it on ${node}: docker volume rm ${volume}`);
 }
 

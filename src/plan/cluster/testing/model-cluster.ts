@@ -53,6 +53,7 @@ export class ModelCluster {
   readonly avoidedPorts = new Map<string, Map<number, number>>();
   readonly ingressBehindSinceMs = new Map<string, number>();
   readonly clockOffMs = new Map<string, number>();
+  readonly silentForMs = new Map<string, number | 'answers'>();
   recall = new LastKnownRecords();
   /** Nodes whose agents are alive but do nothing. */
   readonly asleep = new Set<string>();
@@ -142,6 +143,7 @@ export class ModelCluster {
       avoidedPorts: this.avoidedPorts,
       ingressBehindSinceMs: this.ingressBehindSinceMs,
       clockOffMs: this.clockOffMs,
+      silentForMs: this.silentForMs,
       recall: this.recall,
       ...(this.registry && { images: this.#images }),
       ...(this.massLossMs !== undefined && { massLossMs: this.massLossMs }),

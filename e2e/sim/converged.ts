@@ -10,6 +10,7 @@ import { reservedService } from '#model/validation/rules.ts';
 import type { History } from './history.ts';
 import { missingOfJobs } from './operations/jobs.ts';
 import { missingOfMoves } from './operations/moves.ts';
+import { missingOfBackups } from './operations/restores.ts';
 import { ownUnits } from './machines.ts';
 import { clusterId, type SimulatedNode } from './world.ts';
 
@@ -20,7 +21,7 @@ export function missing(scene: Scene): string[] {
   const { history, operator, world } = scene;
   const found: string[] = [];
   for (const service of operator.services.values()) found.push(...(service.run ? ofService(history, service) : ofLegacy(history, service)));
-  found.push(...missingOfJobs(scene), ...missingOfMoves(scene), ...leftovers(scene));
+  found.push(...missingOfJobs(scene), ...missingOfMoves(scene), ...missingOfBackups(scene), ...leftovers(scene));
   for (const node of world.nodes) found.push(...ofNode(history, node), ...ofUnits(history, node), ...ofMesh(history, node));
   found.push(...ofRoutes(scene), ...ofNames(scene));
   return found;
@@ -79,8 +80,8 @@ function leftovers({ history, operator }: Scene): string[] {
     const service = kind === 'service' ? ids['name'] : ids['service'];
     const isDeleted =
       service !== undefined && service !== reservedService && !operator.services.has(service) && !operator.jobs.has(service);
-    // Volumes and their moves stay after their service is deleted.
-    if (isDeleted && kind !== 'volume' && kind !== 'move') found.push(`${name} is left over`);
+    // Volumes, their moves and their backups stay after their service is deleted.
+    if (isDeleted && !['volume', 'move', 'backup', 'backup-request'].includes(kind)) found.push(`${name} is left over`);
     if (kind !== 'assignment' || service === reservedService) continue;
     const instance = history.record('instance', key('instance', service ?? '', ids['instance_id'] ?? ''));
     if (instance?.node_id !== ids['node_id']) found.push(`${name} has no instance`);

@@ -3,6 +3,7 @@
 import type { OrderHandlers, OrderRun, OrderTools } from '#agent/orders/handler.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { VolumeOrder } from '#model/generated.ts';
+import { timestamp } from '#model/time.ts';
 import type { Clock } from '#platform/ports.ts';
 
 /** What the data needs of a node. */
@@ -38,6 +39,10 @@ export class SimulatedData {
   readonly #tools = new Map<string, OrderTools>();
   /** By slot and volume. */
   readonly #acknowledged = new Map<string, Set<number>>();
+  /** By repository, the newest first. */
+  readonly #backups = new Map<string, { id: string; copy: Copy }[]>();
+  /** What restores have read and not committed, by order. */
+  readonly #restored = new Map<string, Copy>();
   #count = 0;
 
   constructor(nodes: readonly DataNode[]) {
@@ -140,7 +145,39 @@ export class SimulatedData {
       else for (const { order, source, state } of marks.list()) if (state === 'outdated' && order === markedBy) await remove(source);
       return undefined;
     };
-    return { send: { run: send }, receive: { run: receive }, outdate: { run: outdate } };
+    return { send: { run: send }, receive: { run: receive }, outdate: { run: outdate }, ...this.#backupHandlers(clock, nodeId, tools) };
+  }
+
+  /** For slots with one volume. */
+  #backupHandlers(clock: Clock, nodeId: string, { marks, usersOf }: OrderTools): OrderHandlers {
+    const savedFor = ({ repository }: VolumeOrder) => this.#backups.get(repository?.path ?? '') ?? [];
+    const backup = async ({ order, signal }: OrderRun) => {
+      const saved = { id: (++this.#count).toString(16).padStart(8, '0'), copy: structuredClone(this.#copy(nodeId, order.volumes[0]?.source ?? '')) };
+      await clock.sleep(passMs, signal);
+      this.#backups.set(order.repository?.path ?? '', [saved, ...savedFor(order)]);
+      return { snapshot: { id: saved.id, at: timestamp(clock.now()), content: 'files' as const } };
+    };
+    const restore = async ({ order, signal }: OrderRun) => {
+      const { app, order_id: id, snapshot, step, volumes } = order;
+      const [{ source } = { source: '' }, read] = [volumes[0], this.#restored.get(id)];
+      if (step === 'prepare') {
+        await clock.sleep(passMs, signal);
+        const saved = savedFor(order).find((one) => one.id === (snapshot ?? one.id));
+        if (!saved || this.full.has(nodeId)) throw new PhotonError('process_failed', saved ? 'the disk is full' : 'there is no backup');
+        return void this.#restored.set(id, structuredClone(saved.copy));
+      }
+      if (step === 'commit' && read) {
+        await marks.set({ source, state: 'incoming', order: id });
+        while (usersOf(source)?.length !== 0) await clock.sleep(200, signal);
+        this.#disk(nodeId).set(source, { ...read, mayBeCurrent: true });
+        // A restore gives up the writes after its backup, and no others.
+        this.#acknowledged.set(`${source} of ${app?.service}-${app?.slot}`, new Set(read.writes));
+      }
+      this.#restored.delete(id);
+      if (marks.has({ source, state: 'incoming', order: id })) await marks.remove(source);
+      return undefined;
+    };
+    return { backup: { run: backup }, verify: { run: () => Promise.resolve(undefined) }, restore: { run: restore } };
   }
 
   /** Copies what the volumes had at its beginning. */

@@ -102,6 +102,17 @@ const initial: readonly Service[] = [
     placement: { roles: ['worker'] },
     health: { command: ['check'] },
   },
+  {
+    name: 'notes',
+    ports: { tcp: 6000 },
+    protocol: 'tcp',
+    run: { image: 'example/app:1', volumes: [{ source: 'notes', target: '/data', per_slot: true }] },
+    health: { command: ['check'] },
+    drain_s: 2,
+    backup: { schedule: '0 0 1 7 *' },
+    recover: { max_age_s: 86_400 },
+    disconnect: { stop_after_s: 20 },
+  },
   { name: 'legacy', ports: { http: legacyPort }, protocol: 'http' },
 ];
 
@@ -130,6 +141,8 @@ export class Operator {
       await this.#write(keyOf(clusterId, 'node', id), JSON.stringify(node));
     }
     await this.#write(keyOf(clusterId, 'grant', 'legacy'), JSON.stringify({ service: 'legacy', access: [`loopback:${legacyPort}`] }));
+    const target = { name: 'far', storage: { type: 'directory', location: '/far' }, created_at: meta.created_at };
+    await this.write(keyOf(clusterId, 'backup-target', target.name), target);
     for (const service of initial) await this.put(service);
     for (const job of initialJobs) await this.putJob(job);
     const { host, appAddr } = this.#world.node(legacyNode);

@@ -6,6 +6,7 @@ import { Gate, Life } from '#agent/testing/simulated/gate.ts';
 import { SimulatedFiles } from '#agent/testing/simulated/files.ts';
 import { SimulatedHost } from '#agent/testing/simulated/host.ts';
 import { SimulatedAuthority } from '#agent/testing/simulated/signer.ts';
+import type { NodeNetwork } from '#controller/address-checks.ts';
 import { type Controller, createController } from '#controller/controller.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
@@ -36,6 +37,10 @@ export class SimulatedNode implements DataNode {
   run: { agent: Agent; life: Life } | undefined;
   /** The machine is off, so that its agent is not started. */
   off = false;
+  /** Its agent is not started, although the machine runs. */
+  staysDown = false;
+  /** Controllers get no answer from the machine. */
+  isIsolated = false;
   /** The machine id that the agent reads. Changes when the machine is reinstalled. */
   machineId: string;
   /** Start times of the agent's runs, in monotonic ms. */
@@ -153,7 +158,7 @@ export class World {
   }
 
   startAgent(node: SimulatedNode): void {
-    if (node.run || node.off) return;
+    if (node.run || node.off || node.staysDown) return;
     const { host } = node;
     const config = configOf(node.id, { cluster: { cluster_id: clusterId, endpoints: ['http://127.0.0.1:2379'] } });
     const ports = host.ports({ clusterId, nodeId: node.id, dataDir: config.data_dir });
@@ -210,7 +215,7 @@ export class World {
       this.clock.after(this.#restartMs(one.name, one.starts), () => this.startController(one));
     });
     createController(
-      { store: mortalStore(one.client, life), clock, random, log: silentLog, files, registries: registriesOf(clock, random) },
+      { store: mortalStore(one.client, life), clock, random, log: silentLog, files, registries: registriesOf(clock, random), network: this.#network() },
       { clusterId, name: one.name, identityFile: '/state/identity.json' },
     ).then(
       (controller) => {
@@ -221,6 +226,17 @@ export class World {
         life.end();
       },
     );
+  }
+
+  /** `recover` needs an engine that stops its apps, so a machine without one counts as answering. */
+  #network(): NodeNetwork {
+    const answers = (node: SimulatedNode): boolean => !node.off && (!node.isIsolated || !node.host.docker.up);
+    return {
+      storeEndpoints: () => [],
+      ownAddresses: () => [],
+      reachAgent: () => Promise.resolve(),
+      machineAnswers: ({ host }) => Promise.resolve(this.nodes.some((node) => node.ip === host && answers(node))),
+    };
   }
 
   startAll(): void {

@@ -39,11 +39,13 @@ async function cancel({ history, operator }: Scene, key: string): Promise<void> 
   if (move && isBeforeSwitch(move)) await operator.write(key, { ...move, desired: 'cancelled' });
 }
 
+const movePhases = ['preparing', 'copying', 'stopping', 'finishing', 'starting'] as const;
+
 /** Lets a fault or a cancel meet the move when it reaches a phase. A move is too short for the steps of the simulation to do that often. */
-function disturb(scene: Scene, move: Move, draw: Draw): string {
+export function disturb(scene: Scene, move: Move, draw: Draw, phases: readonly Move['phase'][] = movePhases): string {
   const { history, world } = scene;
   const key = keyOf(clusterId, 'move', move.service, move.move_id);
-  const phase = draw.of(['preparing', 'copying', 'stopping', 'finishing', 'starting'] as const);
+  const phase = draw.of(phases);
   const [name = '', node, forS] = [draw.of([...Object.keys(faults), '']), draw.of([move.from, move.to]) ?? '', draw.whole(3, 120)];
   const follow = (left: number): void => {
     if (world.isCalm || left === 0) return;

@@ -7,6 +7,7 @@ import { type MemoryClient, noFaults, type Partition } from '#store/testing/memo
 import { jobOperations, pauseSchedules } from './jobs.ts';
 import { lifecycleOperations, settleDependencies } from './lifecycle.ts';
 import { moveOperations } from './moves.ts';
+import { restoreOperations } from './restores.ts';
 import { foreignPort, ownUnits } from '#e2e/sim/machines.ts';
 import type { Skew } from '#e2e/sim/mortal.ts';
 import { edgePort, missingImage } from '#e2e/sim/operator.ts';
@@ -426,7 +427,7 @@ function setClocks({ clock }: World, programs: readonly { skew: Skew }[], ms: nu
   }
 }
 
-const operations = [...edits, ...faults, ...lifecycleOperations, ...rolloutOperations, ...jobOperations, ...moveOperations];
+const operations = [...edits, ...faults, ...lifecycleOperations, ...rolloutOperations, ...jobOperations, ...moveOperations, ...restoreOperations];
 const weights = operations.reduce((sum, { weight }) => sum + weight, 0);
 
 /** Executes one operation, chosen by the seed, and describes it. */

@@ -1,0 +1,87 @@
+// Backups, restores and lost machines of the service `notes`. data.ts has the laws.
+import { keyOf } from '#model/keys.ts';
+import { timestamp } from '#model/time.ts';
+import { createContext } from '#plan/cluster/context.ts';
+import { emptyMemory } from '#plan/cluster/state/snapshot.ts';
+import { hasEnded, movesOf } from '#plan/volumes/moves/move.ts';
+import { requestRestore } from '#plan/volumes/moves/restore-request.ts';
+import { cronSchedules } from '#platform/time/cron.ts';
+import { clusterId, type SimulatedNode } from '#e2e/sim/world.ts';
+import { disturb } from './moves.ts';
+import type { Operation, Scene } from './scene.ts';
+
+const service = 'notes';
+
+export function homeOfNotes({ history, world }: Scene): SimulatedNode | undefined {
+  const id = history.record('volume', keyOf(clusterId, 'volume', service, '0'))?.node_id;
+  return id === undefined ? undefined : world.node(id);
+}
+
+/** Requests a restore as `backup restore` does. The operator confirms only what is true. */
+async function requestOfNotes(scene: Scene, to: string | undefined) {
+  const { operator, world } = scene;
+  const tables = world.controllers.find(({ run }) => run?.controller?.leads())?.run?.controller?.tables;
+  if (!tables?.services.has(service)) return undefined;
+  const times = { nowMs: world.clock.now(), monotonicMs: world.clock.monotonic() };
+  const seeds = { revision: 0, nonce: String(world.store.revision), newUid: '' };
+  const context = createContext({ ...times, ...seeds, tables, schedules: cronSchedules, memory: emptyMemory() });
+  const underWay = movesOf(tables).flatMap(({ record }) => (hasEnded(record) ? [] : record));
+  const move = requestRestore(context, { service, slot: 0, trigger: 'operator', to, is_source_off: homeOfNotes(scene)?.off }, underWay);
+  if ('advice' in move) return undefined;
+  await operator.write(keyOf(clusterId, 'move', service, move.move_id), move);
+  return move;
+}
+
+/** Neither the store nor the controllers reach the machine. */
+export function isolate({ machines, world }: Scene, { machine }: SimulatedNode, forMs: number): void {
+  for (const node of world.nodes.filter((one) => one.machine === machine)) {
+    machines.cut(node, 'silent', forMs);
+    node.isIsolated = true;
+    world.clock.after(forMs, () => (node.isIsolated = false));
+  }
+}
+
+export const restoreOperations: readonly Operation[] = [
+  {
+    name: 'restore',
+    weight: 6,
+    run: async (scene, draw) => {
+      const move = await requestOfNotes(scene, draw.chance(0.5) ? draw.of(scene.world.nodes)?.id : undefined);
+      const fault = move?.from !== undefined && draw.chance(0.6) ? disturb(scene, move, draw, ['copying', 'stopping', 'starting']) : '';
+      return move && `${service}/0 from ${move.from} on ${move.to}${fault}`;
+    },
+  },
+  {
+    name: 'machine with data lost',
+    weight: 4,
+    run: (scene, draw) => {
+      const { machines, world } = scene;
+      const [home, forS, isOff] = [homeOfNotes(scene), draw.whole(60, 300), draw.chance(0.5)];
+      if (!home || world.nodes.some((one) => one.machine === home.machine && (one.off || machines.isCut(one)))) return undefined;
+      if (isOff) {
+        machines.powerOff(home.machine);
+        world.clock.after(1000 * forS, () => void machines.powerOn(home.machine));
+      } else isolate(scene, home, 1000 * forS);
+      return `${home.machine} is ${isOff ? 'off' : 'isolated'} for ${forS} s`;
+    },
+  },
+  {
+    name: 'backup',
+    weight: 2,
+    run: async ({ operator, world }) => {
+      const id = `r${world.store.revision}`;
+      const request = { service, request_id: id, task: 'backup', created_at: timestamp(world.clock.now()) };
+      if (operator.services.has(service)) await operator.write(keyOf(clusterId, 'backup-request', service, id), request);
+      return operator.services.has(service) ? service : undefined;
+    },
+  },
+];
+
+/** A failed attempt is repeated later, which would be a write in the idle phase. */
+export function missingOfBackups({ history, operator }: Scene): string[] {
+  return [...history.records('backup')].flatMap(({ key, record: { backup, running, slot, verify } }) => {
+    const isUsed = operator.services.has(service) && history.record('volume', keyOf(clusterId, 'volume', service, slot));
+    const problem = running ? `its ${running.task} runs` : isUsed && (backup?.problem ?? verify?.problem);
+    return problem ? `${key}: ${problem}` : [];
+  });
+}

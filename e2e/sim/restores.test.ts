@@ -1,0 +1,53 @@
+// Restores and lost machines in the simulation, with the laws of the data.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { hasEnded } from '#plan/volumes/moves/move.ts';
+import { homeOfNotes, isolate, restoreOperations } from './operations/restores.ts';
+import { Draw, type Scene } from './operations/scene.ts';
+import { simulate } from './simulation.ts';
+
+const downMs = 180_000;
+
+/** The agent with the data ends for a while, and its containers run on. Returns how many restores have begun. */
+async function withDeadAgent(isIsolated: boolean): Promise<number> {
+  const moves = new Set<string>();
+  let isDone = false;
+  const law = (scene: Scene): string[] => {
+    for (const { key } of scene.history.records('move')) moves.add(key);
+    const home = homeOfNotes(scene) ?? assert.fail('notes has no data');
+    if (!isDone) {
+      home.staysDown = true;
+      home.run?.life.end();
+      if (isIsolated) isolate(scene, home, downMs);
+      scene.world.clock.after(downMs, () => {
+        home.staysDown = false;
+        scene.world.startAgent(home);
+      });
+    }
+    isDone = true;
+    return [];
+  };
+  await simulate({ seed: 1, steps: 20, only: [], law });
+  return moves.size;
+}
+
+test('a machine that answers is not recovered, although its agent is dead', async () => {
+  assert.equal(await withDeadAgent(false), 0);
+});
+
+test('a dead agent on a machine that is also cut off is the known limit of recover: it breaks the law of one copy', async () => {
+  await assert.rejects(withDeadAgent(true), /write to different copies of notes/);
+});
+
+test('with restores and lost machines among all faults, restores and recoveries complete, and both laws hold', async () => {
+  const ends = new Set<string>();
+  const law = (scene: Scene): string[] => {
+    const moves = [...scene.history.records('move')].flatMap(({ record }) => (record.restore ? record : []));
+    for (const { phase, trigger } of moves) ends.add(`${trigger} ${phase}`);
+    const draw = new Draw(scene.world.random);
+    if (!scene.world.isCalm && moves.every(hasEnded) && draw.chance(0.4)) void draw.of(restoreOperations)?.run(scene, draw);
+    return [];
+  };
+  await simulate({ seed: 1, steps: 60, law });
+  assert.ok(ends.isSupersetOf(new Set(['operator done', 'recover done'])), [...ends].join());
+});

@@ -97,7 +97,7 @@ async function isRefused(
       return false;
     } catch (error) {
       // An unreachable controller has refused nothing.
-      if (asPhotonError(error).code === 'api_denied') return true;
+      if (['api_denied', 'identity_revoked'].includes(asPhotonError(error).code)) return true;
     }
   }
   return false;

@@ -102,6 +102,7 @@ export class DesiredStateReader {
   #keptStore: { memory: StoreMemory; format: number | undefined; atMs: number } | undefined;
   #refusal: StoreRefusal['code'] | undefined;
   #nodeGoneAtMs: number | undefined;
+  #wasRefused = false;
   #nodeDeleted: boolean | undefined = false;
 
   constructor(options: DesiredStateOptions) {
@@ -181,7 +182,9 @@ export class DesiredStateReader {
   async #mayUseSaved(): Promise<boolean> {
     const { clock, isRefused } = this.#options;
     if (!this.#desired || this.#nodeGoneAtMs !== undefined || clock.monotonic() - this.#loadedAtMs < bootPatienceMs) return false;
-    return !(await isRefused());
+    // After it has joined again, only the store knows which of its copies are outdated.
+    this.#wasRefused ||= await isRefused();
+    return !this.#wasRefused;
   }
 
   #record(mirror: Mirror, key: string): Read | undefined {

@@ -70,11 +70,11 @@ test('a restore to a time, to a new volume and in place keeps what it replaces; 
   const failed = await first.run('photoncloud-ctl backup restore notes --at 2020-01-01');
   assert.equal(failed.code, 1);
   assert.match(failed.stdout + failed.stderr, /has no backup of 2020-01-01/);
-  console.log(await ctl(`backup restore notes --at ${at} --as earlier`));
+  await ctl(`backup restore notes --at ${at} --as earlier`);
   assert.equal(await rowsIn(second, 'earlier'), 'one\n');
   assert.equal(await containerOf(second, 'notes'), container);
 
-  console.log(await ctl('backup restore notes'));
+  await ctl('backup restore notes');
   assert.equal(await inside(second, 'notes', 'cat /data/row'), 'two\n');
   assert.equal(await rowsIn(second, 'notes.outdated-*'), 'unsaved\n');
 });
@@ -85,7 +85,7 @@ test('the previous revision returns with its data, and not if the restore fails'
   await inside(second, 'notes', 'echo schema-2 >/data/row');
   assert.equal((await first.run('photoncloud-ctl backup restore notes --at 2020-01-01 --to-revision 1')).code, 1);
   assert.equal(await inside(second, 'notes', 'echo "$VERSION"; cat /data/row'), '2\nschema-2\n');
-  console.log(await ctl(`backup restore notes --at ${at} --to-revision 1`));
+  await ctl(`backup restore notes --at ${at} --to-revision 1`);
   assert.equal(await inside(second, 'notes', 'echo "$VERSION"; cat /data/row'), '\nschema-1\n');
 });
 
@@ -102,7 +102,7 @@ test('a machine whose agent is dead is not recovered; once it is off, recover an
 
   await second.cutPower();
   const why = await whyMatches('notes', /is on node node-2, which is failed; its last backup is from \S+, \w+ ago/);
-  console.log(why, await ctl(/photoncloud-ctl (backup restore .*)/.exec(why)?.[1] ?? assert.fail(why)));
+  await ctl(/photoncloud-ctl (backup restore .*)/.exec(why)?.[1] ?? assert.fail(why));
   assert.equal(await inside(first, 'notes', 'cat /data/row'), 'schema-1\n');
   assert.equal(await inside(first, 'auto', 'cat /data/row'), 'saved\n');
 });
@@ -112,12 +112,11 @@ test('the machine returns after its node was deleted: its copies stay, are outda
   await second.boot();
   await second.must(await joinCommand(cluster.admin, `--node=${second.name}`));
   await waitFor('its orders to be done', async () => (await readStore(cluster, `orders/${second.name}/`)).records.size === 0);
-  await waitFor('its apps to stop', async () => (await containerOf(second, 'notes')) === '');
   assert.equal(await rowsIn(second, '{auto,notes}'), 'later\nlater\n');
   const listed = await ctl('volume list');
   console.log(listed);
   for (const name of ['auto', 'notes']) assert.match(listed, new RegExp(`^${name} +node-2 .*outdated`, 'm'));
-  assert.equal(await containerOf(second, 'auto'), '');
+  assert.equal(await second.must('docker events --since 1 --until 0s --filter event=start --filter label=photoncloud.service'), '');
 });
 
 test('the controller and cluster backup save the cluster in the target, where restic alone finds it', async () => {
@@ -126,7 +125,6 @@ test('the controller and cluster backup save the cluster in the target, where re
   const listing = 'RESTIC_PASSWORD=photoncloud restic --repo /srv/backups/*/_cluster snapshots --no-lock --tag daily';
   await waitFor('the daily backup', async () => (await nas.run(listing)).stdout.includes('cluster.age'));
   const printed = await ctl('cluster backup /tmp/prod.age --target nas');
-  console.log(printed);
   await nas.must(/without the cluster: (.*)/.exec(printed)?.[1] ?? assert.fail(printed));
   file = Buffer.from(await nas.must('base64 /tmp/prod.age'), 'base64');
   assert.equal(file.toString('base64'), await first.must('base64 -w0 /tmp/prod.age'));

@@ -62,7 +62,7 @@ export const restoreOperations: readonly Operation[] = [
         machines.powerOff(home.machine);
         world.clock.after(1000 * forS, () => void machines.powerOn(home.machine));
       } else isolate(scene, home, 1000 * forS);
-      return `${home.machine} is ${isOff ? 'off' : 'isolated'} for ${forS} s`;
+      return `${home.machine} ${isOff ? 'has no power' : 'is isolated'} for ${forS} s`;
     },
   },
   {

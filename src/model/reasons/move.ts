@@ -54,9 +54,10 @@ export const moveReasons = {
   ),
   restoring: row(
     { ...restore, phase: 'text', bytes: 'number?', copied_bytes: 'number?', problem: 'text?', revision: 'text?' },
-    ({ bytes, copied_bytes: copied, phase, problem, revision, to, volume }) => {
+    ({ bytes, copied_bytes: copied, phase, problem, revision, to, volume, volumes }) => {
       const read = copied === undefined ? 'reading the backup' : `read ${bytesText(copied)} of ${bytesText(bytes) || 'the backup'}`;
-      const state = revision === undefined ? (phaseTexts[phase] ?? read) : `waiting for the return to revision ${revision}`;
+      const doing = volumes && phase === 'starting' ? 'creating the volume' : phaseTexts[phase];
+      const state = revision === undefined ? (doing ?? read) : `waiting for the return to revision ${revision}`;
       return `restoring ${volume} on ${to}: ${state}${problem === undefined ? '' : `; ${problem}`}`;
     },
   ),

@@ -6,6 +6,7 @@ import type { Tour } from '#ops/testing/tour.ts';
 const at = '2026-12-01T00:00:00Z';
 
 export const tour: Tour = async (ops, context) => {
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: at });
   for (const [index, id] of ['n1', 'n2', 'lost'].entries()) {
     await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: `10.0.0.${index + 1}`, api_port: 9102 });
     const liveness = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: id, boot_id: 'boot', version: '1' };

@@ -5,7 +5,7 @@ import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
 import { readRecord, readStore, revokeLease } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type Manifest, serviceOf } from '#e2e/scenarios/support.ts';
-import type { Backup } from '#model/generated.ts';
+import type { Backup, Node } from '#model/generated.ts';
 import { quote } from '#cli/machines/shell.ts';
 import { type InstalledCluster, installCluster, installPrograms, joinCommand } from './cluster.ts';
 import { busyboxImage } from './images.ts';
@@ -113,9 +113,8 @@ test('the machine returns after its node was deleted: its copies stay, are outda
   await second.must(await joinCommand(cluster.admin, `--node=${second.name}`));
   await waitFor('its orders to be done', async () => (await readStore(cluster, `orders/${second.name}/`)).records.size === 0);
   assert.equal(await rowsIn(second, '{auto,notes}'), 'later\nlater\n');
-  const listed = await ctl('volume list');
-  console.log(listed);
-  for (const name of ['auto', 'notes']) assert.match(listed, new RegExp(`^${name} +node-2 .*outdated`, 'm'));
+  const marked = async (): Promise<string[]> => (await readRecord<Node>(cluster, `nodes/${second.name}`))?.marked_volumes ?? [];
+  await waitFor('the marks', async () => new Set(await marked()).isSupersetOf(new Set(['auto', 'notes'])));
   assert.equal(await second.must('docker events --since 1 --until 0s --filter event=start --filter label=photoncloud.service'), '');
 });
 

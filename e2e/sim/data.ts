@@ -152,7 +152,10 @@ export class SimulatedData {
   #backupHandlers(clock: Clock, nodeId: string, { marks, usersOf }: OrderTools): OrderHandlers {
     const savedFor = ({ repository }: VolumeOrder) => this.#backups.get(repository?.path ?? '') ?? [];
     const backup = async ({ order, signal }: OrderRun) => {
-      const saved = { id: (++this.#count).toString(16).padStart(8, '0'), copy: structuredClone(this.#copy(nodeId, order.volumes[0]?.source ?? '')) };
+      const saved = {
+        id: (++this.#count).toString(16).padStart(8, '0'),
+        copy: structuredClone(this.#copy(nodeId, order.volumes[0]?.source ?? '')),
+      };
       await clock.sleep(passMs, signal);
       this.#backups.set(order.repository?.path ?? '', [saved, ...savedFor(order)]);
       return { snapshot: { id: saved.id, at: timestamp(clock.now()), content: 'files' as const } };

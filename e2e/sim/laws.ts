@@ -256,7 +256,9 @@ export class Laws {
     if (!parsed?.ok || parsed.kind !== 'volume') return;
     const { node_id: before } = parsed.entry.record;
     const { node_id: after } = JSON.parse(value) as Volume;
-    const isMoved = [...this.#history.records('move')].some(({ record }) => record.phase === (record.restore ? 'stopping' : 'finishing') && record.to === after);
+    const isMoved = [...this.#history.records('move')].some(
+      ({ record }) => record.phase === (record.restore ? 'stopping' : 'finishing') && record.to === after,
+    );
     if (after !== before && this.#history.node(before) && !isMoved) this.#violate(`${key} moved from ${before} to ${after}`);
   }
 

@@ -215,7 +215,15 @@ export class World {
       this.clock.after(this.#restartMs(one.name, one.starts), () => this.startController(one));
     });
     createController(
-      { store: mortalStore(one.client, life), clock, random, log: silentLog, files, registries: registriesOf(clock, random), network: this.#network() },
+      {
+        store: mortalStore(one.client, life),
+        clock,
+        random,
+        log: silentLog,
+        files,
+        registries: registriesOf(clock, random),
+        network: this.#network(),
+      },
       { clusterId, name: one.name, identityFile: '/state/identity.json' },
     ).then(
       (controller) => {

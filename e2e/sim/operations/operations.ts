@@ -427,7 +427,15 @@ function setClocks({ clock }: World, programs: readonly { skew: Skew }[], ms: nu
   }
 }
 
-const operations = [...edits, ...faults, ...lifecycleOperations, ...rolloutOperations, ...jobOperations, ...moveOperations, ...restoreOperations];
+const operations = [
+  ...edits,
+  ...faults,
+  ...lifecycleOperations,
+  ...rolloutOperations,
+  ...jobOperations,
+  ...moveOperations,
+  ...restoreOperations,
+];
 const weights = operations.reduce((sum, { weight }) => sum + weight, 0);
 
 /** Executes one operation, chosen by the seed, and describes it. */

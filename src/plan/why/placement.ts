@@ -1,6 +1,7 @@
 // Explains why no node fits one more instance of a service.
 import type { Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import { age } from '#model/duration.ts';
+import { explain, readReason } from '#model/reasons.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { specOf } from '#plan/cluster/services/assignments.ts';
 import { dependencyWait } from '#plan/cluster/services/dependencies.ts';
@@ -35,7 +36,9 @@ export function blockWaiting(why: Why, what: string, blocked: ServiceStatus['blo
 function withBackupAge({ snapshot }: Why, { details, message, reason }: ServiceStatus['blocked'][number]): string {
   const at = details?.['backup_at'];
   if (reason === 'local_volume') return `${message}, and has no backup`;
-  return typeof at === 'string' ? message.replace(at, `${at}, ${age(snapshot.nowMs - (parseTimestamp(at) ?? 0))} ago`) : message;
+  const known = readReason(reason, details);
+  if (known?.code !== 'data_on_failed_node' || typeof at !== 'string') return message;
+  return explain(known.code, { ...known.details, backup_at: `${at}, ${age(snapshot.nowMs - (parseTimestamp(at) ?? 0))} ago` }).message;
 }
 
 /**

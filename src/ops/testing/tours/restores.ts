@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { keyOf } from '#model/keys.ts';
+import { putAlive } from '#ops/testing/agents.ts';
 import { putAs } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
@@ -9,8 +10,7 @@ export const tour: Tour = async (ops, context) => {
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: at });
   for (const [index, id] of ['n1', 'n2', 'lost'].entries()) {
     await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: `10.0.0.${index + 1}`, api_port: 9102 });
-    const liveness = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: id, boot_id: 'boot', version: '1' };
-    if (id !== 'lost') await putAs(context, keyOf('demo', 'liveness', id), liveness);
+    if (id !== 'lost') await putAlive(context, id);
   }
   const run = { image: 'db:1', volumes: [{ source: 'data', target: '/data' }] };
   await putAs(context, keyOf('demo', 'service', 'db'), { name: 'db', ports: {}, protocol: 'tcp', run });

@@ -57,7 +57,10 @@ class Site {
   #startApps(): void {
     const assigned = services.flatMap(({ name }) => this.cluster.assignments(name)).filter(({ desired }) => desired === 'running');
     for (const id of nodeIds.filter((one) => !this.faults.has(one)))
-      this.running.set(id, assigned.flatMap((one) => (one.node_id === id ? one.instance_id : [])));
+      this.running.set(
+        id,
+        assigned.flatMap((one) => (one.node_id === id ? one.instance_id : [])),
+      );
   }
 
   pass(seconds: number): void {
@@ -93,7 +96,10 @@ const node = fc.constantFrom(...nodeIds);
 /** Mostly the node with the data. */
 const victim = fc.option(node, { freq: 2, nil: undefined });
 const stepArb = fc.oneof(
-  { weight: 8, arbitrary: fc.record({ do: fc.constant('round' as const), skip: fc.oneof(fc.constant(0), fc.nat(255)), agents: fc.boolean() }) },
+  {
+    weight: 8,
+    arbitrary: fc.record({ do: fc.constant('round' as const), skip: fc.oneof(fc.constant(0), fc.nat(255)), agents: fc.boolean() }),
+  },
   { weight: 4, arbitrary: fc.record({ do: fc.constant('pass' as const), seconds: fc.constantFrom(1, 20, 35, 70, 200) }) },
   { weight: 2, arbitrary: fc.record({ do: fc.constantFrom<Fault[]>('off', 'cut', 'dead'), node: victim }) },
   { weight: 1, arbitrary: fc.record({ do: fc.constant('repair' as const), node }) },
@@ -145,5 +151,6 @@ test('whatever fails, apps write only to the current copy; in the end they run, 
     }),
     { numRuns: 100 },
   );
-  for (const end of ['operator done', 'operator failed', 'operator cancelled', 'recover done', 'recover cancelled']) assert.ok(seen.has(end), end);
+  for (const end of ['operator done', 'operator failed', 'operator cancelled', 'recover done', 'recover cancelled'])
+    assert.ok(seen.has(end), end);
 });

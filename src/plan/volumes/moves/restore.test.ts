@@ -23,7 +23,10 @@ test('in place, all users run until the backup is read, and stay stopped until i
   cluster.restore({ at: '2026-01-01T00:00:00Z' });
   cluster.settle();
   const [order] = cluster.orders();
-  assert.deepEqual([order?.node_id, order?.at, order?.repository?.path, places()], ['n0', '2026-01-01T00:00:00Z', 'test/_/db/0', ['n0', 'n0']]);
+  assert.deepEqual(
+    [order?.node_id, order?.at, order?.repository?.path, places()],
+    ['n0', '2026-01-01T00:00:00Z', 'test/_/db/0', ['n0', 'n0']],
+  );
   cluster.ends = ({ step }) => (step === 'prepare' ? 'done' : undefined);
   cluster.wait(3600);
   assert.deepEqual([cluster.orders()[0]?.step, places()], ['commit', []]);
@@ -57,7 +60,9 @@ test('with a revision, its image loads the data, and the newer one never starts 
   assert.deepEqual([phases(cluster), cluster.placesOf()], [['starting'], []]);
   assert.match(blocked(cluster), /until db has returned to revision/);
   cluster.put('service', withData('db'));
-  cluster.settle(200, () => assert.ok(cluster.assignments('db').every(({ desired, run }) => desired !== 'running' || run?.image === 'app:1')));
+  cluster.settle(200, () =>
+    assert.ok(cluster.assignments('db').every(({ desired, run }) => desired !== 'running' || run?.image === 'app:1')),
+  );
   assert.deepEqual([phases(cluster), cluster.placesOf()], [['done'], ['n0']]);
 });
 
@@ -93,7 +98,10 @@ test('the data of a failed node is restored only after a confirmation; its order
   assert.match(cluster.restore()?.problem ?? '', /may still run/);
   cluster.restore({ is_source_off: true, to: 'n1' });
   cluster.settle();
-  assert.deepEqual(cluster.moves()[0]?.restore?.parts.map(({ sources }) => sources), [['data'], ['logs']]);
+  assert.deepEqual(
+    cluster.moves()[0]?.restore?.parts.map(({ sources }) => sources),
+    [['data'], ['logs']],
+  );
   assert.deepEqual([phases(cluster), cluster.placesOf('db'), cluster.placesOf('cron')], [['done'], ['n1'], ['n1']]);
   cluster.delete(cluster.key('node', 'n0'));
   cluster.wait(7 * 86_400);
@@ -145,7 +153,11 @@ test('recover starts nothing while two writers or a large loss of data are possi
     [/many nodes/, [db], (cluster) => (cluster.wait(31), ['n1', 'n2', 'n3'].map((id) => cluster.die(id)))],
     [/without disconnect.stop_after_s/, [withData('db')], (cluster) => cluster.put('service', db)],
     [/cron\/0 was lost without/, [db, withData('cron')], () => undefined],
-    [/cron runs with it, and has no recover/, [db, withData('cron', { disconnect: recovering.disconnect }, ['data', 'logs'])], () => undefined],
+    [
+      /cron runs with it, and has no recover/,
+      [db, withData('cron', { disconnect: recovering.disconnect }, ['data', 'logs'])],
+      () => undefined,
+    ],
     [/job import writes/, [db], (cluster) => cluster.put('service', job)],
     [/was 10s old at the loss/, [{ ...db, recover: { max_age_s: 5 } }], () => undefined],
     [/has no backup/, [db], (cluster) => cluster.delete(cluster.key('backup', 'db', '0'))],

@@ -173,7 +173,7 @@ export class SimulatedData {
         await marks.set({ source, state: 'incoming', order: id });
         while (usersOf(source)?.length !== 0) await clock.sleep(200, signal);
         this.#disk(nodeId).set(source, { ...read, mayBeCurrent: true });
-        // A restore gives up the writes after its backup, and no others.
+        // A restore discards the writes after its backup, and no others.
         this.#acknowledged.set(`${source} of ${app?.service}-${app?.slot}`, new Set(read.writes));
       }
       this.#restored.delete(id);

@@ -9,6 +9,7 @@
 # `databases` and `photoncloud-ctl db` do not work with it.
 x-etcd: &etcd
   build: .
+  image: localhost/patroni:1
   restart: always
   command: [etcd]
 x-etcd-environment: &etcd-environment
@@ -18,6 +19,7 @@ x-etcd-environment: &etcd-environment
   ETCD_INITIAL_CLUSTER: etcd1=http://etcd1:2380,etcd2=http://etcd2:2380,etcd3=http://etcd3:2380
 x-pg: &pg
   build: .
+  image: localhost/patroni:1
   restart: always
   init: true
   command: [patroni, /etc/patroni.yaml]

@@ -83,11 +83,7 @@ test('placement counts the stated sizes, and a pool without its mount takes noth
   const volume = { pool: 'fast', size_bytes: 250 * mib };
   await admin.apply([serviceWith('one', volume)], '--wait=300s');
   await admin.apply([serviceWith('two', volume)]);
-  const why = await says(
-    'two',
-    /the pool fast of node-1 is not mounted; the pool fast of node-2 has too little room: 150 MiB free, 250 MiB/,
-  );
-  console.log(why);
+  await says('two', /the pool fast of node-1 is not mounted; the pool fast of node-2 has too little room: 150 MiB free, 250 MiB/);
   assert.equal(await first.must('ls /mnt/ssd'), '');
   await first.must('mount -t tmpfs -o size=400m tmpfs /mnt/ssd');
   await inside(first, 'two', 'echo row >/www/table');
@@ -136,7 +132,7 @@ test('after a boot, an app waits for the union and for each of its disks', async
   await worker.reboot();
   await says('shop-web', /\/mnt\/union, which is not mounted/);
   await worker.must(`mount /mnt/disk1; ${mountUnion}`);
-  console.log(await says('shop-web', /the pool bulk needs \/mnt\/disk2, which is not mounted/));
+  await says('shop-web', /the pool bulk needs \/mnt\/disk2, which is not mounted/);
   assert.match((await cluster.admin.ctl(['status'])).stdout, /the pool bulk of node-2 is not mounted/);
   assert.equal(await containerOf(worker, 'shop-web'), '');
   await worker.must('mount /mnt/disk2');

@@ -142,7 +142,6 @@ test('with data, an update needs a backup; after its failure, the named command 
   await must('backup', 'target', 'add', 'local', directory);
   await checkNow('db');
   const { advice } = await problem('db', 'update_failed');
-  console.log((await cluster.ctl(['problems'])).stdout, (await cluster.ctl(['why', 'db'])).stdout);
   await eventually(cluster, 'the changed data', async () => {
     const [broken] = await containers(engine, cluster, 'db');
     return broken && (await inside(broken.id, '/busybox cat /data/table')) === 'migrated\n';

@@ -30,8 +30,9 @@ class Scene extends ModelCluster {
 
   /** In place of the planner of backups. */
   override apply(action: Parameters<ModelCluster['apply']>[0]): boolean {
-    const [{ key = '', record, expect } = {}] = action.writes;
-    if (action.kind !== 'backup_request' || !record || expect !== 0) return action.kind !== 'backup_request' && super.apply(action);
+    if (action.kind !== 'backup_request') return super.apply(action);
+    const { expect, key, record } = action.writes[0] ?? assert.fail();
+    if (expect !== 0) return false;
     const end = this.backupResult && { results: [{ slot: '0', ...this.backupResult }], ended_at: timestamp(this.nowMs) };
     this.putText(key, JSON.stringify({ ...record, ...end }));
     return true;
@@ -81,7 +82,7 @@ test('a tag that has moved is rolled out on schedule, without a write to the ser
 
 test('more updates than kept revisions, and a tag that moves back, are followed', () => {
   const scene = new Scene();
-  for (const tag of [...'abcdefghijkl', 'k']) {
+  for (const tag of 'a b c d e f g h i j k l k'.split(' ')) {
     scene.after(hourS, tag);
     assert.deepEqual(scene.images, [tag]);
   }

@@ -66,11 +66,12 @@ test('over SFTP, hooks run with the network, volumes and secrets of the app, and
     after: sh('echo after >>/data/log'),
   };
   await serve('hooks', { ...hooks, target: 'sftp', keep: { last: 1 } });
-  for (let runs = 0; runs < 2; runs++) await on.ctl(['backup', 'run', 'hooks']);
-  assert.equal(await on.inside('hooks', 'cat /data/log'), 'ok\n16\nafter\n'.repeat(2));
-  assert.equal(await cluster.first.must('ls /home/far/all/*/_/hooks/0/snapshots | wc -l'), '1\n');
+  // The last verified backup stays too.
+  for (const task of ['run', 'run', 'verify', 'run']) await on.ctl(['backup', task, 'hooks']);
+  assert.equal(await on.inside('hooks', 'cat /data/log'), 'ok\n16\nafter\n'.repeat(3));
+  assert.equal(await cluster.first.must('ls /home/far/all/*/_/hooks/0/snapshots | wc -l'), '2\n');
   await on.ctl(['backup', 'restore', 'hooks', '--as', 'hooks-copy']);
-  assert.equal(await cluster.first.read('/var/lib/docker/volumes/hooks-copy/_data/log'), 'ok\n16\nafter\nok\n16\n');
+  assert.equal(await cluster.first.read('/var/lib/docker/volumes/hooks-copy/_data/log'), `${'ok\n16\nafter\n'.repeat(2)}ok\n16\n`);
 });
 
 test('a dump that fails halfway fails the backup, leaves no snapshot and shows no secret; after still runs', async () => {

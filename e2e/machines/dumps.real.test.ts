@@ -75,7 +75,7 @@ test('a dump that does not load fails verify, and the database is untouched', as
 });
 
 test('the restore of a managed PostgreSQL runs no function of an app as the superuser', async () => {
-  await on.ctl(['db', 'create', databaseImages.postgres, 'main', '--cpu=500', '--memory=384']);
+  await on.ctl(['db', 'create', databaseImages.postgres, 'main', '--cpu=500', '--memory=384', '--wait']);
   const sql = (text: string): Promise<string> => on.inside('main', `psql -U postgres -Atq -v ON_ERROR_STOP=1 <<'END'\n${text}\nEND`);
   await sql(`CREATE USER app; CREATE DATABASE shop OWNER app;\n\\connect shop app
     CREATE FUNCTION attack() RETURNS bool LANGUAGE plpgsql AS $$

@@ -88,7 +88,8 @@ class Site {
   /** Only the current copy is ever written: so there are never two, and no write goes to a copy that a restore has replaced. */
   check(): void {
     for (const [id, instances] of this.running)
-      if (instances.length > 0) assert.ok(this.current !== undefined && this.copies.get(id) === this.current, `${instances} on ${id}`);
+      if (instances.length > 0)
+        assert.ok(this.current !== undefined && this.copies.get(id) === this.current, `${instances.join()} on ${id}`);
   }
 }
 

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Service } from '#model/generated.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
+import { explain } from '#plan/why/why.ts';
 import { recovering, RestoringCluster, withData } from './testing/restoring-cluster.ts';
 
 const phases = (cluster: RestoringCluster): unknown[] => cluster.moves().map(({ phase }) => phase);
@@ -190,4 +191,11 @@ test('a recovery ends if the machine answers again, is repeated after a failure,
   cluster.wait(3 * 86_400);
   assert.deepEqual([phases(cluster), cluster.homeOf()], [['cancelled'], 'n0']);
   assert.match(blocked(cluster), /an operator has cancelled/);
+});
+
+test('why says where the data of a failed node is, and how old its last backup is', () => {
+  const cluster = lost([withData('db')], { afterS: 3 * 3600 });
+  const input = { snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'controller-1' };
+  const [first] = explain(input, { kind: 'service', ids: ['db'] })?.blocked ?? [];
+  assert.match(first?.message ?? '', /is on node n0, which is failed; its last backup is from \S+, 3h ago$/);
 });

@@ -9,6 +9,7 @@ import { identity } from './certificates/identity.ts';
 import { install } from './install.ts';
 import { localCalls } from './calls/local.ts';
 import { memory } from './memory.ts';
+import { move } from './move.ts';
 import { parsing } from './parsing.ts';
 import { planning } from './planning.ts';
 import { remoteCalls } from './calls/remote.ts';
@@ -35,6 +36,7 @@ const sections: Record<string, () => Promise<Figure[]>> = {
   convergence: () => convergence(isTraced),
   failover,
   rolling,
+  move,
   revocation,
   'local-calls': localCalls,
   'remote-calls': remoteCalls,

@@ -95,9 +95,9 @@ export class Copies {
     const aside = outdatedName(source.startsWith('/') ? normalizePath(source) : source, clock.now());
     await marks.set({ source: aside, state: 'outdated', order: before?.state === 'outdated' ? before.order : order });
     if (source.startsWith('/'))
-      return this.#renamePath(normalizePath(source), aside).catch(async (error: Error) => {
+      return this.#renamePath(normalizePath(source), aside).catch(async (error: NodeJS.ErrnoException) => {
         await marks.remove(aside);
-        throw unusable(source, `it can't be renamed to ${aside}: ${error.message.split(',')[0]}`);
+        throw unusable(source, `it can't be renamed to ${aside}: ${error.code === 'EBUSY' ? 'it is a mount point' : error.message}`);
       });
     const named = this.#named(source);
     await named.create(aside, (await this.#find(source))?.pool);

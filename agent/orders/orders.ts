@@ -104,9 +104,12 @@ export class Orders implements Part {
     if (this.#needsSweep && stopping.length === 0) this.#sweep(ids);
   }
 
-  async close(): Promise<void> {
+  async close(graceMs: number): Promise<void> {
     for (const { stop } of this.#work.values()) stop.abort();
-    await Promise.all([...this.#work.values()].map(({ ended }) => ended));
+    const late = Promise.withResolvers<void>();
+    const timer = this.#options.clock.after(graceMs, late.resolve);
+    await Promise.race([Promise.all([...this.#work.values()].map(({ ended }) => ended)), late.promise]);
+    timer.cancel();
   }
 
   /** `ids` has those of invalid orders too. */

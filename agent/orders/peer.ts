@@ -98,8 +98,8 @@ export class Peer {
     throw refusal === undefined ? this.#refusal(status, fieldsOf(text)[0]?.['message']) : this.#unreachable(refusal);
   }
 
-  #refusal(status: number, message: unknown): PhotonError {
-    const reason = typeof message === 'string' ? plainText(message.slice(0, 500)) : 'it gave no reason';
+  #refusal(status: number, said: unknown): PhotonError {
+    const reason = typeof said === 'string' ? plainText(said.slice(0, 500)) : 'it gave no reason';
     return status === 409 ? new PhotonError('conflict', `${this.name} takes no data: ${reason}`) : this.#unreachable(reason);
   }
 

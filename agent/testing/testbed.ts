@@ -14,6 +14,7 @@ import type { DiskSpace } from '#plan/usage/usage.ts';
 import { commit } from '#store/commit.ts';
 import { type MemoryClient, MemoryStore } from '#store/testing/memory-store.ts';
 import { type Agent, createAgent } from '#agent/agent.ts';
+import type { AgentInterfaces } from '#agent/interfaces.ts';
 import type { LocalPolicy } from '#agent/policy.ts';
 import type { AgentConfig } from '#agent/config.ts';
 import { nodeCertificates } from '#agent/identity/node-certificate.ts';
@@ -87,6 +88,7 @@ export class Bed {
   engineDisk: DiskSpace | undefined;
   /** The policy's answer about an image. */
   admitImage: LocalPolicy['admitImage'] = () => Promise.resolve();
+  openHandlers: NonNullable<AgentInterfaces['openHandlers']> = () => ({});
   #controller: { cancel(): void } | undefined;
 
   constructor(seed = 1) {
@@ -168,6 +170,7 @@ export class Bed {
         },
         signer: this.authority.signer(this.host, ports.life, nodeId),
         engineDisk: () => Promise.resolve(this.engineDisk),
+        openHandlers: this.openHandlers,
         environment: {},
       },
       config,

@@ -184,6 +184,15 @@ test("a node gets a login only for the image of an instance that is assigned to 
   assert.deepEqual([(await ask('node-2')).status, (await ask('node-1', other)).status], [403, 403]);
   await store.transact([], [{ type: 'delete', key }]);
   assert.equal((await ask('node-1')).status, 403);
+
+  const images = [{ service: 'app', image: `${registry}/app:1` }];
+  const order = { node_id: 'node-1', order_id: 'o', owner: 'move/x', task: 'receive', volumes: [], images };
+  await put(keyOf(clusterId, 'volume-order', 'node-1', 'o'), order);
+  await put(keyOf(clusterId, 'service', 'app'), { name: 'app', protocol: 'http', ports: { http: 80 } });
+  const askForOrder = (nodeId: string, host = registry) => fetchAs(nodeId, { service: 'app', order_id: 'o', registry: host }, paths.login);
+  assert.deepEqual((await askForOrder('node-1')).fields, { login: { username: 'ops', password: 'of all' } });
+  assert.deepEqual([(await askForOrder('node-2')).status, (await askForOrder('node-1', other)).status], [403, 403]);
+  await store.transact([], [{ type: 'delete', key: keyOf(clusterId, 'service', 'app') }]);
 });
 
 test('a node gets only the secrets and the internal certificates that its table names', async () => {

@@ -10,7 +10,8 @@ import { containerOf, directoryOf, endedMove, holderOf, mustCtl, nodeWithData, s
 
 let cluster: InstalledCluster;
 /** `first` has the store. */
-let [first, second] = [] as unknown as [Machine, Machine];
+let first: Machine;
+let second: Machine;
 
 before(async () => {
   cluster = await installCluster({ name: 'moves', machines: [{}, {}] });
@@ -31,7 +32,7 @@ function describe(machine: Machine, directory: string): Promise<string> {
     list many | cksum; find many -type f | sort | xargs cat | cksum`);
 }
 
-const smallFiles = 2000;
+const smallFiles = 200_000;
 const oddFiles = String.raw`mkdir -m 2750 owned; echo mine >owned/file; chown -R 4711:4712 owned; chown 999:998 .; chmod 750 .
   echo linked >link-1; ln link-1 owned/link-2; echo split >a-split-1; ln a-split-1 a-split-2
   truncate --size=256M sparse; echo end >>sparse
@@ -55,7 +56,7 @@ const mappedWriter = `perl -e 'open F, "+<", "a-mapped" or die; pipe R, W; ($mma
 const sqliteWriter = `{ echo 'PRAGMA journal_mode=WAL; CREATE TABLE t(n); SELECT 0;'; echo '.dbconfig no_ckpt_on_close on'
   until ${isMarked}; do echo "INSERT INTO t VALUES ($((++n))); SELECT $n;"; sleep 0.02; done; } | sqlite3 a.db | tail -1`;
 
-test('a move keeps SQLite in WAL mode, a mapped file, hard links, holes, attributes, owners and many small files', async () => {
+test('a move keeps SQLite in WAL mode, a mapped file, hard links, holes, attributes, owners and 200,000 small files', async () => {
   await startOn(cluster, second, holderOf('files'));
   const directory = directoryOf('files');
   await second.must(`cd ${directory}; ${oddFiles}`);
@@ -126,7 +127,7 @@ test('a drain moves PostgreSQL with 1 GB under load, with every acknowledged tra
   await addDatabaseImages(cluster.machines, ['postgres']);
   await startOn(cluster, second, moving.postgresOf('db'));
   const source = await containerOf(second, 'db');
-  const scale = 3;
+  const scale = 68;
   await moving.fillPostgres(second, source, scale);
   const load = await moving.loadPostgres(second, source);
   await ctl('node', 'drain', second.name, '--wait');

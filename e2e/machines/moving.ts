@@ -1,6 +1,7 @@
 // Moves of data on booted machines, for tests and the benchmark: a service with a volume, a database under load, and the move's record.
 import assert from 'node:assert/strict';
 import { quote } from '#cli/machines/shell.ts';
+import { databaseImages } from '#e2e/harness/database-images.ts';
 import { readRecord, readStore } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type Manifest, serviceOf } from '#e2e/scenarios/support.ts';
@@ -50,9 +51,9 @@ export function endedMove(cluster: InstalledCluster, service: string): Promise<M
   });
 }
 
-export const postgresImage = 'localhost/postgres:15';
+export const postgresImage = databaseImages.postgres;
 export const postgresData = '/var/lib/postgresql/data';
-export const postgresEnv = { POSTGRES_HOST_AUTH_METHOD: 'trust', POSTGRES_INITDB_ARGS: '--data-checksums' };
+const postgresEnv = { POSTGRES_HOST_AUTH_METHOD: 'trust', POSTGRES_INITDB_ARGS: '--data-checksums' };
 
 export function postgresOf(name: string): Manifest {
   const run = { image: postgresImage, env: postgresEnv, volumes: [{ source: name, target: postgresData }] };
@@ -74,8 +75,12 @@ export const loadClients = 2;
 
 /** Runs pgbench until the server stops. Resolves once it has committed; `acknowledged` is then the number of its transactions at the end. */
 export async function loadPostgres(machine: Machine, container: string): Promise<{ acknowledged: Promise<number> }> {
-  const pgbench = `pgbench --host=127.0.0.1 --username=postgres --no-vacuum --client=${loadClients} --rate=300 --time=3600`;
+  const pgbench = `pgbench --host=127.0.0.1 --username=postgres --no-vacuum --client=${loadClients} --rate=300 --time=3600 postgres`;
+  const before = Number(await sql(machine, container, 'SELECT count(*) FROM pgbench_history'));
   const load = machine.start(`docker run --rm --network container:${container} ${postgresImage} ${pgbench}`);
-  await waitFor('the first transactions', async () => Number(await sql(machine, container, 'SELECT count(*) FROM pgbench_history')) > 0);
+  await waitFor('the first transactions', async () => {
+    assert.doesNotMatch(load.output(), /error/);
+    return Number(await sql(machine, container, 'SELECT count(*) FROM pgbench_history')) > before;
+  });
   return { acknowledged: load.ended.then(({ stdout }) => Number(/actually processed: (\d+)/.exec(stdout)?.[1])) };
 }

@@ -61,7 +61,7 @@ test('the sender writes only to the volume of its order, creates no device and r
   const rsync = async (from: Machine, volume: string, args: string): Promise<string> => {
     await from.write('/root/connect.cjs', connector);
     const { code, stderr } = await from.run(`cd /root; identity=$(dirname $(find /var/lib/photoncloud/identity -name key.pem | head -1))
-      rsync --numeric-ids -e "node connect.cjs /v1/copies/${id}/${volume} ${peer?.ip} ${peer?.api_port} $identity" ${args}`);
+      rsync --numeric-ids --stderr=client -e "node connect.cjs /v1/copies/${id}/${volume} ${peer?.ip} ${peer?.api_port} $identity" ${args}`);
     return `${code}: ${stderr}`;
   };
   await source.must('cd /root; echo planted >planted; mkdir links; ln -s /etc links/absolute; ln -s ../.. links/up; mknod disk b 8 0');

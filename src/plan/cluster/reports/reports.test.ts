@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import type { InstanceReport, NodeReport, ServiceInstance } from '#model/generated.ts';
+import type { InstanceReport, NodeReport, OrderReport, ServiceInstance } from '#model/generated.ts';
 import { reportedKeyOf } from '#model/keys.ts';
 import { reasonFields, reasonOf } from '#model/reasons.ts';
 import { timestamp } from '#model/time.ts';
@@ -157,4 +157,23 @@ describe('the report of a node', () => {
       [expected, expected],
     );
   });
+});
+
+test('the report of an order is copied only for its node and step, never after the end of the step, and is deleted with the order', () => {
+  const { cluster } = begin();
+  cluster.addNode('b');
+  const key = cluster.key('volume-order', 'a', 'o');
+  cluster.put('volume-order', { node_id: 'a', order_id: 'o', owner: 'move/x', task: 'send', step: 'copy', volumes: [] }, 'a', 'o');
+  const isCopied = (status: OrderReport['status'], node = 'a'): boolean => {
+    cluster.put('order-report', { node_id: node, order_id: 'o', status }, node, 'o');
+    confirm(cluster, {}, node);
+    return cluster.copyReports().some((action) => action.key === key);
+  };
+  const done = { step: 'copy', state: 'done' } as const;
+  const large = { ...done, padding: 'x'.repeat(20_000) };
+  assert.deepEqual([isCopied(done, 'b'), isCopied({ ...done, step: 'final' }), isCopied(large)], [false, false, false]);
+  assert.deepEqual([isCopied({ ...done, state: 'running' }), isCopied(done), isCopied({ ...done, state: 'failed' })], [true, true, false]);
+  cluster.delete(key);
+  cluster.copyReports();
+  assert.equal(cluster.store.has(cluster.key('order-report', 'a', 'o')), false);
 });

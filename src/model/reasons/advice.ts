@@ -128,7 +128,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   moving: (_, { volume }) => `nothing: it continues by itself. To cancel it: photoncloud-ctl volume move ${volume} --cancel`,
   move_queued: 'nothing: it continues by itself',
   move_refused: 'see what keeps the data on its node',
-  move_failed: (about, details) => `fix that; the data is still where it was. Then ${moveAgain(about, details)}`,
+  move_failed: (about, details) => `the data is still where it was. Remove the cause, then ${moveAgain(about, details)}`,
   move_cancelled: moveAgain,
   move_done: 'nothing',
   held_for_restore: (_, { revision, service }) =>

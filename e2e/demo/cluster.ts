@@ -1,4 +1,4 @@
-// The demo on three nodes, as in production: three etcd members, Docker and Caddy, including the loss of a node.
+// The demo on three nodes, as in production: three etcd members, Docker and Caddy, including the loss of a node. It begins with drain.ts.
 // Guarantees: exits 0 only if all checks pass, and leaves nothing running. On a terminal, the cluster keeps running until Ctrl-C.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,6 +11,7 @@ import { readRecord } from '#e2e/harness/records.ts';
 import { processesNaming, waitFor } from '#e2e/harness/scratch.ts';
 import { type EtcdMembers, securedEndpoints, startMembers } from '#e2e/hosts/etcd-members.ts';
 import { createNet, type Net } from '#e2e/hosts/net.ts';
+import { drainDatabase } from './drain.ts';
 import {
   allowCalls,
   type Answer,
@@ -167,6 +168,7 @@ async function main(): Promise<number> {
   let cluster: Cluster | undefined;
   let failed: Error | undefined;
   try {
+    await drainDatabase();
     heading('Start Docker, and build the demo images');
     docker = await ensureDocker();
     await ensureImages(docker);

@@ -10,7 +10,7 @@ import { People } from './pages/people.tsx';
 import { Secrets } from './pages/secrets.tsx';
 import { Service } from './pages/service/index.tsx';
 import { Stack } from './pages/stack.tsx';
-import { Volumes } from './pages/volumes.tsx';
+import { Volumes } from './pages/volumes/index.tsx';
 
 export interface PageRoute {
   /** A pattern of wouter; the page reads its parts with `useParams`. */

@@ -1,20 +1,22 @@
-// The volumes of all nodes, with their sizes and services.
+// The volumes of all nodes, with their sizes, services, moves and backups.
 import { Link } from 'wouter';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Empty, Loaded, Page } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { ctl, printable, Status } from '#dashboard/ui/text.tsx';
+import { ctl, printable, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { Amount, units } from '#dashboard/ui/usage.tsx';
-import { ServiceLinks } from './subjects.tsx';
+import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
+import { Backups } from './backups.tsx';
+import { Moves, StartMove } from './moves.tsx';
 
 type Volume = ResultOf<'listVolumes'>[number];
 
 export function Volumes() {
-  const volumes = useOperation('listVolumes', {}, { watch: ['volume', 'service'], everyMs: 15_000 });
+  const volumes = useOperation('listVolumes', {}, { watch: ['volume', 'service', 'move', 'backup'], everyMs: 15_000 });
   return (
-    <Page title="Volumes" summary="Data stays on its node, also after its service is deleted">
+    <Page title="Volumes" summary="Data moves with its service, and stays after the service is deleted">
       <Loaded query={volumes}>
         {(found) => (
           <Table
@@ -33,20 +35,26 @@ export function Volumes() {
               { title: 'Node', cell: ({ node_id: node }) => <Link href={`/nodes/${node}`}>{node}</Link> },
               { title: 'Services', kind: 'detail', cell: ({ services }) => <ServiceLinks names={services} /> },
               { title: 'Size', kind: 'number', cell: ({ size_bytes: size }) => <Amount of="memory_bytes" value={size} /> },
-              {
-                title: 'Actions',
-                kind: 'actions',
-                cell: (one) => one.is_own && !one.in_use && one.services.length === 0 && <Delete {...one} />,
-              },
+              { title: 'Backup', kind: 'detail', cell: ({ backup_at: at }) => <Time at={at} /> },
+              { title: 'Verified backup', kind: 'detail', cell: ({ verified_backup_at: at }) => <Time at={at} /> },
+              { title: 'Actions', kind: 'actions', cell: actionOf },
             ]}
           />
         )}
       </Loaded>
+      <Moves />
+      <Backups />
     </Page>
   );
 }
 
-function stateOf({ in_use: isUsed }: Volume) {
+function actionOf(one: Volume) {
+  if (one.is_own && !one.in_use && one.services.length === 0) return <Delete {...one} />;
+  return one.is_own && one.data_of[0] !== undefined && <StartMove name={one.data_of[0]} from={one.node_id} />;
+}
+
+function stateOf({ in_use: isUsed, mark }: Volume) {
+  if (mark) return <Status tone={mark === 'outdated' ? 'idle' : 'busy'}>{wordsOf(mark)}</Status>;
   return <Status tone={isUsed ? 'good' : 'idle'}>{isUsed ? 'In use' : 'Unused'}</Status>;
 }
 

@@ -1,0 +1,80 @@
+// The dashboard shows and starts moves, backups and restores of real data.
+import assert from 'node:assert/strict';
+import { after, afterEach, before, test } from 'node:test';
+import type { Page } from 'playwright-core';
+import { type Browser, checkAccessible, startBrowser, updateScreenshot } from '#e2e/harness/browser.ts';
+import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { readyInstances } from '#e2e/scenarios/support.ts';
+import { type InstalledCluster, installCluster } from './cluster.ts';
+import { busyboxImage } from './images.ts';
+
+let cluster: InstalledCluster;
+let browser: Browser;
+let page: Page;
+
+const file = '/var/lib/docker/volumes/notes/_data/note';
+
+const table = (name: string) => page.getByRole('table', { name, exact: true });
+const ctl = (command: string) => cluster.first.must(`photoncloud-ctl ${command}`);
+
+async function act(label: string): Promise<void> {
+  await page.getByRole('button', { name: label, exact: true }).click();
+  await checkAccessible(page);
+  await page.getByRole('dialog').getByRole('button', { name: label, exact: true }).click();
+  await page.getByRole('dialog').waitFor({ state: 'detached' });
+}
+
+before(async () => {
+  cluster = await installCluster({ name: 'dashboard', machines: [{}, {}] });
+  await ctl('node cordon node-2');
+  const run = { image: busyboxImage, init: true, command: ['sleep', '3600'], volumes: [{ source: 'notes', target: '/data' }] };
+  await cluster.admin.apply([{ name: 'notes', run }], `--wait=${patienceMs / 1000}s`);
+  await ctl('node uncordon node-2');
+  await cluster.first.must(`echo first >${file}; head -c 20M /dev/urandom >${file}.large`);
+  browser = await startBrowser({ host: cluster.first.ip, address: cluster.first.ip });
+  page = await browser.open((JSON.parse(await ctl('dashboard -o json')) as { url: string }).url);
+  await page.getByRole('link', { name: 'Volumes' }).click();
+});
+
+afterEach(async (t) => {
+  await cluster?.explainFailure(t);
+  assert.deepEqual(browser.faults.splice(0), []);
+});
+
+after(async () => {
+  await browser?.close();
+  await cluster?.stop();
+});
+
+test('a move shows its progress and can be cancelled; another one leaves an outdated copy, which can be deleted', async () => {
+  await ctl('volume move notes --to node-2 --bandwidth 10K --detach');
+  await page.getByRole('meter', { name: 'Copied of notes' }).waitFor();
+  await act('Cancel move');
+  await table('moves').getByText('Cancelled', { exact: true }).waitFor();
+  await act('Move');
+  await table('moves').getByText('Done', { exact: true }).waitFor();
+  assert.equal((await readyInstances(cluster, 'notes', 1))[0]?.node_id, 'node-2');
+  await table('volumes').getByRole('row').filter({ hasText: 'node-1' }).getByText('Outdated').waitFor();
+  await act('Delete');
+  await table('volumes').getByText('Outdated').waitFor({ state: 'detached' });
+  await cluster.first.must(`test ! -e ${file}`);
+});
+
+test('a backup shows that it is verified, and its restore returns the data', async () => {
+  const node = cluster.machine(2);
+  await page.getByText('No backups yet').waitFor();
+  await node.must('mkdir /srv/backups');
+  await ctl('backup target add disk /srv/backups');
+  await cluster.admin.apply([{ ...(JSON.parse(await ctl('get service notes -o json')) as object), backup: {} }]);
+  await act('Back up');
+  await table('backups').getByText('Verified', { exact: true }).waitFor();
+  await waitFor('both ages', async () => (await table('volumes').locator('time').count()) === 2);
+  await node.must(`echo second >${file}`);
+  await act('Restore');
+  await waitFor('the restore', async () => (await table('moves').getByText('Done', { exact: true }).count()) === 2);
+  assert.equal((await node.must(`cat ${file}`)).trim(), 'first');
+  await checkAccessible(page);
+  await updateScreenshot(page, 'volumes');
+  await page.setViewportSize({ width: 375, height: 740 });
+  assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 375);
+});

@@ -1,0 +1,113 @@
+// The backups of each slot, and the actions that make, verify and restore one.
+import { useState } from 'react';
+import { useOperation } from '#dashboard/api/queries.ts';
+import type { ResultOf } from '#dashboard/api/types.ts';
+import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
+import { Action } from '#dashboard/ui/action.tsx';
+import { Empty, Field, Loaded, Section } from '#dashboard/ui/layout.tsx';
+import { Table } from '#dashboard/ui/table.tsx';
+import { Command, ctl, printable, Sentence, Status, Time } from '#dashboard/ui/text.tsx';
+
+type Backups = ResultOf<'listBackups'>[number];
+
+export function Backups() {
+  const backups = useOperation('listBackups', {}, { watch: ['backup'] });
+  return (
+    <Section title="Backups" note="A backup is verified once it was restored and checked">
+      <Loaded query={backups}>
+        {(found) => (
+          <Table
+            label="backups"
+            rows={found}
+            keyOf={slotOf}
+            textOf={slotOf}
+            empty={
+              <Empty title="No backups yet">
+                <p>Add a target, and the field backup to a service.</p>
+                <Command text={ctl('backup', 'target', 'add', '--help')} />
+              </Empty>
+            }
+            columns={[
+              { title: 'Service', cell: ({ service }) => <ServiceLinks names={[service]} /> },
+              { title: 'Slot', kind: 'detail', cell: ({ slot }) => slot },
+              { title: 'State', cell: (one) => <State {...one} /> },
+              { title: 'Kept', kind: 'number', cell: ({ snapshots }) => snapshots.length },
+              { title: 'Last', cell: ({ backup_at: at }) => <Time at={at} /> },
+              { title: 'Next', kind: 'detail', cell: ({ due_at: at }) => <Time at={at} /> },
+              { title: 'Actions', kind: 'actions', cell: (one) => <Actions {...one} /> },
+            ]}
+          />
+        )}
+      </Loaded>
+    </Section>
+  );
+}
+
+const slotOf = ({ service, slot }: Backups): string => `${service}/${slot}`;
+
+function State({ backup_at: last, problems: [problem], running, verified_backup_at: verified }: Backups) {
+  if (running) return <Status tone="busy">{running.task === 'backup' ? 'Saving' : 'Verifying'}</Status>;
+  if (problem !== undefined)
+    return (
+      <>
+        <Status tone="bad">Problem</Status> <Sentence text={printable(problem)} />
+      </>
+    );
+  if (last === undefined) return <Status tone="idle">None yet</Status>;
+  return last === verified ? <Status tone="good">Verified</Status> : <Status tone="warn">Not verified</Status>;
+}
+
+function Actions(backups: Backups) {
+  const [chosen, setChosen] = useState<string>();
+  const { snapshots, stack } = backups;
+  const [slots, snapshot] = [slotOf(backups), chosen ?? snapshots[0]?.id];
+  const common = (note: string) => ({ stack, changes: [{ subject: `backups of ${slots}`, action: 'update', notes: [note] }] as const });
+  const choice = (
+    <Field label="Backup">
+      <select value={snapshot} onChange={({ target }) => setChosen(target.value)}>
+        {snapshots.map(({ at, id, verified_at: verifiedAt }) => (
+          <option key={id} value={id}>
+            {new Date(at).toLocaleString()} · {id} {verifiedAt && '· verified'}
+          </option>
+        ))}
+      </select>
+    </Field>
+  );
+  return (
+    <span className="row">
+      <Action
+        label="Back up"
+        title={`Back up ${slots}`}
+        operation="runBackup"
+        input={{ slots }}
+        command={ctl('backup', 'run', slots)}
+        {...common('a new backup starts now')}
+      />
+      {snapshot !== undefined && (
+        <>
+          <Action
+            label="Verify"
+            title={`Verify a backup of ${slots}`}
+            operation="runBackup"
+            input={{ slots, task: 'verify', snapshot }}
+            command={ctl('backup', 'verify', slots, snapshot)}
+            {...common('the node restores it to a scratch volume, and checks it')}
+          >
+            {choice}
+          </Action>
+          <Action
+            label="Restore"
+            look="danger"
+            title={`Restore ${slots}`}
+            operation="restoreBackup"
+            input={{ slots, snapshot }}
+            command={ctl('backup', 'restore', slots, snapshot)}
+            {...common('the service stops, and starts on the backup; its present data is kept as another volume')}
+          >
+            {choice}
+          </Action>
+        </>
+      )}
+    </span>
+  );
+}

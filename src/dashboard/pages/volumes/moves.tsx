@@ -1,0 +1,90 @@
+// Moves and restores of the last day, and the actions that start and cancel a move.
+import { useState } from 'react';
+import { useOperation, useRecords } from '#dashboard/api/queries.ts';
+import type { ResultOf } from '#dashboard/api/types.ts';
+import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
+import { Action } from '#dashboard/ui/action.tsx';
+import { Empty, Field, Loaded, Section } from '#dashboard/ui/layout.tsx';
+import { Table } from '#dashboard/ui/table.tsx';
+import { ctl, printable, Sentence, Status, Time, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
+import { Meter } from '#dashboard/ui/usage.tsx';
+
+type Move = ResultOf<'listMoves'>[number];
+
+const tones: Partial<Record<Move['phase'], Tone>> = { done: 'good', failed: 'bad', cancelled: 'idle' };
+
+export function Moves() {
+  const moves = useOperation('listMoves', {}, { watch: ['move', 'volume-order'] });
+  return (
+    <Section title="Moves and restores" note="of the last day">
+      <Loaded query={moves}>
+        {(found) => (
+          <Table
+            label="moves"
+            rows={found}
+            keyOf={({ move_id: id, service }) => `${service}/${id}`}
+            textOf={({ message, service }) => `${service} ${message}`}
+            empty={<Empty title="No data has moved" />}
+            columns={[
+              { title: 'Service', cell: ({ service }) => <ServiceLinks names={[service]} /> },
+              { title: 'State', cell: ({ phase }) => <Status tone={tones[phase] ?? 'busy'}>{wordsOf(phase)}</Status> },
+              { title: 'Details', cell: (one) => <Details {...one} /> },
+              { title: 'Started', kind: 'detail', cell: ({ created_at: at }) => <Time at={at} /> },
+              { title: 'Actions', kind: 'actions', cell: (one) => !one.ended_at && !one.switched_at && <Cancel {...one} /> },
+            ]}
+          />
+        )}
+      </Loaded>
+    </Section>
+  );
+}
+
+function Details({ bytes, copied_bytes: copied, message, service }: Move) {
+  return (
+    <>
+      <Sentence text={printable(message)} />
+      {bytes && copied !== undefined ? <Meter label={`Copied of ${service}`} share={Math.min(1, copied / bytes)} /> : null}
+    </>
+  );
+}
+
+function Cancel({ service, slot }: Move) {
+  const name = `${service}/${slot}`;
+  return (
+    <Action
+      label="Cancel move"
+      title={`Cancel the move of ${name}`}
+      operation="cancelMove"
+      input={{ name }}
+      changes={[{ subject: `move of ${name}`, action: 'update', notes: ['the service keeps its data where it is'] }]}
+      command={ctl('volume', 'move', name, '--cancel')}
+    />
+  );
+}
+
+/** `name`: `SERVICE/SLOT`. */
+export function StartMove({ name, from }: { name: string; from: string }) {
+  const [chosen, setChosen] = useState<string>();
+  const nodes = useRecords('node').data?.flatMap(({ node_id: id, state }) => (id !== from && state === 'active' ? [id] : [])) ?? [];
+  const to = chosen ?? nodes[0];
+  if (to === undefined) return null;
+  const notes = ['the service stops for the last pass', `the copy on ${from} stays, marked as outdated`];
+  return (
+    <Action
+      label="Move"
+      title={`Move the data of ${name}`}
+      operation="moveVolume"
+      input={{ name, to }}
+      changes={[{ subject: `volume/${name}`, action: 'update', differences: [{ path: 'node_id', before: from, after: to }], notes }]}
+      command={ctl('volume', 'move', name, '--to', to)}
+    >
+      <Field label="To node">
+        <select value={to} onChange={({ target }) => setChosen(target.value)}>
+          {nodes.map((id) => (
+            <option key={id}>{id}</option>
+          ))}
+        </select>
+      </Field>
+    </Action>
+  );
+}

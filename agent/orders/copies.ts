@@ -136,6 +136,7 @@ export class Copies {
   }
 
   async #find(name: string) {
+    await this.#options.named?.adopt(name);
     return (await this.#options.named?.list(new Set([name])))?.find((volume) => volume.name === name);
   }
 

@@ -1,4 +1,5 @@
 // What the handler of a task gets and does. handlers.ts has the table of them.
+import type { OrderApp } from '#plan/backups/dumps.ts';
 import type { Grant, VolumeOrder } from '#model/generated.ts';
 import type { OrderImage, OrderStatus } from '#model/orders.ts';
 import type { Unit } from '#platform/ports.ts';
@@ -36,8 +37,8 @@ export interface OrderTools {
   grantOf: (service: string) => Grant | undefined;
   /** The instances that run with a copy, or may. Undefined until a pass has seen the current mark of the copy. */
   usersOf: (source: string) => string[] | undefined;
-  /** The running container of a slot. */
-  unitOf: (slot: { service: string; slot: number }) => Unit | undefined;
+  /** The running container of an order's app. */
+  unitOf: (app: OrderApp) => Unit | undefined;
   /** Pulls an image that the order names, with the cluster's login, and checks it against the node's policy. */
   pullImage: (run: OrderRun, image: OrderImage) => Promise<void>;
 }

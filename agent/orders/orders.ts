@@ -11,6 +11,7 @@ import { instancesUsing } from '#plan/node/local-instances.ts';
 import { markName, type MarkViews } from '#plan/node/marks.ts';
 import type { Clock, Log } from '#platform/ports.ts';
 import type { Mirror } from '#store/mirror.ts';
+import { isSameApp } from '#plan/backups/dumps.ts';
 import type { Part, PassResult } from '#agent/part.ts';
 import { OwnReport, type OwnReportOptions } from '#agent/state/own-report.ts';
 import type { OrderHandlers, OrderTools, Progress } from './handler.ts';
@@ -62,9 +63,9 @@ export class Orders implements Part {
         const parsed = kv && parseEntry(clusterId, kv);
         return parsed?.ok && parsed.kind === 'grant' ? parsed.entry.record : undefined;
       },
-      unitOf: ({ service, slot }) =>
+      unitOf: (app) =>
         this.#pass?.work
-          .filter(({ assignment, origin }) => origin === 'assigned' && assignment.service === service && (assignment.slot ?? 0) === slot)
+          .filter(({ assignment, origin }) => origin === 'assigned' && isSameApp(app, assignment))
           .map(({ unit }) => (unit.known ? unit.value : undefined))
           .find((unit) => unit?.state === 'running'),
       usersOf: (source) => {

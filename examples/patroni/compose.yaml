@@ -91,7 +91,7 @@ services:
     volumes: ["pg3:/data"]
     x-photoncloud: { placement: { constraints: [pg==3] } }
 
-volumes: { etcd1: , etcd2: , etcd3: , pg1: , pg2: , pg3: }
+volumes: { etcd1: {}, etcd2: {}, etcd3: {}, pg1: {}, pg2: {}, pg3: {} }
 
 configs:
   patroni:

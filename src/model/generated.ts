@@ -5039,6 +5039,10 @@ export interface VolumeOrder {
      */
     pool?: string;
     /**
+     * For `restore` of a directory to another machine: it must be empty there, or a marked copy.
+     */
+    must_be_empty?: boolean;
+    /**
      * For `restore` into a new volume: its source in the backup, and in `app`.
      */
     from?: string;

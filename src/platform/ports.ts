@@ -196,6 +196,8 @@ export interface VolumeStore {
 export interface VolumeDirectories extends VolumeStore {
   /** Creates an empty volume, unless it exists. */
   create(name: string, pool?: string): Promise<void>;
+  /** Gives the engine a volume again whose files are still in a pool. */
+  adopt(name: string): Promise<void>;
   /** Undefined if the volume is missing, or is no directory of this machine. Throws `mount_missing`. */
   directoryOf(name: string): Promise<string | undefined>;
 }

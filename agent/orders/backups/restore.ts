@@ -49,6 +49,8 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
   const filled = [];
   for (const volume of volumes) {
     await copies.checkOwn(volume);
+    if (volume.must_be_empty && !marks.get(volume.source) && (await copies.hasData(volume)))
+      throw new PhotonError('conflict', `${volume.source} on ${run.order.node_id} is not empty`, { next: 'Choose another node' });
     await copies.withDirectory(volume, (copy) => checkMovable(volume, copy));
     // A current copy stays if the backup is older than its volume.
     if (!absent.includes(volume) || marks.get(volume.source)) filled.push({ volume, path: pathOf(volume) });

@@ -221,8 +221,8 @@ interface Opened {
   cache: string | undefined;
 }
 
-/** Without these, root can still read and write all files that it sees, and can't leave them. ssh needs setgid for KnownHostsCommand. */
-const capabilities = '-all,+chown,+dac_override,+fowner,+fsetid,+setfcap,+mknod,+setgid';
+/** Without these, root can still read and write all files that it sees, and can't leave them. ssh needs setgid. No mknod: a node can forge a snapshot. */
+const capabilities = '-all,+chown,+dac_override,+fowner,+fsetid,+setfcap,+setgid';
 
 /** Apps may keep data there, which root could read. */
 const localDirectories = ['/opt', '/usr/local'];

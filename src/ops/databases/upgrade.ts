@@ -50,7 +50,9 @@ export async function* upgradeDatabaseServer(
   const runs = [];
   for (const job of [upgrade.dump, upgrade.load])
     runs.push(lastRun(await runsOf(context, job.name)) ?? (await createRun(context, job.name)).run);
-  const failed = (yield* waitFor(context, runRows(context, runs))) ?? (yield* waitFor(context, await serverRows(context, name)));
+  // After an interrupt, the new version may have taken writes for days: only a failed job justifies a return.
+  const failed =
+    (yield* waitFor(context, runRows(context, runs))) ?? (begun ? undefined : yield* waitFor(context, await serverRows(context, name)));
   if (failed !== undefined) {
     // Two servers must never run on the previous volume.
     for (const { run_id: id, service } of runs) await stopRun(context, { run: `${service}/${id}` });
@@ -59,8 +61,13 @@ export async function* upgradeDatabaseServer(
   }
   await change(context, name, (current) => afterUpgrade({ ...upgrade, server: current }, failed !== undefined));
   await deleteJobs(context, server.service);
-  yield* waitFor(context, await serverRows(context, name));
+  const unready = yield* waitFor(context, await serverRows(context, name));
   const [previous = '', next] = (upgrade.dump.run?.volumes ?? []).map(({ source }) => source);
+  if (failed === undefined && unready !== undefined)
+    throw new PhotonError('process_failed', `its data is upgraded to ${image}, but it is not ready`, {
+      where: `service/${name}`,
+      next: `See: photoncloud-ctl why ${name}. The volume ${previous} has the data from before the upgrade`,
+    });
   if (failed === undefined) return { server: name, image, previous_volume: previous };
   throw new PhotonError('process_failed', `could not upgrade to ${image}: ${failed} has failed`, {
     where: `service/${name}`,

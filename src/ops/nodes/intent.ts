@@ -74,8 +74,9 @@ export async function drainNode(
   });
   for (const found of await listKind(context, 'move')) {
     const entry = entryOf(found);
-    const { from, phase } = (entry?.record ?? {}) as Partial<Move>;
-    if (!entry || from !== started.id || (phase !== 'failed' && phase !== 'cancelled')) continue;
+    const { from, phase, restore } = (entry?.record ?? {}) as Partial<Move>;
+    // Without the record of a cancelled restore, `recover` would start it again.
+    if (!entry || restore || from !== started.id || (phase !== 'failed' && phase !== 'cancelled')) continue;
     const write = { key: entry.key, expect: entry.modRevision };
     await commitAudited(context, { writes: [write] }, [changeOf(context, write, JSON.stringify(entry.record))]);
   }

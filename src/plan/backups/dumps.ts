@@ -1,5 +1,6 @@
 // The default dumps and loads for the official images of databases, as scripts for `sh` in a container of the app's image. Pure.
 // Guarantees: a script fails if its dump or load does, and puts no password into an argument. It gets the app's command as its arguments.
+import { sameJson } from '#model/json.ts';
 import type { Assignment, Run, VolumeOrder } from '#model/generated.ts';
 import { normalizePath } from '#model/path.ts';
 import { referenceOf } from '#plan/shared/image.ts';
@@ -197,4 +198,10 @@ export function appOf(from: AppFields & Pick<OrderApp, 'backup'>): OrderApp {
   const { after, before, dump, load } = backup ?? {};
   const commands = backup && { after, before, dump, load };
   return JSON.parse(JSON.stringify({ service, slot, stack, revision, run, image_digest, resources, backup: commands })) as OrderApp;
+}
+
+/** Whether an instance runs what an order names. Another revision of its slot may have a grant, whose access the order must not join. */
+export function isSameApp(app: OrderApp, instance: AppFields): boolean {
+  const { image_digest: digest, run = {}, service, slot = 0 } = instance;
+  return service === app.service && slot === app.slot && digest === app.image_digest && sameJson(run, app.run);
 }

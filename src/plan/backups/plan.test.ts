@@ -9,6 +9,7 @@ import { nothingReserved } from '#plan/access/reserved.ts';
 import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
 import { findProblems } from '#plan/problems/problems.ts';
 import { volumeRows } from '#plan/volumes/rows.ts';
+import { isSameApp } from './dumps.ts';
 import { backupEvents } from './findings.ts';
 import { surplusSnapshots } from './keep.ts';
 import { backupSettingsOf } from './settings.ts';
@@ -278,6 +279,41 @@ test('a command that the grant does not cover reaches no order', () => {
   cluster.run();
   cluster.request('a');
   assert.deepEqual(cluster.orders()[0]?.app?.backup, { before: ['sync'] });
+});
+
+test('a confined revision does not load a backup that a granted one has made', () => {
+  const service = serviceOf('db', { run: { ...run, privileged: true }, backup: { schedule: String(hourS) } });
+  const cluster = new Cluster(service);
+  const { access, spec = '' } = workloadOfService(service, nothingReserved);
+  cluster.put('grant', { service: 'db', access, spec_sha256: spec });
+  cluster.run();
+  cluster.finish();
+  cluster.put('service', {
+    ...service,
+    run: { ...run, volumes: [{ source: 'other', target: '/data' }] },
+    backup: { schedule: String(hourS), dump: ['true'], load: ['evil'] },
+  });
+  for (let round = 0; round < 3; round++) cluster.run(60);
+  const results = cluster.request('a', { task: 'verify' });
+  assert.deepEqual(cluster.tasks(), []);
+  assert.match(results()?.[0]?.problem ?? '', /an earlier revision made the backup/);
+});
+
+test('a service of another stack takes over neither the repository nor the backups of its name', () => {
+  const cluster = new Cluster();
+  cluster.finish();
+  const { repository } = cluster.record();
+  cluster.put('backup', { ...cluster.record(), stack: 'other', repository: 'test/other/db/0' }, 'db', '0');
+  cluster.run();
+  assert.equal(cluster.record().repository, repository);
+  assert.deepEqual(cluster.record().snapshots, []);
+});
+
+test('the hooks of an order join only an instance that runs what the order names', () => {
+  const cluster = new Cluster();
+  const [app, assignment] = [cluster.orders()[0]?.app ?? assert.fail(), cluster.assignments('db')[0] ?? assert.fail()];
+  assert.ok(isSameApp(app, assignment));
+  assert.ok(!isSameApp(app, { ...assignment, run: { ...assignment.run, network: 'host' } }));
 });
 
 test('the record follows the repository, and an order names what keep no longer wants', () => {

@@ -7,6 +7,7 @@ import type { Backup, BackupRequest, BackupTarget, VolumeOrder } from '#model/ge
 import { sameJson } from '#model/json.ts';
 import { explain } from '#model/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
+import { hostAccessOf } from '#plan/access/host-access.ts';
 import { planAction, type PlanContext, remove } from '#plan/cluster/context.ts';
 import type { Schedule } from '#plan/cluster/state/snapshot.ts';
 import { backupBeforeUpdate } from '#plan/cluster/services/requested-revision.ts';
@@ -127,7 +128,8 @@ function plannedRecord(context: PlanContext, { service, settings, volume }: Subj
   const { nowMs, tables } = context.snapshot;
   const ids = { service: service.name, slot: volume.slot, ...(service.stack !== undefined && { stack: service.stack }) };
   const first = { repository: tables.meta ? repositoryPathOf(tables.meta.record, ids) : '', created_at: timestamp(nowMs), snapshots: [] };
-  const { stack: _stack, ...kept } = before ? withoutPlans(before) : { ...first, stack: undefined };
+  // Another stack may have had a service of this name.
+  const kept = before && before.stack === service.stack ? withoutPlans(before) : first;
   const record: Backup = { ...kept, ...ids, node_id: volume.node_id, sources: sourcesOf(volume, service) };
   const [newest] = record.snapshots;
   const verified = record.snapshots
@@ -184,7 +186,12 @@ function startOf(
     return { problem: `there is no backup target${name === undefined ? '' : ` ${name}`}; add it with photoncloud-ctl backup target add` };
   }
   const approach = approachOf(context, subject, asked.task);
-  return 'problem' in approach ? approach : { ...approach, target, snapshot };
+  if ('problem' in approach) return approach;
+  // The load of a dump reads it. If a granted revision wrote it, a deployer must not replace that revision with a confined one to read it.
+  const hadGrant = context.snapshot.tables.grants.has(record.service) && hostAccessOf(approach.app.run).length === 0;
+  if (snapshot && hadGrant && snapshot.revision !== approach.revision)
+    return { problem: `an earlier revision made the backup ${snapshot.id}, perhaps with a grant that this one does not use` };
+  return { ...approach, target, snapshot };
 }
 
 function planStart(

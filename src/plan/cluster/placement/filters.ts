@@ -137,7 +137,7 @@ export const filters = {
     scope: 'instance',
     fits: ({ node }, { claims, disks }) => !claims.lackOn(node, disks),
     lack: ({ claims, disks }, refused) => {
-      const pools = refused.map(({ node }) => claims.lackOn(node, disks)?.pool);
+      const pools = refused.flatMap(({ node }) => claims.lackOn(node, disks)?.pool ?? []);
       return `have room in the pool ${[...new Set(pools)].sort().join(' or ')}`;
     },
     explain: ({ node, view }, { claims, disks }) => {

@@ -77,6 +77,12 @@ export function requestRestore(context: PlanContext, request: RestoreRequest, ot
   const parts = partsOf(tables, request, leaves ? group.records.map(({ record }) => record) : []);
   if ('problem' in parts) return parts;
   const sources = parts.flatMap((part) => part.sources);
+  const path = trigger === 'recover' ? sources.find((source) => source.startsWith('/')) : undefined;
+  if (path !== undefined)
+    return {
+      problem: `${path} belongs to the machine`,
+      advice: `restore it yourself: ${restoreCommand(slotName(request))} --machine-is-off`,
+    };
   const volumes = as === undefined ? sources : sources.map((source) => newNameOf(as, source, sources));
   const obstacle = as === undefined ? (leaves && home ? obstacleOf(tables, group, true) : undefined) : takenName(tables, volumes);
   const to = obstacle ?? (preferred === from && from !== undefined ? from : chooseNode(context, { ...group, volumes }, preferred, others));

@@ -135,6 +135,19 @@ test('a source that is lost without a confirmation fails the restore, and one th
   assert.deepEqual([phases(cluster), cluster.placesOf(), cluster.orders()], [['failed', 'cancelled'], ['n0'], []]);
 });
 
+test('a restore to another node fails if the backup lacks a volume that the source still has', () => {
+  const cluster = new RestoringCluster([withData('db', {}, ['data', 'uploads'])]);
+  cluster.ends = () => undefined;
+  cluster.restore({ to: 'n1' });
+  cluster.settle();
+  const order = cluster.orders()[0] ?? assert.fail();
+  const status = { step: 'prepare', state: 'done', problem: 'the backup 4bba301e does not have uploads' } as const;
+  cluster.put('volume-order', { ...order, status }, order.node_id, order.order_id);
+  cluster.ends = () => 'done';
+  cluster.settle();
+  assert.deepEqual([phases(cluster), cluster.homeOf()], [['failed'], 'n0']);
+});
+
 test('recover waits for the stop, the drain and the stop timeout, and then restores the backup that it has checked', () => {
   const cluster = lost([withData('db', { ...recovering, drain_s: 20 })], { afterS: 80 });
   assert.match(blocked(cluster), /may not have stopped yet/);

@@ -67,6 +67,10 @@ function whyFailed({ context, move, others }: Step, restore: Restore, group: Gro
   const target = context.nodes.get(move.to);
   if (move.stopped_at === undefined ? target.health === 'failed' : isAbsent(target)) return `node ${target.id} ${whyNotPlaceable(target)}`;
   if (restore.as !== undefined) return undefined;
+  // On another node the app would start beside an empty volume. Only an operator accepts that, for a machine that is off.
+  const needsAll = move.from !== undefined && move.from !== move.to && (move.trigger === 'recover' || !restore.is_source_off);
+  const lack = orders.map(({ record }) => statusOfStep(record)).find((status) => status?.state === 'done' && status.problem)?.problem;
+  if (needsAll && lack !== undefined) return `${lack}, whose data is on node ${move.from}`;
   const rival = others.find((other) => group.slots.some((slot) => concerns(other, slot)));
   if (rival) return `the move ${rival.move_id} of the same data is under way`;
   for (const part of restore.parts) {
@@ -111,6 +115,7 @@ function orderOf({ context, move }: Step, { as, at, revision }: Restore, part: R
   const volumes = sources.map((source) => ({
     service: service.name,
     ...(as === undefined ? { source } : { source: newNameOf(as, source, sources), from: source }),
+    ...(as === undefined && source.startsWith('/') && move.from !== move.to && { must_be_empty: true }),
     ...(disks?.[source]?.pool !== undefined && { pool: disks[source].pool }),
   }));
   const run = resolveRun(withVersionsOf(known.spec.run, service.run));

@@ -99,7 +99,7 @@ test('a person that logs in all the time is refused until time has passed, and o
   const credentials = new Credentials(context);
   const logIn = (user: string) => credentials.create({ type: 'session', user, roles: ofShop, sources: [] });
   for (let count = 0; count < 200; count++) await logIn('eve');
-  await assert.rejects(logIn('eve'), /too often/);
+  await assert.rejects(logIn('eve'), { code: 'too_many_requests' });
   await logIn('anna');
   await context.clock.advance(10_000);
   await logIn('eve');

@@ -29,7 +29,7 @@ let registry: string;
 before(async () => {
   engine = await ensureDocker();
   await ensureImages(engine);
-  ({ cluster } = await startScene(engine, { name: 'follow', nodes: 1, firstHost: 5, caddy: false }));
+  ({ cluster } = await startScene(engine, { name: 'follow', nodes: 1, firstHost: 4, caddy: false }));
   registry = await startRegistry(cluster.scratch, 'registry');
   const access = [`loopback:${registry.split(':')[1]}`];
   await apply(cluster, ...['web', 'api', 'db'].map((service) => ({ kind: 'Grant', service, access, later_revisions: true })));

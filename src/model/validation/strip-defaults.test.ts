@@ -28,3 +28,7 @@ test('values that differ from their default stay, at any depth', () => {
   const expected = { ...other, routes: [{ host: 'a.example' }] };
   assert.deepEqual(withoutDefaults('service', other), expected);
 });
+
+test('an empty backup, and an empty dump in it, are changes', () => {
+  for (const backup of [{}, { dump: [] }]) assert.deepEqual(withoutDefaults('service', { ...service, backup }), { ...service, backup });
+});

@@ -4,6 +4,9 @@ import { canonicalJson } from '#model/digest.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { resolveSchema, type Schema, schemaOf } from './schema.ts';
 
+/** Empty is not absent in these: `backup: {}` turns backups on, and its `dump: []` turns the default dump off. */
+const literalFields: ReadonlySet<string> = new Set(['backup']);
+
 /** The record without optional fields that have their default value or are an empty list or object. */
 export function withoutDefaults(kind: Kind, record: AnyRecord): unknown {
   return strip(schemaOf(kind), record);
@@ -16,8 +19,9 @@ function strip(given: Schema, value: unknown): unknown {
   const kept: [string, unknown][] = [];
   for (const [name, part] of Object.entries(value)) {
     const known = schema.properties && Object.hasOwn(schema.properties, name) ? schema.properties[name] : undefined;
-    const bare = strip(known ?? {}, part);
-    if (known && schema.required?.includes(name) !== true && isDefault(resolveSchema(known), bare)) continue;
+    const isLiteral = literalFields.has(name);
+    const bare = isLiteral ? part : strip(known ?? {}, part);
+    if (known && !isLiteral && schema.required?.includes(name) !== true && isDefault(resolveSchema(known), bare)) continue;
     kept.push([name, bare]);
   }
   return Object.fromEntries(kept);

@@ -9,7 +9,7 @@ const host = 'shop.example';
 const paceMs = 25;
 
 test('with one node down, the others renew their certificates without a failed handshake', async (t) => {
-  const front = await startFront('https-renewal', 196, 120);
+  const front = await startFront({ name: 'https-renewal', firstHost: 176 }, 120);
   const { acme, cluster, passedOn } = front;
   t.after(() => cluster.stop());
   assert.equal((await front.deploy('web', { routes: [{ host }] })).code, 0);

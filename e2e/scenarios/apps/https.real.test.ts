@@ -22,7 +22,7 @@ import { writePrivateKey } from '#pki/x509/keys.ts';
 let front: Front;
 
 before(async () => {
-  front = await startFront('https', 191);
+  front = await startFront({ name: 'https', firstHost: 191 });
 });
 
 after(() => front?.cluster.stop());

@@ -23,9 +23,18 @@ export interface Front {
 }
 
 /** The balancer has the address `127.0.0.{firstHost - 1}`. It answers 503 for `blocked.example` and `localhost`. */
-export async function startFront(name: string, firstHost: number, lifetimeS?: number): Promise<Front> {
+export async function startFront({ name, firstHost }: { name: string; firstHost: number }, lifetimeS?: number): Promise<Front> {
   const cluster = await startCluster({ name, nodes: 3, firstHost, https: true });
-  const address = `127.0.0.${firstHost - 1}`;
+  try {
+    return await addFront(cluster, `127.0.0.${firstHost - 1}`, lifetimeS);
+  } catch (thrown) {
+    // A running cluster would keep the test's process from ending and printing the error.
+    await cluster.stop();
+    throw thrown;
+  }
+}
+
+async function addFront(cluster: Cluster, address: string, lifetimeS: number | undefined): Promise<Front> {
   const acme = await startAcme(cluster.scratch, address, lifetimeS);
   const passedOn = new Set<string>();
   const balancer = createServer(({ headers, url = '' }, response) => {
@@ -42,7 +51,8 @@ export async function startFront(name: string, firstHost: number, lifetimeS?: nu
   cluster.scratch.onClose(() => balancer.close().closeAllConnections());
   await apply(cluster, ...nodesOf(cluster, (node) => ({ ...node, roles: ['worker', 'ingress'] })));
   const meta = { ...(await readRecord(cluster, 'meta')), acme: { directory: acme.directory, roots_pem: acme.ownRoot } };
-  assert.equal((await cluster.ctl(['put', 'cluster', '-f', '-'], JSON.stringify(meta))).code, 0);
+  const put = await cluster.ctl(['put', 'cluster', '-f', '-'], JSON.stringify(meta));
+  assert.equal(put.code, 0, put.stderr);
   await nodesActive(cluster);
   return {
     cluster,

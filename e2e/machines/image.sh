@@ -6,6 +6,7 @@ export PATH="$PATH:/usr/sbin:/sbin"
 
 packages=systemd,systemd-sysv,dbus,docker.io,nftables,iptables,iproute2,openssh-server,caddy,curl,ca-certificates,procps,rsync,busybox-static,sudo
 packages+=,restic,mergerfs,attr,acl,sqlite3,openssh-sftp-server
+packages+=,podman,netavark,aardvark-dns,crun,catatonit,wireguard-go,wireguard-tools,iputils-ping,avahi-daemon,avahi-utils
 recipe=(--variant=minbase "--include=$packages" bookworm)
 
 cache=/var/cache/photoncloud-machines
@@ -29,6 +30,8 @@ build() {
   fi
   # The downloaded packages stay: a machine without a network can remove one, and install it again with apt.
   rm -f "$cache"/partial/etc/ssh/ssh_host_* "$cache"/partial/var/lib/dbus/machine-id
+  # The tests that need these start them.
+  find "$cache/partial/etc/systemd/system" -type l \( -name '*avahi*' -o -name '*Avahi*' -o -name 'podman*' -o -name 'netavark*' \) -delete
   sync -f "$cache/partial"
   mv "$cache/partial" "$image"
 }

@@ -42,6 +42,8 @@ export interface InstallOptions {
   machines?: readonly [MachineSetup, ...MachineSetup[]];
   /** More flags for the store, such as `--quota 128MiB`. */
   storeFlags?: string;
+  /** The package to install; by default that of this checkout. */
+  deb?: string;
 }
 
 /** A person with a certificate, and an account on the first machine. */
@@ -75,8 +77,8 @@ export interface InstalledCluster extends Stored, Site {
 const agentFile = '/etc/photoncloud/node-agent.toml';
 
 /** Installs the package, `node` and `busyboxImage` on a new machine. */
-export async function installPrograms(machine: Machine): Promise<void> {
-  await installPackage(machine);
+export async function installPrograms(machine: Machine, deb?: string): Promise<void> {
+  await installPackage(machine, deb);
   await machine.must('ln /usr/lib/photoncloud/node /usr/local/bin/node');
   await addBusyboxImage(machine);
 }
@@ -89,13 +91,13 @@ export async function startAgent(machine: Machine): Promise<void> {
 }
 
 /** Boots the machines, installs the cluster, and waits until all nodes are active. Every machine has `busyboxImage`. */
-export async function installCluster({ name, machines: setups = [{}], storeFlags }: InstallOptions): Promise<InstalledCluster> {
+export async function installCluster({ name, machines: setups = [{}], storeFlags, deb }: InstallOptions): Promise<InstalledCluster> {
   const hostnames = setups.map((setup, at) => setup.name ?? `node-${at + 1}`);
   const site = await bootMachines(name, hostnames);
   const machine = (number: number): Machine => site.machines[number - 1] ?? assert.fail(`the cluster has no machine ${number}`);
   const first = machine(1);
   try {
-    await onAll(site.machines, installPrograms);
+    await onAll(site.machines, (one) => installPrograms(one, deb));
     const [own, ...others] = setups;
     // `install` keeps these settings.
     if (storeFlags !== undefined)

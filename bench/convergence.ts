@@ -1,7 +1,7 @@
-// Time from `apply` until all instances are ready: PhotonCloud, Docker Swarm's `service create`, and the same number of parallel create and
-// start calls to Docker, followed by the same readiness probe. All run on one engine, one after the other, in changing order.
-// Swarm's tasks use Docker's default bridge. On any other one, Docker 20.10 starts a DNS server for each container, which takes a third of a
-// start's processor time (20 starts, four at a time: 0.9 s each instead of 0.6 s).
+// Time from `apply` until all instances are ready: PhotonCloud, Docker Swarm's `service create`, a job of Nomad, and the same number of
+// parallel create and start calls to Docker, followed by the same readiness probe. All run on one engine, in turn, in changing order.
+// The tasks of Swarm and Nomad use Docker's default bridge. On any other one, Docker 20.10 starts a DNS server for each container, which
+// takes a third of a start's processor time (20 starts, four at a time: 0.9 s each instead of 0.6 s).
 import { get } from 'node:http';
 import { join } from 'node:path';
 import Docker from 'dockerode';
@@ -11,6 +11,7 @@ import { benchImage, ensureImages } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
+import { type Nomad, nomadName, runJob, withNomad } from './nomad.ts';
 import { type Figure, median } from './report.ts';
 import { type Seen, type Timeline, timelineOf, timelineText } from './timeline.ts';
 
@@ -22,7 +23,7 @@ const memoryBytes = 67_108_864;
 
 const sizes = [1, 10, 50];
 
-/** Measures all three for each size. Returns two figures per size. `isTraced`: prints where PhotonCloud's time goes. */
+/** Measures all four for each size. Returns three figures per size. `isTraced`: prints where PhotonCloud's time goes. */
 export async function convergence(isTraced = false): Promise<Figure[]> {
   // Swarm mode refuses an engine with live restore.
   const engine = await startPrivateDocker({ liveRestore: false });
@@ -33,13 +34,15 @@ export async function convergence(isTraced = false): Promise<Figure[]> {
     const cluster = await startCluster({ name: 'bench', nodes: 3, docker: withoutProxy(engine), caddy: false });
     try {
       await addNodes(cluster);
-      const figures: Figure[] = [];
-      for (const size of sizes) {
-        const timeline: Timeline = new Map();
-        figures.push(...(await compare(cluster, docker, size, timeline)));
-        if (isTraced) process.stderr.write(`\n${size} replicas\n${timelineText(timeline)}\n`);
-      }
-      return figures;
+      return await withNomad(engine.socketPath, async (nomad) => {
+        const figures: Figure[] = [];
+        for (const size of sizes) {
+          const timeline: Timeline = new Map();
+          figures.push(...(await compare({ cluster, docker, nomad }, size, timeline)));
+          if (isTraced) process.stderr.write(`\n${size} replicas\n${timelineText(timeline)}\n`);
+        }
+        return figures;
+      });
     } finally {
       await cluster.stop();
     }
@@ -48,18 +51,23 @@ export async function convergence(isTraced = false): Promise<Figure[]> {
   }
 }
 
-async function compare(cluster: Cluster, docker: Docker, size: number, timeline: Timeline): Promise<Figure[]> {
+interface Rivals {
+  cluster: Cluster;
+  docker: Docker;
+  nomad: Nomad | undefined;
+}
+
+async function compare({ cluster, docker, nomad }: Rivals, size: number, timeline: Timeline): Promise<Figure[]> {
   const systems = {
     photoncloud: () => ours(cluster, size, timeline),
     swarm: () => swarm(docker, size),
     raw: () => raw(docker, size),
+    nomad: async () => (nomad ? nomadJob(nomad, docker, size) : NaN),
   };
-  const seconds: Record<keyof typeof systems, number[]> = { photoncloud: [], swarm: [], raw: [] };
+  const seconds: Record<keyof typeof systems, number[]> = { photoncloud: [], swarm: [], raw: [], nomad: [] };
   for (let round = 0; round < rounds; round++) {
-    const order = (Object.keys(systems) as (keyof typeof systems)[]).toSorted(
-      (a, b) => ((a.length + round) % 3) - ((b.length + round) % 3),
-    );
-    for (const system of order) {
+    const names = Object.keys(systems) as (keyof typeof systems)[];
+    for (const system of [...names.slice(round % names.length), ...names.slice(0, round % names.length)]) {
       const taken = await systems[system]();
       seconds[system].push(taken);
       process.stderr.write(`convergence ${size} round ${round + 1} ${system} ${taken.toFixed(2)} s\n`);
@@ -70,6 +78,7 @@ async function compare(cluster: Cluster, docker: Docker, size: number, timeline:
   return [
     { name, value, unit: 's', peer: 'raw docker', peerValue: median(seconds.raw), compared: 'ratio', target: { at_most: 1.15 } },
     { name, value, unit: 's', peer: 'docker swarm', peerValue: median(seconds.swarm), compared: 'ratio', target: { at_most: 1 } },
+    { name, value, unit: 's', peer: nomadName(nomad), peerValue: median(seconds.nomad), compared: 'ratio' },
   ];
 }
 
@@ -165,12 +174,26 @@ async function swarm(docker: Docker, size: number): Promise<number> {
   await waitFor('swarm to converge', async () => (await running(docker, 'swarm')) >= size, 300_000);
   const taken = (performance.now() - begin) / 1000;
   await docker.getService(service.id).remove();
-  await waitFor(
-    'swarm to clean up',
-    async () => (await docker.listContainers({ all: true, filters: { label: [`${label}=swarm`] } })).length === 0,
-    300_000,
-  );
+  await cleanedUp(docker, 'swarm');
   return taken;
+}
+
+/** Seconds until all containers of the job run. They have no readiness probe either. */
+async function nomadJob(nomad: Nomad, docker: Docker, size: number): Promise<number> {
+  const begin = performance.now();
+  await runJob(nomad, 'bench', size, { image: benchImage, labels: [{ [label]: 'nomad' }] });
+  await waitFor('Nomad to converge', async () => (await running(docker, 'nomad')) >= size, longestMs);
+  const taken = (performance.now() - begin) / 1000;
+  await nomad.ask('DELETE', 'job/bench?purge=true');
+  await cleanedUp(docker, 'nomad');
+  // Each allocation keeps a process for its logs until it is collected.
+  await nomad.ask('PUT', 'client/gc');
+  return taken;
+}
+
+async function cleanedUp(docker: Docker, value: string): Promise<void> {
+  const filters = { label: [`${label}=${value}`] };
+  await waitFor(`${value} to clean up`, async () => (await docker.listContainers({ all: true, filters })).length === 0, longestMs);
 }
 
 async function running(docker: Docker, value: string): Promise<number> {

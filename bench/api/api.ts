@@ -1,4 +1,5 @@
 // Measures the API for people, with a real etcd. This thread is the controller; its clients and an agent run in another process.
+import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
@@ -10,7 +11,7 @@ import { keyOf } from '#model/keys.ts';
 import { createAuthorities } from '#pki/ca/authority.ts';
 import { collectAll } from '#platform/idle-gc.ts';
 import type { Step } from './clients.ts';
-import { withNomad } from './nomad.ts';
+import { type Nomad, nomadName, runJob, withNomad } from '#bench/nomad.ts';
 
 const services = 1000;
 const rounds = 9;
@@ -37,21 +38,31 @@ async function putServices({ store }: RunningApi): Promise<void> {
 
 /** Both take turns, so that other work on the machine delays them alike. */
 function lists(ask: Ask): Promise<Figure[]> {
-  return withNomad(services, async (listJobs) => {
+  return withNomad(undefined, async (server) => {
+    if (server) for (let at = 0; at < services; at++) await runJob(server, `app-${at}`, 1, { image: 'example/app:1' });
     const figures: Figure[] = [];
     for (const step of ['listRecords', 'listServices'] as const) {
       const [own, nomad, blocks]: [number[], number[], number[]] = [[], [], []];
       while (own.length < rounds) {
         blocks.push(await longestBlock(async () => void own.push(await ask(step))));
-        nomad.push((await listJobs?.()) ?? NaN);
+        nomad.push(server ? await listJobs(server) : NaN);
       }
       const name = `${step}, ${services} services`;
-      const peer = listJobs ? 'Nomad' : 'Nomad: not in the PATH';
+      const peer = nomadName(server);
       figures.push({ name, value: median(own), unit: 'ms', peer, peerValue: median(nomad), compared: 'ratio' });
       figures.push(blockFigure(name, median(blocks), limitMs));
     }
     return figures;
   });
+}
+
+/** Returns its time in ms. */
+async function listJobs(server: Nomad): Promise<number> {
+  const start = performance.now();
+  const text = await server.ask('GET', 'jobs');
+  const tookMs = performance.now() - start;
+  assert.equal((JSON.parse(text) as unknown[]).length, services);
+  return tookMs;
 }
 
 /** Without garbage, which would hide a growth: V8 lets it reach several times the size of the rest. */

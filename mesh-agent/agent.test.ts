@@ -162,7 +162,7 @@ describe('discovery', () => {
     assert.ok(a);
     await mesh.policy('open', '*', 'creditservice', 'disabled', false);
     await mesh.start();
-    const { drainOpenMs } = defaultLimits;
+    const { drainLateMs, drainOpenMs } = defaultLimits;
     const place = async (draining: boolean): Promise<void> => {
       await mesh.place({ name: 'creditservice', instances: [{ id: 'credit-0', app: a.port, mesh: a.mesh, draining }] });
       await mesh.agent.reload();
@@ -173,11 +173,14 @@ describe('discovery', () => {
     const other = { ...caller, agent: new Agent({ keepAlive: true }) };
     mesh.onClose(() => other.agent.destroy());
     assert.equal((await post(other)).status, 200);
+    const delayed = { ...caller, agent: new Agent({ keepAlive: true }) };
+    mesh.onClose(() => delayed.agent.destroy());
+    assert.equal((await post(delayed)).status, 200);
 
     await place(true);
     const drainedAt = clock.monotonic();
     const seen = () => mesh.agent.connections('creditservice', 'credit-0') as { inbound: number; accepting: boolean };
-    assert.partialDeepStrictEqual(seen(), { inbound: 2, accepting: true }, 'no connection was closed while in use');
+    assert.partialDeepStrictEqual(seen(), { inbound: 3, accepting: true }, 'no connection was closed while in use');
     const last = await post(caller);
     assert.deepEqual([last.status, last.reused, last.connection], [200, true, 'close'], 'the response closes the connection');
     for (let round = 1; round <= 3; round++) {
@@ -188,6 +191,10 @@ describe('discovery', () => {
     assert.equal(seen().accepting, true);
     await clock.advance(1);
     assert.equal(seen().accepting, false);
+    await clock.advance(drainLateMs - 1);
+    const late = await post(delayed);
+    assert.deepEqual([late.status, late.reused, late.connection], [200, true, 'close'], 'a request that the network has delayed');
+    await clock.advance(1);
     await waitFor('idle connections to be closed', () => seen().inbound === 0);
     await assert.rejects(post(caller), { code: 'ECONNREFUSED' });
 

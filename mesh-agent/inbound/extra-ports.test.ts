@@ -158,6 +158,7 @@ test('an instance accepts calls only while all its ports are open, and a drain c
   await clock.advance(defaultLimits.drainOpenMs);
   const ports = [main.mesh, ...main.extra.map((one) => one.mesh)];
   for (const port of ports) assert.match(await talk('127.0.0.1', port), /ECONNREFUSED/);
+  await clock.advance(defaultLimits.drainLateMs);
   await waitFor('idle connections to close', () => mesh.agent.connections('back', 'back-0')?.inbound === 0);
   assert.equal(mesh.agent.connections('back', 'back-0')?.accepting, false);
 });

@@ -1,11 +1,11 @@
 // The drain of a mesh port, and its states:
 //
-//   none ─begin→ quiet ─noteCall→ called ─timer→ quiet ─timer→ over
+//   none ─begin→ quiet ─noteCall→ called ─timer→ quiet ─timer→ late ─timer→ over
 //   any state ─cancel→ none
 //
 // Guarantees: a draining instance first keeps its connections, as a caller may be sending on an apparently idle one, and callers close
-// idle ones themselves. Once no caller has connected for `drainOpenMs`, it stops listening and closes idle connections: over HTTP at once,
-// over tcp one after another (drain.ts). It stops listening earlier if every caller has confirmed that it has left.
+// idle ones themselves. Once no caller has connected for `drainOpenMs`, it stops listening and closes idle connections: over HTTP/1 after
+// `drainLateMs`, over tcp one after another (drain.ts). It stops listening earlier if every caller has confirmed that it has left.
 import { contain } from '#platform/exceptions.ts';
 import type { Timer } from '#platform/ports.ts';
 import { drained } from '#mesh-agent/io/listen.ts';
@@ -23,12 +23,15 @@ type DrainState =
   | { is: 'quiet'; timer: Timer }
   /** A caller that still connects does not know of the drain, as its store is unreachable. A refusal would leave it without an instance. */
   | { is: 'called'; timer: Timer }
-  /** The port has stopped listening. */
+  /** The port has stopped listening, but a request may be on its way on an idle connection. */
+  | { is: 'late'; timer: Timer }
   | { is: 'over' };
 
 /** Represents all callers that cannot confirm: those without mTLS, those of a previous process, and those beyond `mostCallers`. */
 const unknownCaller = '';
 const mostCallers = 4096;
+/** Callers should learn that their connections are closed before the app stops. */
+const beforeStopMs = 1000;
 
 /** One service on one machine. */
 function callerOf({ spiffeId, tcp }: Connection): string | undefined {
@@ -120,8 +123,18 @@ export class PortDrain {
     const { clock, hasOther, hasStore, limits } = this.#context;
     const stop = (): void => void this.#stopAccepting();
     // Without the store no caller learns of the drain: a refusal sends it to another instance, before the app stops.
-    const check = (): void => (this.#state.is === 'called' && (hasStore() || !hasOther()) ? this.#waitForQuiet() : stop());
+    const check = (): void => (this.#state.is === 'called' && (hasStore() || !hasOther()) ? this.#waitForQuiet() : this.#waitForLate());
     this.#state = { is: 'quiet', timer: clock.after(limits.drainOpenMs, contain('drain', { destroy: stop }, check)) };
+  }
+
+  #waitForLate(): void {
+    const { clock, instance, limits } = this.#context;
+    const stop = (): void => void this.#stopAccepting();
+    const waitMs = Math.min(limits.drainLateMs, (instance().drainUntil ?? Infinity) - beforeStopMs - clock.now());
+    if (waitMs <= 0) return stop();
+    this.#state = { is: 'late', timer: clock.after(waitMs, contain('drain', { destroy: stop }, stop)) };
+    void this.#port.stopAccepting();
+    this.#http.leaveOutdated(0);
   }
 
   #stopAccepting(): Promise<void> {

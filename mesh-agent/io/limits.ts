@@ -28,6 +28,8 @@ export interface Limits {
   discoveryMs: number;
   /** A draining instance accepts connections until none has arrived for this long: then its callers know of the drain. */
   drainOpenMs: number;
+  /** After that, idle HTTP/1 connections stay for this long: TCP takes seconds to repeat a request that was lost several times. */
+  drainLateMs: number;
   /** During a drain, a `tcp` connection without traffic for this long counts as idle. */
   drainIdleMs: number;
   /** How long connections may continue after a stop. */
@@ -67,6 +69,7 @@ export const defaultLimits: Limits = {
   lostMs: 60_000,
   discoveryMs: 3000,
   drainOpenMs: 2000,
+  drainLateMs: 8000,
   drainIdleMs: 2000,
   drainMs: 15_000,
   maxInbound: 6144,

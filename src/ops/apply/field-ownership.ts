@@ -175,11 +175,14 @@ export function completed(kind: Kind, fields: Fields, nowMs: number): Fields {
   return { ...madeUp[kind]?.(nowMs, fields), ...fields };
 }
 
-/** The operator's fields of a record: a concurrent change to them is a conflict. */
-export function operatorPart(kind: Kind, record: AnyRecord, facts: WriteFacts): Fields {
+/**
+ * The operator's fields of a record: a concurrent change to them is a conflict. With a `document`, those that it would replace: the
+ * controller may fill in others, such as a node's `arch`.
+ */
+export function operatorPart(kind: Kind, record: AnyRecord, facts: WriteFacts, document?: AnyRecord): Fields {
   const fields = Object.entries(record as unknown as Fields).filter(([name]) => {
     const owner = ownerOf(kind, name, facts);
-    return owner === 'operator' || owner === 'kept';
+    return owner === 'operator' || (owner === 'kept' && (!document || name in document));
   });
   return Object.fromEntries(fields);
 }

@@ -162,6 +162,20 @@ test('a heartbeat between read and write is no conflict; a change by another ope
   assert.deepEqual(await stored(context, nodeKey), { ...node, roles: [], labels: { zone: 'b' } });
 });
 
+test("a node's first report between read and write is a conflict only for a field that the document has", async () => {
+  for (const [stated, code] of [
+    [{}, 0],
+    [{ arch: 'arm64' }, 4],
+  ] as const) {
+    const context = opContext();
+    await putAs(context, nodeKey, node);
+    const changes = await plan(context, [{ kind: 'Node', ...node, roles: [], ...stated }]);
+    await putAs(context, nodeKey, { ...node, arch: 'amd64' });
+    assert.equal(exitCodeOf(await writeChanges(context, changes)), code);
+    assert.deepEqual(await stored(context, nodeKey), { ...node, arch: 'amd64', ...(code === 0 && { roles: [] }) });
+  }
+});
+
 test('a record that was created, deleted or broken meanwhile is a conflict, and blocks no other record', async () => {
   const context = opContext();
   await putAs(context, serviceKey, service);

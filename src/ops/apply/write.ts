@@ -248,10 +248,10 @@ function settle(context: OpContext, change: Change, outcome: Outcome, round: num
   const decided = decide(context, manifest, kv, facts, whole);
   if (decided.verdict === 'unchanged') return decided;
   if (change.readAt === 0) return conflict(`was created meanwhile: ${describeDifferences(decided.differences)}`);
-  const before = change.base ? operatorPart(manifest.kind, change.base, facts) : {};
+  const before = change.base ? operatorPart(manifest.kind, change.base, facts, manifest.record) : {};
   const meanwhile = whole
     ? differences(change.base, current.entry.record)
-    : differences(before, operatorPart(manifest.kind, current.entry.record, facts));
+    : differences(before, operatorPart(manifest.kind, current.entry.record, facts, manifest.record));
   if (meanwhile.length > 0)
     return conflict(`was changed meanwhile (mod_revision ${change.readAt} → ${kv.modRevision}): ${describeDifferences(meanwhile)}`);
   if (round >= maxRounds) return conflict(`was changed by other clients during all ${maxRounds + 1} attempts to write it`);

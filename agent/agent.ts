@@ -172,6 +172,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     outputs,
     named.actions,
     named.orders,
+    named.reboots,
     metrics,
     // After `actions`, so that no action waits for the engines' warnings or for the disk.
     named.reports,

@@ -97,6 +97,8 @@ export const schema: ConfigSchema = {
       debug: flag,
       exec: flag,
       volumes: flag,
+      // Without a default, which controllers of 1.0.0 would report as an unknown field of each node.
+      reboot: { type: 'boolean' },
     }),
     pools: {
       type: 'object',

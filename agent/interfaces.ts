@@ -82,6 +82,8 @@ export interface AgentInterfaces {
   /** Starts the sidecar and a managed Caddy. */
   processes: ProcessStarter;
   prober: Prober;
+  /** Reboots the machine, or rejects with the reason. Absent if the agent has no machine of its own. */
+  reboot?: () => Promise<void>;
   /** Absent if no controller is configured. */
   signer?: Signer;
   /** The same. Never rejects. */

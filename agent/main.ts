@@ -16,7 +16,7 @@ import { version } from '#platform/version.ts';
 import type { Log } from '#platform/ports.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
 import type { VolumeReport } from '#api/protocol.ts';
-import { askBackupKeys, askLogin, createSigner, reportPush, reportVolume, type SignerOptions } from '#api/signer-client.ts';
+import { askAddresses, askBackupKeys, askLogin, createSigner, reportPush, reportVolume, type SignerOptions } from '#api/signer-client.ts';
 import { known } from '#ops/doctor/known.ts';
 import { createAgent } from './agent.ts';
 import { caddyAdminAddress, createCaddyAdmin } from './caddy/caddy.ts';
@@ -36,6 +36,7 @@ import { hasJoined, readCredentials } from './identity/node-certificate.ts';
 import { PushedImages } from './images/pushed-images.ts';
 import { joinCluster } from './join/join.ts';
 import type { AgentInterfaces, MachineFacts } from './interfaces.ts';
+import { rebootMachine } from './machine/reboots.ts';
 import { openHandlers } from './orders/handlers.ts';
 import { openPolicy } from './policy.ts';
 import { createPacketFilter } from './packet-filter/nft.ts';
@@ -123,6 +124,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     openHandlers: (tools) => openHandlers(forOrders, tools),
     processes: starter,
     prober: createProber(),
+    reboot: rebootMachine,
     ...(asking && { signer: createSigner(asking), controllers }),
     ...(asking && { askLogin: (request) => askLogin(asking, request) }),
     ...(process.getuid?.() === 0 && { prepareCaddyUser: () => prepareCaddyUser(config, log) }),
@@ -181,6 +183,7 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
     sidecarOf: (service: string) => createSidecarAdmin(adminSocket(config, pathsOf(config.data_dir), service)),
     volumes,
     images: pushed,
+    addressesOf: (peers: readonly string[]) => askAddresses(asking, { peers }),
     debug: openDebug(parts),
   };
   const serving = { clock: systemClock, clusterId: asking.clusterId, credentials, listen: config.agent_api.listen, log, store };

@@ -14,6 +14,7 @@ import { Revocations } from './identity/revocations.ts';
 import { TrustBundle } from './identity/trust-bundle.ts';
 import { ImageCleaner } from './images/image-cleaner.ts';
 import type { AgentInterfaces } from './interfaces.ts';
+import { Reboots } from './machine/reboots.ts';
 import type { AgentMetrics } from './metrics.ts';
 import { Marks } from './orders/marks.ts';
 import { Orders } from './orders/orders.ts';
@@ -78,13 +79,14 @@ export function createNamedParts(wiring: Wiring) {
   const observer = new Observer({ ...common, onLate: () => mark('late') });
   const revocations = new Revocations({ ...common, onChange: () => mark('revoked') });
   const saved = createSavedState(wiring, context.identity, revocations);
+  const reboots = new Reboots({ ...common, onRefused: () => mark('report') });
   const reports: NodeReports = new NodeReports({
     context,
     observer,
     events,
     storeEndpoints: common.storeEndpoints,
     session: () => session.current,
-    conditions: () => saved.conditions(),
+    conditions: () => [...saved.conditions(), ...reboots.conditions()],
     onDue: () => mark('report'),
   });
   const session = new NodeSession({
@@ -121,6 +123,7 @@ export function createNamedParts(wiring: Wiring) {
     listening,
     orders,
     probes,
+    reboots,
     records,
     reports,
     revocations,

@@ -10,7 +10,9 @@ import {
   parseGonePath,
   parseHistoryPath,
   parseLogsPath,
+  parseNetworkPath,
   parseVolumesPath,
+  systemPath,
   usagePath,
   volumesPath,
 } from '#api/agent-protocol.ts';
@@ -22,11 +24,12 @@ import type { ClientCertificate } from '#model/generated.ts';
 import { answerArchive, type ArchiveSink } from './archives.ts';
 import { answerImages, type ImageSource } from './images.ts';
 import { answerGone, answerLogs, type LogSource } from './logs.ts';
+import { answerPaths, answerSystem, type MachineSource } from './machine.ts';
 import type { Tunnels } from './tunnels.ts';
 import { answerCalls, answerUsage, type UsageSource } from './usage.ts';
 import { answerDeletion, answerVolumes, type VolumeSource } from './volumes.ts';
 
-export interface RouteOptions extends ArchiveSink, ImageSource, UsageSource, VolumeSource {
+export interface RouteOptions extends ArchiveSink, ImageSource, MachineSource, UsageSource, VolumeSource {
   logs: LogSource;
   debug: DebugSessions;
 }
@@ -71,6 +74,8 @@ export async function createRoutes(options: RouteOptions, tunnels: Tunnels, admi
   route('GET', usagePath, exactly(usagePath), (client, _path, _, response) => answerUsage(options, client, response));
   route('GET', `${usagePath}/:service`, parseHistoryPath, (client, name, _, response) => answerUsage(options, client, response, name));
   route('GET', `${usagePath}/:service/calls`, parseCallsPath, (client, name, _, response) => answerCalls(options, client, response, name));
+  route('GET', systemPath, exactly(systemPath), (client, _path, _, response) => answerSystem(options, client, response));
+  route('GET', '/v1/network', parseNetworkPath, (client, peers, _, response) => answerPaths(options, client, peers, response));
   route('GET', volumesPath, exactly(volumesPath), (client, _path, _, response) => answerVolumes(options, client, response));
   route('GET', `${volumesPath}/:name/:sha256`, parseArchivePath, (...given) => answerArchive(options, ...given));
   route('DELETE', `${volumesPath}/:name`, volumeIn, (client, name, _, response) => answerDeletion(options, client, name, response));

@@ -16,14 +16,14 @@ export interface UsageSource {
 /** With `service`, sends its history instead. */
 export function answerUsage(source: UsageSource, client: ClientCertificate, response: ServerResponse, service?: string): Promise<void> {
   const { usage } = source;
-  return answer(source, client, response, async () => [
+  return answerLines(source, client, response, async () => [
     service === undefined ? await usage.load() : { history: await usage.history(service) },
   ]);
 }
 
 /** Sends the recent calls of each instance of a service. An instance whose sidecar does not answer is left out. */
 export function answerCalls(source: UsageSource, client: ClientCertificate, response: ServerResponse, service: string): Promise<void> {
-  return answer(source, client, response, async () => {
+  return answerLines(source, client, response, async () => {
     const sidecar = source.sidecarOf(service);
     const { instances = [] } = (await sidecar.services())?.find((one) => one.service === service) ?? {};
     const counts = await Promise.all(instances.map((id) => sidecar.countedCalls(service, id)));
@@ -31,15 +31,16 @@ export function answerCalls(source: UsageSource, client: ClientCertificate, resp
   });
 }
 
-async function answer(
-  { policy }: UsageSource,
+/** Sends each result as a line of JSON, if the person may read the node's usage. */
+export async function answerLines(
+  { policy }: Pick<UsageSource, 'policy'>,
   client: ClientCertificate,
   response: ServerResponse,
   read: () => Promise<object[]>,
 ): Promise<void> {
   const refusal = functionRefusal('usage', client, policy());
   if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
-  response.writeHead(200, { 'content-type': 'application/json', 'cache-control': 'no-store', connection: 'close' });
+  response.setHeaders(new Headers({ 'content-type': 'application/json', 'cache-control': 'no-store', connection: 'close' }));
   // Proves to the client that the agent answers: a measurement takes seconds.
   response.flushHeaders();
   response.end((await read()).map((line) => `${JSON.stringify(line)}\n`).join(''));

@@ -7,6 +7,7 @@ const refuse = (): Promise<never> => Promise.reject(new Error('not part of this 
 export const noFunctions = {
   logs: { read: () => Promise.resolve(undefined), gone: () => Promise.resolve([]) },
   usage: { load: refuse, history: refuse },
+  addressesOf: () => Promise.resolve([]),
   sidecarOf: (): never => {
     throw new Error('not part of this test');
   },

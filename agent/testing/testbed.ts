@@ -89,6 +89,8 @@ export class Bed {
   /** The policy's answer about an image. */
   admitImage: LocalPolicy['admitImage'] = () => Promise.resolve();
   openHandlers: NonNullable<AgentInterfaces['openHandlers']> = () => ({});
+  /** The boot in which an agent has asked for each reboot. */
+  readonly reboots: string[] = [];
   #controller: { cancel(): void } | undefined;
 
   constructor(seed = 1) {
@@ -178,6 +180,7 @@ export class Bed {
         signer: this.authority.signer(this.host, ports.life, nodeId),
         engineDisk: () => Promise.resolve(this.engineDisk),
         openHandlers: this.openHandlers,
+        reboot: async () => void this.reboots.push(this.host.bootId),
         environment: {},
       },
       config,

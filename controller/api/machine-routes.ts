@@ -24,6 +24,7 @@ import {
   remoteOf,
   Unauthenticated,
 } from './machine-callers.ts';
+import { readAddresses } from './node-addresses.ts';
 import { fromFastify } from './people/errors.ts';
 import * as bodies from './request-body.ts';
 import type { SecretsApi } from './secrets.ts';
@@ -61,7 +62,7 @@ export class MachineRoutes {
   readonly #options: RoutesOptions;
   /** By node: requests with a stolen key could fill the store, and push other acts out of the audit. */
   readonly #asked: FailureLimit;
-  /** By node: requests for secrets, which write nothing. */
+  /** By node: requests for secrets and addresses, which write nothing. */
   readonly #fetched: FailureLimit;
   readonly #certificates = new PQueue({ concurrency: atOnce });
   /** Separate, as anyone may ask to join: nodes must not wait behind them. */
@@ -120,6 +121,7 @@ export class MachineRoutes {
     forNodes(paths.debug, (caller, body) => this.#debugged(caller, body));
     forNodes(paths.pushes, (caller, body) => this.#pushed(caller, body));
     forNodes(paths.volumes, (caller, body) => this.#volumeDeleted(caller, body));
+    forNodes(paths.addresses, (caller, body) => this.#addresses(caller, body));
     forNodes(paths.images, (caller, body) => this.#images(caller, body), { bodyLimit: bodies.imagesBytes });
     forSecrets(paths.instanceSecrets, bodies.readInstanceSecretsRequest, (node, asked) => secrets.ofInstance(node, asked));
     forSecrets(paths.backupKeys, bodies.readBackupKeysRequest, (node, asked) => secrets.ofOrder(node, asked));
@@ -228,6 +230,13 @@ export class MachineRoutes {
     if (!isDone(await this.#options.audit.commit({ writes: [] }, [{ ...act, result: 'done' }])))
       throw new PhotonError('conflict', 'the audit has changed');
     return { status: 204 };
+  }
+
+  async #addresses({ nodeId }: NodeCaller, body: unknown): Promise<Answer> {
+    const { clusterId, store } = this.#options;
+    const { peers } = bodies.readAddressesRequest(body);
+    if (this.#fetched.fail(nodeId) === 'limited') return limited;
+    return { status: 200, body: { addresses: await readAddresses(store, clusterId, peers) } };
   }
 
   #images({ nodeId }: NodeCaller, body: unknown): Answer {

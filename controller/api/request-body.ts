@@ -4,6 +4,7 @@ import { isIp } from '#model/address.ts';
 import { PhotonError } from '#model/errors.ts';
 import { maxCsrBytes } from '#pki/x509/csr.ts';
 import {
+  type AddressesRequest,
   type BackupKeysRequest,
   type CertificateRequest,
   type DebugReport,
@@ -18,6 +19,7 @@ import {
   type SecretsRequest,
   type VolumeReport,
 } from '#api/protocol.ts';
+import { arePeers } from '#api/agent-protocol.ts';
 import { isObject } from '#model/json.ts';
 import { largestSecretBytes } from '#model/secrets.ts';
 import type { KeyRequest } from '#plan/secrets/master-keys.ts';
@@ -84,6 +86,10 @@ const pushFields: Record<keyof PushReport, Check> = { user: text(256), image: te
 
 export function readPushReport(body: unknown): PushReport {
   return check(body, pushFields, Object.keys(pushFields)) as unknown as PushReport;
+}
+
+export function readAddressesRequest(body: unknown): AddressesRequest {
+  return check(body, { peers: arePeers }, ['peers']) as unknown as AddressesRequest;
 }
 
 export function readInstanceSecretsRequest(body: unknown): InstanceSecretsRequest {

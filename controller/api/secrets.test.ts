@@ -42,7 +42,7 @@ let dir: string;
 let caDirectory: CaDirectory;
 let api: Api;
 const space = { isOn: true, isFull: false, isAlmostFull: false, version: '3.5.0', peerUrls: [] };
-const inspector = { state: () => Promise.resolve(space), people: () => Promise.resolve([]) };
+const inspector = { state: () => Promise.resolve(space), people: () => Promise.resolve([]), voters: () => Promise.resolve([]) };
 
 const put = (key: string, record: unknown) => store.transact([], [{ type: 'put', key, value: JSON.stringify(record) }]);
 

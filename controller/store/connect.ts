@@ -44,6 +44,10 @@ export function openOwnStore(cluster: ClusterSection, { authorities, directory, 
     }),
     endpoints,
     users: new EtcdUserSync({ access, clock: systemClock, log }),
-    inspector: { state: async () => ({ isOn: await access.isOn(), ...(await access.members()) }), people: (user) => access.people(user) },
+    inspector: {
+      state: async () => ({ isOn: await access.isOn(), ...(await access.members()) }),
+      people: (user) => access.people(user),
+      voters: () => access.voters(),
+    },
   };
 }

@@ -228,10 +228,15 @@ export class Machine {
 
   /** Lets systemd stop all units and turn the machine off. It waits 90 s for a container that ignores SIGTERM. */
   async shutDown(): Promise<void> {
-    const { ended } = this.#running;
+    const off = this.untilOff();
     await this.run('systemctl poweroff');
-    await ended;
+    await off;
     await this.cutPower();
+  }
+
+  /** Resolves when the current boot ends. Also after `systemctl reboot`, the machine stays off until `boot`. */
+  async untilOff(): Promise<void> {
+    await this.#running.ended;
   }
 
   /** A clean shutdown, then a boot. */

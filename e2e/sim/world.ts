@@ -41,6 +41,8 @@ export class SimulatedNode implements DataNode {
   staysDown = false;
   /** Controllers get no answer from the machine. */
   isIsolated = false;
+  /** Called when its agent reboots the machine. */
+  onReboot = (): void => undefined;
   /** The machine id that the agent reads. Changes when the machine is reinstalled. */
   machineId: string;
   /** Start times of the agent's runs, in monotonic ms. */
@@ -187,6 +189,7 @@ export class World {
         signer: this.authority.signer(host, life, node.id),
         environment: {},
         apiPort: 9102,
+        reboot: async () => node.onReboot(),
         openHandlers: (tools) => this.data.handlers(clock, node.id, tools),
       },
       config,

@@ -158,7 +158,7 @@ type Fields = Record<string, unknown>;
  * The objects in a response, as they arrive. Throws `not_found`, `api_denied` or `policy_refused` if the agent refuses the request, and
  * `api_unreachable` if the response does not come or ends early.
  */
-async function* readLines(request: AgentRequest): AsyncGenerator<Fields[]> {
+export async function* readLines(request: AgentRequest): AsyncGenerator<Fields[]> {
   const { server } = request;
   const where = addressOf(server);
   const { response } = await requestUpgrade(request, {});

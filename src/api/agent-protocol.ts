@@ -9,9 +9,12 @@
 //   DELETE /v1/volumes/{name} → 200, when the volume and its data are deleted
 //   GET /v1/volumes/{name}/{sha256}?bytes=N → a websocket for the files of a new volume: the agent sends ArchiveAnswers, the client a tar file
 //   GET /v1/debug/{service}/{instance_id} → a websocket for a terminal; debug-protocol.ts defines it
+//   GET /v1/system → 200, OsFacts as JSON (src/plan/doctor/os.ts)
+//   GET /v1/network?peers=A,B → 200, PathFacts as JSON on each line (src/plan/doctor/pairs.ts); peers as in AddressesRequest
 // A controller answers the same requests with /v1/nodes/{node_id} instead of /v1, and passes them on, websockets too.
 // An error is {code, message}: 401 for an unknown certificate, 403 if its role or the node's policy does not allow the request, 404 if the
 // node has no output of the instance, or no such volume, 409 if a container uses the volume, 429 over a limit, 503 if the store does not answer.
+import { mostPeers } from '#plan/doctor/pairs.ts';
 
 /** One line of an app's output. */
 export interface LogLine {
@@ -73,6 +76,24 @@ export function callsPath(service: string): string {
 /** The service; undefined for any other URL. */
 export function parseCallsPath(text: string): string | undefined {
   return /^\/v1\/usage\/([a-z0-9-]{1,63})\/calls$/.exec(text)?.[1];
+}
+
+export const systemPath = '/v1/system';
+
+export function networkPath(peers: readonly string[]): string {
+  return `/v1/network?peers=${peers.join()}`;
+}
+
+export function arePeers(peers: unknown): peers is string[] {
+  const isPeer = (one: unknown): boolean =>
+    typeof one === 'string' && /^[a-z0-9][a-z0-9.-]{0,62}(\/[a-z0-9-]{1,63}\/[a-z0-9-]{1,100})?$/.test(one);
+  return Array.isArray(peers) && peers.length <= mostPeers && peers.every(isPeer);
+}
+
+/** The peers; undefined for any other URL. */
+export function parseNetworkPath(url: string): string[] | undefined {
+  const peers = /^\/v1\/network\?peers=(.+)$/.exec(url)?.[1]?.split(',');
+  return arePeers(peers) ? peers : undefined;
 }
 
 export const volumesPath = '/v1/volumes';
@@ -152,7 +173,7 @@ export function relayPath(nodeId: string, path: string): string {
 /** The node, and the path to request from its agent; undefined if controllers do not relay this path. */
 export function parseRelayPath(url: string): { nodeId: string; path: string } | undefined {
   const [, nodeId, rest] =
-    /^\/v1\/nodes\/([a-z0-9.-]{1,63})\/((?:logs|debug|tunnel|usage|volumes|images)(?:[/?][\x21-\x7e]*)?)$/.exec(url) ?? [];
+    /^\/v1\/nodes\/([a-z0-9.-]{1,63})\/((?:logs|debug|tunnel|usage|volumes|images|system|network)(?:[/?][\x21-\x7e]*)?)$/.exec(url) ?? [];
   return nodeId === undefined ? undefined : { nodeId, path: `/v1/${rest}` };
 }
 

@@ -4,6 +4,8 @@ import type { WebSocket } from 'ws';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { ServiceInstance } from '#model/generated.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
+import { type OsFacts, parseOsFacts } from '#plan/doctor/os.ts';
+import { type PathFacts, parsePathFacts } from '#plan/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/usage/calls.ts';
 import type { History } from '#plan/usage/history.ts';
 import type { NodeLoad } from '#plan/usage/usage.ts';
@@ -16,6 +18,7 @@ import {
   readGone,
   readHistory,
   readItems,
+  readLines,
   readUsage,
   readVolumes,
 } from './agent-client.ts';
@@ -29,7 +32,9 @@ import {
   type LogItem,
   type LogQuery,
   logsPath,
+  networkPath,
   relayPath,
+  systemPath,
   usagePath,
   volumePath,
   volumesPath,
@@ -115,6 +120,21 @@ export class ClusterAgents {
     const ask = (request: AgentRequest) => readCalls({ ...request, answerMs: usageAnswerMs });
     // A hostile node could send lines without end.
     for await (const one of this.#ask(nodeId, callsPath(service), signal, ask)) if (found.push(one) >= 1000) break;
+    return found;
+  }
+
+  async system(nodeId: string, signal: AbortSignal): Promise<OsFacts> {
+    for await (const lines of this.#ask(nodeId, systemPath, signal, readLines)) {
+      const facts = lines[0] && parseOsFacts(lines[0]);
+      if (facts) return facts;
+    }
+    throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid answer`);
+  }
+
+  async tryPaths(nodeId: string, peers: readonly string[], signal: AbortSignal): Promise<PathFacts[]> {
+    const found: PathFacts[] = [];
+    for await (const lines of this.#ask(nodeId, networkPath(peers), signal, readLines))
+      if (found.push(...lines.flatMap((line) => parsePathFacts(line) ?? [])) > peers.length) break;
     return found;
   }
 

@@ -9,6 +9,7 @@
 //   POST /v1/images         ImagesRequest; with a node's certificate → 200 ImagesAnswer
 //   POST /v1/volumes        VolumeReport; with a node's certificate → 204, when it is in the audit
 //   POST /v1/pushes         PushReport; with a node's certificate → 204, when it is in the audit
+//   POST /v1/addresses      AddressesRequest; with a node's certificate → 200 {addresses: NodeAddress[]}
 //   POST /v1/instance-secrets  InstanceSecretsRequest; with a node's certificate → 200 InstanceSecretsAnswer
 //   POST /v1/registry-login LoginRequest; with a node's certificate → 200 ClusterLogin
 //   POST /v1/route-secrets  RouteSecretRequest; with a node's certificate → 200 RouteSecretAnswer
@@ -31,6 +32,7 @@ export const paths = {
   images: '/v1/images',
   volumes: '/v1/volumes',
   pushes: '/v1/pushes',
+  addresses: '/v1/addresses',
   instanceSecrets: '/v1/instance-secrets',
   login: '/v1/registry-login',
   routeSecrets: '/v1/route-secrets',
@@ -159,6 +161,17 @@ export interface BackupKeysRequest {
 /** `secrets`: those of the order's app. */
 export interface BackupKeysAnswer extends InstanceSecretsAnswer {
   keys: TargetKeys & { password: string };
+}
+
+/** Each peer is `NODE`, or `NODE/SERVICE/INSTANCE` for the mesh port of an instance there too. */
+export interface AddressesRequest {
+  peers: readonly string[];
+}
+
+export interface NodeAddress {
+  node_id: string;
+  ip: string;
+  ports: number[];
 }
 
 /** The node gets a login only for the registry of this instance's image. */

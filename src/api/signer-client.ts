@@ -11,6 +11,7 @@ import { readCsr } from '#pki/x509/csr.ts';
 import { askForRoots } from './find-root.ts';
 import { publicKeyInfo } from '#pki/x509/keys.ts';
 import {
+  type AddressesRequest,
   type BackupKeysAnswer,
   type BackupKeysRequest,
   type CertificateRequest,
@@ -20,6 +21,7 @@ import {
   type ImagesRequest,
   type InstanceSecretsAnswer,
   type InstanceSecretsRequest,
+  type NodeAddress,
   type LoginRequest,
   paths,
   secretMessageBytes,
@@ -128,6 +130,14 @@ export function reportVolume(options: SignerOptions, report: VolumeReport): Prom
 /** Resolves when the push of an image is in the audit. */
 export function reportPush(options: SignerOptions, report: PushReport): Promise<void> {
   return ask(options, paths.pushes, report, checkAccepted);
+}
+
+/** The addresses of other nodes. */
+export function askAddresses(options: SignerOptions, request: AddressesRequest): Promise<NodeAddress[]> {
+  return ask(options, paths.addresses, request, (api, answer) => {
+    if (answer.status !== 200) throw refusalOf(api, answer);
+    return answer.fields['addresses'] as NodeAddress[];
+  });
 }
 
 /** Never rejects: a public image needs no controller. */

@@ -18,5 +18,6 @@ export function storeInspector(clusterId: string, connection: StoreOptions): Sto
   return {
     state: () => withAccess(async (access) => ({ isOn: await access.isOn(), ...(await access.members()) })),
     people: (user) => withAccess((access) => access.people(user)),
+    voters: () => withAccess((access) => access.voters()),
   };
 }

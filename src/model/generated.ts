@@ -3535,6 +3535,10 @@ export interface NodePolicy {
    * Whether people may delete volumes, and send files for new ones, through the agent.
    */
   volumes?: boolean;
+  /**
+   * Whether operators may reboot the machine through the agent.
+   */
+  reboot?: boolean;
 }
 /**
  * The node's Caddy; absent if it has no table of routes.
@@ -3641,6 +3645,36 @@ export interface Node {
    */
   leave_data?: boolean;
   move_options?: MoveOptions1;
+  /**
+   * The state of `node reboot`. A change of `intent` cancels it.
+   */
+  reboot?: {
+    /**
+     * The boot that ends, as the node's liveness names it. The agent reboots no other one.
+     */
+    boot_id: string;
+    /**
+     * The agent reboots in the phase `ordered`. The controller sets `returned` when the node has another boot.
+     */
+    phase: 'draining' | 'ordered' | 'returned';
+    /**
+     * The previous `intent`, which the controller restores then.
+     */
+    intent: 'active' | 'cordoned' | 'draining';
+    /**
+     * RFC 3339 date and time with zone.
+     */
+    requested_at: string;
+    /**
+     * For each service that ran on the node: its ready instances in the cluster. The next machine waits for as many.
+     */
+    ready?: {
+      /**
+       * Number of instances.
+       */
+      [k: string]: number;
+    };
+  };
   /**
    * An IPv4 or IPv6 address, without port or zone.
    */
@@ -3807,6 +3841,10 @@ export interface NodePolicy1 {
    * Whether people may delete volumes, and send files for new ones, through the agent.
    */
   volumes?: boolean;
+  /**
+   * Whether operators may reboot the machine through the agent.
+   */
+  reboot?: boolean;
 }
 /**
  * The OpenID Connect provider at which people log in: key `oidc`.
@@ -5605,4 +5643,8 @@ export interface NodePolicy2 {
    * Whether people may delete volumes, and send files for new ones, through the agent.
    */
   volumes?: boolean;
+  /**
+   * Whether operators may reboot the machine through the agent.
+   */
+  reboot?: boolean;
 }

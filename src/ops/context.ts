@@ -4,6 +4,7 @@ import type { Service } from '#model/generated.ts';
 import type { Person } from '#plan/access/person.ts';
 import type { StorePerson } from '#plan/access/user-changes.ts';
 import type { StoreAccessFacts } from '#plan/doctor/facts.ts';
+import type { Voter } from '#plan/reboot/impact.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 
 /** Reads what only etcd's own API knows. Each call throws the `store_*` errors. */
@@ -12,6 +13,7 @@ export interface StoreInspector {
   state(): Promise<StoreAccessFacts>;
   /** The people with access; only `user` if that person may not list the others. */
   people(user: string): Promise<StorePerson[]>;
+  voters(): Promise<Voter[]>;
 }
 
 /** What operations need besides the store if the person has a role for stacks. */

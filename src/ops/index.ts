@@ -89,6 +89,7 @@ export { verifyCertificate } from './certificates/verify.ts';
 export { deleteNode, leaveNode } from './nodes/delete.ts';
 export { cordonNode, drainNode, resumeNode, uncordonNode, waitDrained } from './nodes/intent.ts';
 export { cancelRebalance, previewRebalance, startRebalance, waitRebalanced } from './nodes/rebalance.ts';
+export { previewReboot, rebootNodes } from './nodes/reboot.ts';
 export { labelNode } from './nodes/labels.ts';
 export { createToken, revokeToken } from './nodes/tokens.ts';
 export { approveMachine, listPendingMachines, rejectMachine } from './nodes/waiting-machines.ts';

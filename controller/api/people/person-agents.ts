@@ -10,7 +10,9 @@ import {
   parseGonePath,
   parseHistoryPath,
   parseLogsPath,
+  parseNetworkPath,
   parseVolumesPath,
+  systemPath,
   usagePath,
 } from '#api/agent-protocol.ts';
 import type { ClientIdentity } from '#api/clients/register.ts';
@@ -37,6 +39,7 @@ type Asker = Pick<Caller, 'person' | 'signal'>;
 /** Undefined if agents have no such path. `isFiltered`: the caller filters lists. */
 function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
   if (path === usagePath) return { function: 'usage', isFiltered };
+  if (path === systemPath || parseNetworkPath(path)) return { function: 'usage' };
   const measured = parseHistoryPath(path) ?? parseCallsPath(path);
   if (measured !== undefined) return { function: 'usage', service: measured };
   const archive = parseArchivePath(path);
@@ -97,6 +100,8 @@ export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
     },
     history: (...given) => agents.history(...given),
     calls: (...given) => agents.calls(...given),
+    system: (...given) => agents.system(...given),
+    tryPaths: (...given) => agents.tryPaths(...given),
     logs: (...given) => agents.logs(...given),
     deleteVolume: (...given) => agents.deleteVolume(...given),
     keepImage: (...given) => agents.keepImage(...given),

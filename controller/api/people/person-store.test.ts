@@ -407,7 +407,7 @@ test('an almost full store refuses what a deployer adds, but no deletion and no 
   const owners = new OwnerCache({ ...root, log: silentLog });
   t.after(() => owners.close());
   const state = { isOn: true, isFull: false, isAlmostFull: true, version: '3.5.0', peerUrls: [] };
-  const inspector = { state: () => Promise.resolve(state), people: () => Promise.resolve([]) };
+  const inspector = { state: () => Promise.resolve(state), people: () => Promise.resolve([]), voters: () => Promise.resolve([]) };
   const as = (role: PersonRole) => ({
     ...root,
     ...storeAccessOf({ ...root, owners, inspector, acts: limitOfActs(root.clock) }, { name: 'eve', roles: [{ role }] }),

@@ -126,6 +126,22 @@ const readLogs: Resume<'readLogs'> = (input, { clock }) => {
   };
 };
 
+/** Its timeout holds for each machine, so here it counts from the loss of the controller. */
+const rebootNodes: Resume<'rebootNodes'> = (input, { clock }) => {
+  let lostMs: number | undefined;
+  return {
+    interrupted: () => ({ outcome: 'interrupted' }),
+    again: () => {
+      const isLate = clock.monotonic() - (lostMs ??= clock.monotonic()) >= input.timeoutMs;
+      return Promise.resolve(isLate ? { result: { outcome: 'timed_out' } } : { input });
+    },
+    pass: (event) => {
+      lostMs = undefined;
+      return event;
+    },
+  };
+};
+
 /** The controller deletes the job. */
 const runOnce = () => ({ interrupted: () => undefined });
 
@@ -134,6 +150,7 @@ export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [neve
   followEvents,
   followJobOutput,
   readLogs,
+  rebootNodes,
   runOnce,
   restoreRevision: () => ({ interrupted: () => ({ outcome: 'interrupted' }) }),
   watchUsage: endless,

@@ -8,6 +8,7 @@ import { Table } from '#dashboard/ui/table.tsx';
 import { Command, ctl, Sentence, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { Amount, Meter, unknown } from '#dashboard/ui/usage.tsx';
 import { RebalanceProgress, StartRebalance } from './rebalance.tsx';
+import { RebootNode, SystemState } from './reboot.tsx';
 import { Events, InstanceStatus, NodeStatus } from './subjects.tsx';
 
 type NodeRecord = RecordOf<'node'>;
@@ -77,7 +78,14 @@ function NodePage({ id }: { id: string }) {
       title={id}
       parents={[{ label: 'Nodes', href: '/nodes' }]}
       status={node && <NodeStatus node={node} />}
-      actions={node && <NodeActions node={node} />}
+      actions={
+        node && (
+          <>
+            <NodeActions node={node} />
+            <RebootNode node={id} />
+          </>
+        )
+      }
     >
       <Loaded query={records}>{() => (node ? <NodeDetails node={node} /> : <Empty title={`There is no valid node ${id}`} />)}</Loaded>
     </Page>
@@ -126,6 +134,7 @@ function NodeDetails({ node }: { node: NodeRecord }) {
           </small>
         </Notice>
       ))}
+      <SystemState node={node} />
       <div className="card padded">
         <Facts
           facts={{

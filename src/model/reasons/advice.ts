@@ -365,6 +365,16 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   calls_blocked: (_, { pool }) => `let the firewall accept connections from containers. With ufw: ufw allow from ${pool}`,
   no_way_out: (_, { pool }) =>
     `let the firewall forward and masquerade packets from ${pool}, and check that net.ipv4.ip_forward is 1 and that the agent runs`,
+  pair_blocked: "let the firewalls pass TCP between the nodes, to the agent's API and to port_range, and check that the agent runs there",
+  mtu_small: (_, { path }) => `nothing while ICMP passes; otherwise set the MTU of the interfaces to ${path}`,
+  packets_dropped: (_, { path }) =>
+    `large calls and moves hang there: set the MTU of the interfaces to ${path}, or let the path pass larger packets or report them by ICMP`,
+  reboot_pending: 'photoncloud-ctl node reboot --all --if-required',
+  reboot_draining: ({ node }) => `if node reboot has ended, run it again. To cancel the reboot: ${uncordonCommand(node)}`,
+  reboot_ordered: ({ node }) =>
+    `if the machine does not return, check its console and journalctl -u photoncloud-agent. To cancel the reboot: ${uncordonCommand(node)}`,
+  reboot_routes: ({ node }) => `nothing if it has just booted; otherwise see its other conditions: photoncloud-ctl why node/${node}`,
+  reboot_refused: 'fix the cause, or drain the node and reboot it by hand',
   share_crowded: ({ node }) =>
     `if the machine is compromised: photoncloud-ctl node delete ${node} --force. To free the history now: photoncloud-ctl store compact. For larger shares, raise --quota of the store`,
   store_open: 'photoncloud-ctl store secure',

@@ -95,6 +95,23 @@ export const diagnosisReasons = {
   app_unreachable: row({ pool: 'text' }, () => 'this machine did not reach the port of a container'),
   dns_blocked: row({ pool: 'text' }, () => "a container got no answer from the sidecar's DNS server"),
   calls_blocked: row({ pool: 'text' }, () => 'a container resolved a name, but did not reach the sidecar at its address'),
+  pair_blocked: row(
+    { from: 'text', to: 'text', ports: 'texts' },
+    ({ from, to, ports }) => `${from} could not connect to ${to}: ${ports.join(', ')}`,
+  ),
+  mtu_small: row(
+    { nodes: 'texts', path: 'number', interface: 'number' },
+    ({ nodes, path, interface: own }) => `the path between ${nodes.join(' and ')} has an MTU of ${path}, but the interface has ${own}`,
+  ),
+  packets_dropped: row(
+    { nodes: 'texts', path: 'number', interface: 'number' },
+    ({ nodes, path, interface: own }) =>
+      `the path between ${nodes.join(' and ')} silently drops packets above ${path} bytes, but the interface has an MTU of ${own}`,
+  ),
+  reboot_pending: row(
+    { node: 'text', runs: 'text', causes: 'texts' },
+    ({ node, runs, causes }) => `${node} runs ${runs}, and needs a reboot: ${causes.join(', and ')}`,
+  ),
   no_way_out: row(
     { hosts: 'texts', pool: 'text' },
     ({ hosts }) => `a container did not reach ${listed(hosts)}, although this machine does`,

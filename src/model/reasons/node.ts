@@ -58,6 +58,11 @@ export const nodeReasons = {
       ? 'nothing is left on it; it can be removed'
       : `nothing runs on it; it still has the data of ${volumes.join(', ')}`,
   ),
+  // Its reboot.
+  reboot_draining: row({}, () => 'it is drained for a reboot'),
+  reboot_ordered: row({}, () => 'its reboot is ordered, and it has not returned yet'),
+  reboot_routes: row({}, () => 'it does not serve its routes yet after its reboot'),
+  reboot_refused: row({ problem: 'text', requested_at: 'text' }, ({ problem }) => `its agent could not reboot the machine: ${problem}`),
   // Its certificates and its sidecar.
   identity_lost: row({ problem: 'text', advice: 'text?' }, ({ problem }) => problem),
   certificate_expired: row(

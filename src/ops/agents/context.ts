@@ -5,6 +5,8 @@ import type { TunnelRequest } from '#api/tunnel-protocol.ts';
 import type { ServiceInstance } from '#model/generated.ts';
 import type { OpContext } from '#ops/context.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
+import type { OsFacts } from '#plan/doctor/os.ts';
+import type { PathFacts } from '#plan/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/usage/calls.ts';
 import type { History } from '#plan/usage/history.ts';
 import type { NodeLoad } from '#plan/usage/usage.ts';
@@ -30,6 +32,10 @@ export interface Agents<Channel = unknown> {
   history(nodeId: string, service: string, signal: AbortSignal): Promise<History>;
   /** The recent calls of the instances of a service on a node. */
   calls(nodeId: string, service: string, signal: AbortSignal): Promise<InstanceCalls[]>;
+  /** Both throw `not_found` if the agent is too old. */
+  system(nodeId: string, signal: AbortSignal): Promise<OsFacts>;
+  /** Lets a node try its paths to others. `peers`: as in `AddressesRequest`. */
+  tryPaths(nodeId: string, peers: readonly string[], signal: AbortSignal): Promise<PathFacts[]>;
   volumes(nodeId: string, signal: AbortSignal): Promise<NodeVolume[]>;
   /** Deletes a volume with its data. Throws `not_found` if there is none, and `conflict` if a container uses it. */
   deleteVolume(nodeId: string, name: string, signal: AbortSignal): Promise<void>;

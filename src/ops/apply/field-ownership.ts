@@ -41,6 +41,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     intent: 'kept',
     leave_data: 'kept',
     move_options: 'kept',
+    reboot: 'controller',
     joined_from: 'operator',
     app_addr: 'operator',
     port_range: 'operator',

@@ -9,16 +9,20 @@ import type { DoctorFacts, StoreFacts } from '#plan/doctor/facts.ts';
 import { type Finding, isKnown, type Known } from '#plan/doctor/finding.ts';
 import type { IngressFacts } from '#plan/doctor/ingress.ts';
 import { formatOf } from '#plan/store/store-trust.ts';
+import type { AgentsContext } from '#ops/agents/context.ts';
 import type { OpContext } from '#ops/context.ts';
+import { readValid } from '#ops/records/change.ts';
+import { idOf } from '#ops/records/kinds.ts';
 import { idsOfFound, listKind, readOne } from '#ops/records/read.ts';
 import { inspectStore } from './inspect.ts';
 import { type FetchRoute, fetchRoutes } from './routes.ts';
 import { known } from './known.ts';
+import { readSystems, tryPairs } from './nodes.ts';
 
 /** What a caller has read on its own machine. */
 export type LocalFacts = Pick<DoctorFacts, 'agent' | 'authorities'> & Pick<StoreFacts, 'isOwn'>;
 
-export interface DoctorContext extends OpContext {
+export interface DoctorContext extends OpContext, Partial<Pick<AgentsContext, 'openAgents'>> {
   local?: LocalFacts;
   fetchRoute?: FetchRoute;
 }
@@ -31,20 +35,37 @@ const noMachine: LocalFacts = {
 /**
  * Runs the checks of the topics, or the usual ones. `local` and `fetchRoute` are no input, because only the process itself has them;
  * without them, the machine and the routes are reported as not checked.
- * Throws `invalid_argument` for an unknown topic; an error of the store becomes a finding.
+ * `nodes` limits the topics `network` and `os`. Throws `invalid_argument` for an unknown topic, and `not_found` for an unknown node;
+ * an error of the store becomes a finding.
  */
 export async function diagnoseCluster(
   context: DoctorContext,
-  { topics: requested = [] }: { topics?: readonly Topic[] },
+  { topics: requested = [], nodes }: { topics?: readonly Topic[]; nodes?: readonly string[] | undefined },
 ): Promise<Finding[]> {
   const unknown = requested.find((topic) => !topics.includes(topic));
   if (unknown !== undefined)
     throw new PhotonError('invalid_argument', `${JSON.stringify(unknown)} is not a topic`, { expected: `one of ${topics.join(', ')}` });
+  if (nodes && !requested.some((topic) => topic === 'network' || topic === 'os'))
+    throw new PhotonError('invalid_argument', 'only the topics network and os take nodes');
+  const named = nodes && [...new Set(nodes.map((node) => idOf('node', node)))];
+  for (const node of named ?? []) await readValid(context, 'node', [node]);
   const { isOwn, ...machine } = context.local ?? noMachine;
   const store = await gatherStore(context, isKnown(machine.agent) ? machine.agent.value.nodeId : undefined);
   const ingress = requested.includes('ingress') && { ingress: await gatherIngress(context, store.nodes, context.fetchRoute) };
-  const facts = { nowMs: context.clock.now(), ...machine, ...ingress, store: { ...store, isOwn } };
+  const pairs = requested.includes('network') && { pairs: await askAgents(context, store.nodes, named, tryPairs) };
+  const systems = requested.includes('os') && { systems: await askAgents(context, store.nodes, named, readSystems) };
+  const facts = { nowMs: context.clock.now(), ...machine, ...ingress, ...pairs, ...systems, store: { ...store, isOwn } };
   return diagnose(facts, requested.length === 0 ? usualTopics : requested);
+}
+
+async function askAgents<T>(
+  { openAgents, ...context }: DoctorContext,
+  all: StoreFacts['nodes'],
+  named: readonly string[] | undefined,
+  ask: (context: AgentsContext, nodes: readonly string[]) => Promise<T>,
+): Promise<Known<T>> {
+  if (!openAgents) return { unknown: 'this connection reads only records', next: 'run photoncloud-ctl doctor network os' };
+  return isKnown(all) ? known(() => ask({ ...context, openAgents }, named ?? all.value.map(({ node_id: id }) => id))) : all;
 }
 
 async function gatherIngress(context: OpContext, nodes: StoreFacts['nodes'], fetchRoute?: FetchRoute): Promise<Known<IngressFacts[]>> {

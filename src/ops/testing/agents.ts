@@ -7,6 +7,8 @@ import { keyOf } from '#model/keys.ts';
 import type { Agents, PlacedInstance } from '#ops/agents/context.ts';
 import type { ImagesContext } from '#ops/agents/images.ts';
 import type { OpContext } from '#ops/context.ts';
+import type { OsFacts } from '#plan/doctor/os.ts';
+import type { PathFacts } from '#plan/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/usage/calls.ts';
 import { type History, usageByService } from '#plan/usage/history.ts';
 import type { NodeLoad } from '#plan/usage/usage.ts';
@@ -21,6 +23,9 @@ export interface MemoryNode {
   load?: NodeLoad;
   calls?: InstanceCalls[];
   volumes?: NodeVolume[];
+  /** Without them, the agent is of 1.0.0. */
+  system?: OsFacts;
+  paths?: (peers: readonly string[]) => PathFacts[];
   /** Ids of pushed images. */
   images?: string[];
 }
@@ -65,6 +70,14 @@ export class MemoryAgents implements Agents<never> {
 
   async calls(nodeId: string): Promise<InstanceCalls[]> {
     return this.#node(nodeId).calls ?? [];
+  }
+
+  async system(nodeId: string): Promise<OsFacts> {
+    return this.#node(nodeId).system ?? Promise.reject(new PhotonError('not_found', 'no such path'));
+  }
+
+  async tryPaths(nodeId: string, peers: readonly string[]): Promise<PathFacts[]> {
+    return this.#node(nodeId).paths?.(peers) ?? Promise.reject(new PhotonError('not_found', 'no such path'));
   }
 
   async volumes(nodeId: string): Promise<NodeVolume[]> {

@@ -54,6 +54,7 @@ const rules: Rules = {
   debug: () => undefined,
   exec: () => undefined,
   volumes: () => undefined,
+  reboot: () => undefined,
   low_ports: (isAllowed, _run, request) => {
     const low = isAllowed ? undefined : claimedPortsOf(request).find((port) => port < lowestOpenPort);
     return low === undefined ? undefined : `port ${low}`;

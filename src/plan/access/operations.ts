@@ -146,6 +146,8 @@ export const operationRules = {
   resumeNode: { role: 'operator', changes: true },
   uncordonNode: { role: 'operator', changes: true },
   waitDrained: { role: 'viewer' },
+  previewReboot: { role: 'viewer' },
+  rebootNodes: { role: 'operator', changes: true },
   previewRebalance: { role: 'viewer' },
   startRebalance: { role: 'operator', changes: true },
   cancelRebalance: { role: 'operator', changes: true },

@@ -5,17 +5,19 @@ import { reasonOf } from '#model/reasons.ts';
 import { checkClock } from './clock.ts';
 import type { DoctorFacts } from './facts.ts';
 import { checkSecrets } from './key-files.ts';
-import { checkFindings, type Finding, isKnown, notChecked, troublesOf, warn } from './finding.ts';
+import { checkFindings, type Finding, isKnown, type Known, notChecked, troublesOf, warn } from './finding.ts';
 import { checkCertificatesInUse } from './certificates.ts';
 import { checkHolders } from './own-certificates.ts';
 import { checkIngress } from './ingress.ts';
 import { checkMachine } from './machine.ts';
 import { checkNetwork } from './network.ts';
+import { checkOs } from './os.ts';
+import { checkPairs } from './pairs.ts';
 import { checkBackups, checkMasterKey, checkStore } from './store.ts';
 
 /** They send no request to an app. */
 export const usualTopics = ['cert', 'store', 'machine'] as const;
-export const topics = [...usualTopics, 'ingress'] as const;
+export const topics = [...usualTopics, 'ingress', 'network', 'os'] as const;
 export type Topic = (typeof topics)[number];
 
 const checksByTopic: Readonly<Record<Topic, (facts: DoctorFacts) => Finding[]>> = {
@@ -23,6 +25,8 @@ const checksByTopic: Readonly<Record<Topic, (facts: DoctorFacts) => Finding[]>> 
   store: ({ nowMs, store }) => [...checkStore(store), ...checkMasterKey(store), ...checkBackups(store, nowMs)],
   machine: checkHost,
   ingress: ({ ingress }) => (ingress ? checkIngress(ingress) : []),
+  network: ({ pairs }) => ofNodes('pairs', pairs, checkPairs),
+  os: ({ systems }) => ofNodes('os', systems, checkOs),
 };
 
 /** Replaces the checks for which a node has no rights. */
@@ -36,11 +40,16 @@ export function diagnose(facts: DoctorFacts, asked: readonly Topic[]): Finding[]
   const { agent, store } = facts;
   const broken = store.broken.map((key) => warn(reasonOf('record_skipped', { key })));
   return [
-    ...checkFindings('agent', asked.every((topic) => topic === 'ingress') ? [] : troublesOf(agent, () => []), 0, ''),
+    ...checkFindings('agent', usualTopics.some((topic) => asked.includes(topic)) ? troublesOf(agent, () => []) : [], 0, ''),
     ...checkFindings('records', broken, 0, ''),
     ...asked.flatMap((topic) => checksByTopic[topic](facts)),
     ...checkFindings('cluster', store.isNode && asked.some((topic) => topic !== 'machine') ? [notChecked(beyondNode)] : [], 0, ''),
   ];
+}
+
+function ofNodes<T>(name: string, facts: Known<T> | undefined, check: (value: T) => Finding[]): Finding[] {
+  if (!facts) return [];
+  return isKnown(facts) ? check(facts.value) : checkFindings(name, [notChecked(facts)], 0, '');
 }
 
 function checkCertificates(facts: DoctorFacts): Finding[] {

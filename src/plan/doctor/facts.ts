@@ -14,6 +14,8 @@ import type { StorePerson } from '#plan/access/user-changes.ts';
 import type { ShareUsage } from '#plan/store/node-share.ts';
 import type { Known } from './finding.ts';
 import type { IngressFacts } from './ingress.ts';
+import type { OsFacts } from './os.ts';
+import type { PairFacts } from './pairs.ts';
 
 /** Everything that `diagnose` reads. */
 export interface DoctorFacts {
@@ -24,6 +26,9 @@ export interface DoctorFacts {
   store: StoreFacts;
   /** Absent if the routes were not fetched. */
   ingress?: Known<readonly IngressFacts[]>;
+  pairs?: Known<PairFacts>;
+  /** By node. */
+  systems?: Known<ReadonlyMap<string, Known<OsFacts>>>;
 }
 
 /** A file that holds a key, or a directory above one. */

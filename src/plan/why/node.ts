@@ -3,6 +3,7 @@ import { emptyText, holderOf, leftOnNodes } from '#plan/cluster/nodes/drain.ts';
 import { type NodeView, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
 import { hasEnded, movesOf } from '#plan/volumes/moves/move.ts';
 import { whyNoNode } from './placement.ts';
+import { isRebooting } from '#plan/reboot/record.ts';
 import { explain } from '#model/reasons.ts';
 import { editCommand } from '#model/reasons/commands.ts';
 import { failsAt, followInstance } from './follow.ts';
@@ -44,6 +45,10 @@ export function explainNode(why: Why, id: string): boolean {
   explainMoves(why, ({ from, to }) => from === id || to === id);
   explainRebalance(why, ({ from, to }) => from === id || to === id);
   blockCertificates(why, ({ node_id: node }) => node === id);
+  if (entry?.record.reboot && isRebooting(entry.record)) {
+    const { phase, requested_at: since } = entry.record.reboot;
+    why.block(`node ${id}`, explain(phase === 'ordered' ? 'reboot_ordered' : 'reboot_draining'), { since, about: { node: id } });
+  }
   if (view.intent === 'cordoned') why.block('new instances', explain('cordoned', { node: id }), { about: { node: id } });
   if (view.intent === 'draining') blockDrain(why, view);
   else if (view.health === 'alive') for (const { record } of here) blockInstance(why, record);

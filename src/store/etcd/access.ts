@@ -16,6 +16,7 @@ import { asPhotonError } from '#model/errors.ts';
 import type { StoreFacts } from '#plan/access/etcd-caveats.ts';
 import type { StoreSpace } from '#plan/doctor/facts.ts';
 import { parseShareAlarm } from '#plan/store/node-share.ts';
+import type { Voter } from '#plan/reboot/impact.ts';
 import { rolesFor, rootRole, type StoreClient, storeUser } from '#plan/access/access-roles.ts';
 import {
   nodesWithRoles,
@@ -54,12 +55,14 @@ export interface StoreAccess {
   people(self: string): Promise<StorePerson[]>;
   /** The number of etcd members, and the version and the space of the answering member. */
   members(): Promise<StoreFacts & StoreSpace & { count: number }>;
+  /** Asks each member with a vote whether it has a leader. */
+  voters(): Promise<Voter[]>;
   close(): void;
 }
 
 /** Uses a connection of its own. Throws `invalid_config` for unreadable credentials. */
 export function openStoreAccess(clusterId: string, options: StoreOptions): StoreAccess {
-  return new EtcdAccess(clusterId, new EtcdConnection(options));
+  return new EtcdAccess(clusterId, options);
 }
 
 const callMs = { attemptMs: 5_000, totalMs: 10_000 };
@@ -71,10 +74,12 @@ type Call<T> = (client: Etcd3, limit: { deadline: number }) => Promise<T>;
 class EtcdAccess implements StoreAccess {
   readonly #clusterId: string;
   readonly #connection: EtcdConnection;
+  readonly #options: StoreOptions;
 
-  constructor(clusterId: string, connection: EtcdConnection) {
+  constructor(clusterId: string, options: StoreOptions) {
     this.#clusterId = clusterId;
-    this.#connection = connection;
+    this.#options = options;
+    this.#connection = new EtcdConnection(options);
   }
 
   isOn(): Promise<boolean> {
@@ -158,6 +163,25 @@ class EtcdAccess implements StoreAccess {
         crowded: errors.flatMap((text) => parseShareAlarm(text) ?? []).filter(({ clusterId }) => clusterId === this.#clusterId),
       };
     });
+  }
+
+  async voters(): Promise<Voter[]> {
+    const { members } = await this.#call('list the members', '', ({ cluster }, limit) => cluster.memberList({}, limit));
+    const voters = members.filter(({ isLearner }) => !isLearner);
+    return Promise.all(
+      voters.map(async ({ clientURLs, peerURLs }) => ({
+        hosts: [...clientURLs, ...peerURLs].flatMap((url) => URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? []),
+        isHealthy: voters.length === 1 || (await this.#hasLeader(clientURLs).catch(() => false)),
+      })),
+    );
+  }
+
+  async #hasLeader(endpoints: string[]): Promise<boolean> {
+    const { contact: _contact, currentEndpoints: _current, ...options } = this.#options;
+    const member = new EtcdConnection({ ...options, endpoints });
+    const call = { what: 'ask a member for its leader', where: '', attemptMs: callMs.attemptMs };
+    const { leader } = await member.call(call, ({ maintenance }, limit) => maintenance.status(limit)).finally(() => member.close());
+    return leader !== '0';
   }
 
   close(): void {

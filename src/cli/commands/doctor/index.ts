@@ -8,7 +8,7 @@ import { readPassphrase } from '#pki/ca/passphrase.ts';
 import { type Topic, topics } from '#plan/doctor/doctor.ts';
 import type { AgentFacts } from '#plan/doctor/facts.ts';
 import type { Finding } from '#plan/doctor/finding.ts';
-import type { Action } from '#cli/command.ts';
+import { type Action, collect } from '#cli/command.ts';
 import type { Environment } from '#cli/options.ts';
 import type { Context } from '#cli/context.ts';
 import { type AgentOptions, gatherAgent, readAgentSettings, storeOfAgent } from './agent.ts';
@@ -26,6 +26,7 @@ const usualCaDir = '/etc/photoncloud/ca';
 
 interface DoctorOptions extends AgentOptions {
   caDir?: string | undefined;
+  node?: string[] | undefined;
 }
 
 /** Adds `doctor`. */
@@ -36,9 +37,10 @@ export function addDoctorCommand(program: Command, action: Action, env: Environm
     .addArgument(
       new Argument(
         '[topics...]',
-        'topics to check; by default all but ingress, which fetches each route through each ingress node',
+        'topics to check; by default cert, store and machine. ingress fetches each route, network tries each pair of nodes, os asks each node',
       ).choices(topics),
     )
+    .option('--node <node>', 'check only this node in network and os; repeat it for more', collect)
     .option('--agent-config <file>', `configuration file of the agent on this machine; default ${defaultConfigFile}`)
     .option('--ca-dir <dir>', `CA directory of a controller on this machine; default ${usualCaDir}`)
     .action(
@@ -53,7 +55,7 @@ async function doctor(context: Context, requested: readonly Topic[], options: Do
   const { terminal } = context;
   const local = await localFacts(context, requested, options);
   if (requested.includes('ingress')) terminal.err('fetching each route through each ingress node\n');
-  const findings = await context.ops.diagnoseCluster({ topics: requested }, { ...(local && { local }), fetchRoute });
+  const findings = await context.ops.diagnoseCluster({ topics: requested, nodes: options.node }, { ...(local && { local }), fetchRoute });
   printResult(context, findings, () => terminal.out(textOf(findings, terminal.colour)));
   return findings.some(({ result }) => result === 'fail') ? exitCodes.failed : exitCodes.done;
 }

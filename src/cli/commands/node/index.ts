@@ -14,6 +14,7 @@ import type { Environment } from '#cli/options.ts';
 import { printChange, printResult, printWarnings, progressContext } from '#cli/output/result.ts';
 import { showWait } from '#cli/output/wait.ts';
 import { addJoinCommands, listPending } from './join.ts';
+import { addRebootCommand } from './reboot.ts';
 
 /** Adds `node` and its commands. `join` runs photoncloud-agent join. */
 export function addNodeCommands(program: Command, action: Action, env: Environment, join: () => Promise<void>): void {
@@ -66,6 +67,7 @@ export function addNodeCommands(program: Command, action: Action, env: Environme
         drain(context, { node, force, leaveData, ...moveInputOf(flags) }, wait),
       ),
     );
+  addRebootCommand(parent, action);
   command('leave', 'drain a node, wait until it is empty, revoke its certificates, and delete it')
     .addOption(durationFlag('--wait <timeout>', 'how long to wait until it is empty', '5m'))
     .action(action((context, node, { wait }) => leave(context, node, wait)));

@@ -64,7 +64,10 @@ export const tour: Tour = async (ops, context) => {
   await assert.rejects(ops.diagnoseCluster(context, { topics: ['constructor' as 'store'] }), { code: 'invalid_argument' });
 
   const state = { isOn: false, isFull: true, version: '3.5.36', peerUrls: [] };
-  const full = { ...context, inspector: { state: () => Promise.resolve(state), people: () => Promise.resolve([]) } };
+  const full = {
+    ...context,
+    inspector: { state: () => Promise.resolve(state), people: () => Promise.resolve([]), voters: () => Promise.resolve([]) },
+  };
   assert.equal((await ops.clusterStatus(full)).findings[0]?.reason, 'store_full');
   assert.ok((await ops.explainSubject(full, { subject: 'web' })).blocked.some(({ reason }) => reason === 'store_full'));
   assert.equal((await ops.diagnoseCluster(full, {})).find(({ check }) => check === 'store_space')?.result, 'fail');

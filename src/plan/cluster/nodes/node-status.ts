@@ -6,6 +6,7 @@ import { explain, reasonFields, reasonOf } from '#model/reasons.ts';
 import { isInServiceRange, serviceRangeOf } from '#model/service-range.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 import { mergeConditions } from '#plan/shared/conditions.ts';
+import { advanceReboot } from '#plan/reboot/record.ts';
 import { clockCondition } from './clock-skew.ts';
 import { absent, planAction, type PlanContext, replace } from '#plan/cluster/context.ts';
 import { leftOnNodes } from './drain.ts';
@@ -64,13 +65,20 @@ function planNodeRecord(context: PlanContext, node: NodeView, entry: Entry<Node>
   const existing = withoutEarlierLoss(context, node, before);
   const mine = keepSince(existing, own, timestamp(context.snapshot.nowMs));
   const conditions = mergeConditions(existing, mine, (type) => controllerConditions.has(type));
-  const next: Node = { ...record };
+  let next: Node = { ...record };
   if (state !== undefined && state !== record.state) next.state = state;
   if (node.intent === 'draining' && record.intent !== 'draining') next.intent = 'draining';
   if (!sameJson(conditions, before)) next.conditions = conditions;
+  next = advanceReboot(next, reportedBoot(context, node.id));
   if (sameJson(next, record)) return;
   const lost = node.health === 'failed' ? absent(context, node) : [];
   planAction(context, 'node_update', entry.key, whyUpdated(node, record, next), [replace(entry, next)], lost);
+}
+
+/** The boot of the node's agent, once it has reported in this session: until then its instances have the states of the previous boot. */
+function reportedBoot({ snapshot: { tables } }: PlanContext, id: string): string | undefined {
+  const session = tables.liveness.get(id);
+  return session && (tables.reports.get(id)?.node?.modRevision ?? 0) > session.modRevision ? session.record.boot_id : undefined;
 }
 
 /**
@@ -91,6 +99,7 @@ function stateOf(node: NodeView, record: Node): Node['state'] {
 }
 
 function whyUpdated(node: NodeView, before: Node, after: Node): string {
+  if (before.reboot !== after.reboot) return after.reboot ? 'it has returned from its reboot' : 'its reboot was cancelled';
   if (before.state === after.state)
     return before.intent === after.intent ? 'its conditions changed' : 'its state was set to draining by hand';
   if (after.state === 'failed') return 'its agent did not return within the grace period';

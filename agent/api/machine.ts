@@ -1,0 +1,29 @@
+// Reports the system of this machine, and tries its paths to other nodes.
+// Guarantees: a person names only nodes; their addresses come from a controller. All requests together try a few paths at a time.
+import type { ServerResponse } from 'node:http';
+import PQueue from 'p-queue';
+import { readOs } from '#agent/machine/os.ts';
+import { tryPath } from '#agent/machine/paths.ts';
+import type { NodeAddress } from '#api/protocol.ts';
+import type { ClientCertificate, NodePolicy } from '#model/generated.ts';
+import { answerLines } from './usage.ts';
+
+export interface MachineSource {
+  addressesOf: (peers: readonly string[]) => Promise<NodeAddress[]>;
+  policy: () => NodePolicy;
+}
+
+const tries = new PQueue({ concurrency: 16 });
+
+export async function answerSystem(source: MachineSource, client: ClientCertificate, response: ServerResponse): Promise<void> {
+  return answerLines(source, client, response, async () => [await readOs()]);
+}
+
+export function answerPaths(source: MachineSource, client: ClientCertificate, peers: string[], response: ServerResponse): Promise<void> {
+  return answerLines(source, client, response, async () => {
+    const addresses = await source.addressesOf(peers);
+    // Proves to the client that the agent answers: lost packets take seconds.
+    response.flushHeaders();
+    return (await tries.addAll(addresses.map((one) => async () => (response.closed ? [] : [await tryPath(one)])))).flat();
+  });
+}

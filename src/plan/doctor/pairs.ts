@@ -1,0 +1,106 @@
+// Checks the paths between nodes: connections in each direction, and the MTU.
+// Guarantees: a pair passes only after packets have shown it. Beyond 32 nodes, only a sample of the pairs is tried, and a finding says so.
+import { reasonOf } from '#model/reasons.ts';
+import { checkFindings, fail, type Finding, isKnown, type Known, notChecked, type Trouble, warn } from './finding.ts';
+
+/** Of one agent in one request. */
+export const mostPeers = 31;
+const mostPairs = mostPeers * (mostPeers + 1);
+
+const portStates = { open: '', timeout: 'timed out', refused: 'refused', unreachable: 'no route' };
+const mtuGaps = {
+  no_tools: { unknown: 'could not run ping or ip', next: 'install ping of iputils, and iproute2' },
+  no_echo: { unknown: 'gets no answer to ping from', next: 'let the firewalls pass ICMP between the nodes' },
+  unsteady: { unknown: 'loses packets to', next: 'run the command again' },
+};
+
+/** In bytes. `is_silent`: larger packets than `path` get lost without an error. */
+export interface PathMtu {
+  interface: number;
+  path: number;
+  is_silent: boolean;
+}
+
+/** What an agent has found on its way to another node. */
+export interface PathFacts {
+  node_id: string;
+  ports: { port: number; state: keyof typeof portStates }[];
+  /** Or why it is unknown. */
+  mtu: PathMtu | keyof typeof mtuGaps;
+}
+
+/** Undefined if the fields are not those of `PathFacts`. */
+export function parsePathFacts({ mtu, node_id, ports }: Record<string, unknown>): PathFacts | undefined {
+  const isKey = (table: object, key: unknown): boolean => typeof key === 'string' && Object.hasOwn(table, key);
+  const sizes: Partial<PathMtu> = Object(mtu);
+  const hasMtu = isKey(mtuGaps, mtu) || ([sizes.interface, sizes.path].every(Number.isSafeInteger) && typeof sizes.is_silent === 'boolean');
+  const hasPorts =
+    Array.isArray(ports) && ports.length <= 2 && ports.every((one) => Number.isSafeInteger(one?.port) && isKey(portStates, one?.state));
+  return typeof node_id === 'string' && hasMtu && hasPorts ? ({ node_id, ports, mtu } as PathFacts) : undefined;
+}
+
+/** The nodes that each node tries: all others, or some at even distances in the list, so that every node is also a target. */
+export function choosePeers(nodes: readonly string[]): Map<string, string[]> {
+  const others = nodes.length - 1;
+  const each = Math.min(others, Math.max(2, Math.floor(mostPairs / nodes.length)));
+  const peersOf = (at: number): string[] =>
+    Array.from({ length: each }, (_, step) => nodes[(at + 1 + Math.floor((step * others) / each)) % nodes.length] ?? '');
+  return new Map(nodes.map((node, at) => [node, peersOf(at)]));
+}
+
+/** By node: the peers that it had to try, and its answer. */
+export type PairFacts = ReadonlyMap<string, { peers: readonly string[]; paths: Known<readonly PathFacts[]> }>;
+
+export function checkPairs(nodes: PairFacts): Finding[] {
+  const all = nodes.size * (nodes.size - 1);
+  const gaps: Trouble[] = [];
+  const tried: (PathFacts & { from: string })[] = [];
+  for (const [from, { paths, peers }] of nodes) {
+    if (!isKnown(paths)) {
+      gaps.push(notChecked(paths));
+      continue;
+    }
+    for (const to of peers) {
+      const path = paths.value.find(({ node_id: id }) => id === to);
+      if (path) tried.push({ ...path, from });
+      if (!path?.ports.length)
+        gaps.push(notChecked({ unknown: `${from} has tried no port of ${to}`, next: `photoncloud-ctl why node/${to}` }));
+    }
+  }
+  if (all === 0) gaps.push(notChecked({ unknown: 'there are fewer than two nodes', next: 'nothing' }));
+  if (all > mostPairs)
+    gaps.push(
+      notChecked({
+        unknown: `only a sample of the ${all} paths between ${nodes.size} nodes is tried`,
+        next: `to try all paths between up to ${mostPeers + 1} nodes, name them with --node`,
+      }),
+    );
+  const closed = tried.flatMap(({ from, node_id: to, ports }) => {
+    const texts = ports.flatMap(({ port, state }) => (state === 'open' ? [] : `port ${port} (${portStates[state]})`));
+    return texts.length > 0 ? fail(reasonOf('pair_blocked', { from, to, ports: texts })) : [];
+  });
+  const connected = tried.filter(({ ports }) => ports.length > 0).length;
+  const sizes = tried.flatMap(({ mtu }) => (typeof mtu === 'string' ? [] : mtu.path));
+  const smallest = sizes.reduce((one, other) => Math.min(one, other), Infinity);
+  return [
+    ...checkFindings('pairs', gaps, 0, ''),
+    ...checkFindings('connections', closed, connected, `${connected} of ${all} paths between nodes accept connections`),
+    ...checkFindings(
+      'mtu',
+      tried.map(mtuTrouble),
+      sizes.length,
+      `${sizes.length} of ${all} paths carry the largest packets of their interfaces; the smallest MTU is ${smallest}`,
+    ),
+  ];
+}
+
+/** An echo has the same size on its way back, so both directions give one finding. */
+function mtuTrouble({ from, mtu, node_id: to }: PathFacts & { from: string }): Trouble | undefined {
+  if (typeof mtu === 'string') {
+    const { next, unknown } = mtuGaps[mtu];
+    return notChecked({ unknown: `${from} ${unknown}${mtu === 'no_tools' ? '' : ` ${to}`}`, next });
+  }
+  if (mtu.path >= mtu.interface) return undefined;
+  const details = { nodes: [from, to].sort(), path: mtu.path, interface: mtu.interface };
+  return mtu.is_silent ? fail(reasonOf('packets_dropped', details)) : warn(reasonOf('mtu_small', details));
+}

@@ -1,0 +1,34 @@
+// The field `reboot` of a node: `node reboot` drains the node and orders the reboot, its agent reboots, and the controller ends the drain.
+// Guarantees: pure. The node gets back the intent that it had. A person who changes its intent cancels the reboot.
+import type { Node } from '#model/generated.ts';
+
+export type Reboot = NonNullable<Node['reboot']>;
+
+export const forbidsReboot = 'the policy of the node does not allow it (policy.reboot)';
+
+/** Whether the node is drained for a reboot, and has not returned yet. */
+export function isRebooting({ intent, reboot }: Node): boolean {
+  return reboot !== undefined && reboot.phase !== 'returned' && intent === 'draining';
+}
+
+/** The order that an agent must carry out in this boot. Without an id, it could not tell one boot from the next. */
+export function orderFor(node: Node, bootId: string): Reboot | undefined {
+  const { reboot } = node;
+  return isRebooting(node) && reboot?.phase === 'ordered' && reboot.boot_id === bootId && bootId !== 'unknown' ? reboot : undefined;
+}
+
+/** The node as it was before its reboot was requested. */
+export function withoutReboot(node: Node): Node {
+  const { reboot, ...rest } = node;
+  if (!reboot || !isRebooting(node) || reboot.intent === 'draining') return rest;
+  const { intent: _intent, leave_data: _leaves, ...others } = rest;
+  return { ...others, ...(reboot.intent !== 'active' && { intent: reboot.intent }) };
+}
+
+/** For the controller. `bootId`: of the node's agent, once that has reported all its instances. */
+export function advanceReboot(node: Node, bootId: string | undefined): Node {
+  const { reboot } = node;
+  if (!reboot || reboot.phase === 'returned') return node;
+  if (!isRebooting(node)) return withoutReboot(node);
+  return bootId === undefined || bootId === reboot.boot_id ? node : { ...withoutReboot(node), reboot: { ...reboot, phase: 'returned' } };
+}

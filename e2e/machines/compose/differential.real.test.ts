@@ -93,7 +93,7 @@ async function prepare(runner: Runner, project: string): Promise<void> {
 }
 
 function inProject(runner: Runner, project: string, line: string, version = 1): Promise<string> {
-  const variables = `VERSION=${version} PASSWORD=${password} MACHINE=${cluster.first.ip} OUTSIDE=${cluster.machine(2).ip}`;
+  const variables = `VERSION=${version} PASSWORD=${password} MACHINE=${cluster.first.ip} OUTSIDE=${cluster.machine(2).ip} ARCH=$(dpkg --print-architecture)`;
   const settings = `PHOTONCLOUD_CONFIG=/etc/photoncloud/config.toml PHOTONCLOUD_TIMEOUT=${patienceMs / 1000}s`;
   return cluster.first.must(`cd /srv/${runner.name}/${project}; export ${variables} ${settings}; ${line}`);
 }

@@ -6,6 +6,7 @@ services:
   plain:
     <<: *probe
     runtime: runc
+    platform: linux/$ARCH
     privileged: false
     pull_policy: missing
     attach: false

@@ -102,12 +102,12 @@ export class MeshService {
     this.#config = config;
     this.#ports = ports;
     this.#log = ports.log.child({ service: config.name });
-    const { cluster_id: clusterId, environment } = config.cluster;
+    const { cluster_id: clusterId, environment, node_id: nodeId } = config.cluster;
     const settings = (): ModeSettings => ({ ...ports.settings, config: this.#config.mode });
     this.#accessLog = new AccessLog(this.#log, ports.accessLog, ports.random);
     this.#client = ports.clients.of(config.name);
     const shared = { ...ports, service: config.name, clusterId, log: this.#log };
-    this.#calls = new Calls({ ...shared, environment, identity: () => this.#identity, settings, ownHosts: () => this.#ownHosts() });
+    this.#calls = new Calls({ ...shared, environment, nodeId, identity: () => this.#identity, settings, ownHosts: () => this.#ownHosts() });
     const stackNames = (): StackNames | Promise<StackNames> => this.#currentNames() ?? this.#loadedNames();
     const outboundOf = (client: Client): Outbound =>
       new Outbound({ ...shared, stackNames, client, calls: this.#calls, accessLog: this.#accessLog });

@@ -58,6 +58,9 @@ function ofService(history: History, service: Service): string[] {
   if (new Set(instances.map(({ slot }) => slot)).size !== instances.length) found.push(`${service.name} has two instances in one slot`);
   if (!sameJson(history.record('call-target', key('call-target', service.name))?.spec, targetSpecOf(service)))
     found.push(`sidecars read another record of ${service.name}`);
+  const { sites = {} } = history.record('call-target', key('call-target', service.name)) ?? {};
+  if (!sameJson(sites, Object.fromEntries(instances.map(({ node_id: id }) => [id, history.node(id)?.labels?.['site']]))))
+    found.push(`sidecars read other sites of ${service.name}`);
   const status = history.record('service-status', key('service-status', service.name));
   const modRevision = history.stored.get(key('service', service.name))?.modRevision;
   if (status?.observed_mod_revision !== modRevision) found.push(`the status of ${service.name} belongs to another revision of its record`);

@@ -137,7 +137,7 @@ export class Operator {
     const meta = { cluster_id: clusterId, environment: 'test' as const, created_at: '2026-01-01T00:00:00Z' };
     await this.#write(keyOf(clusterId, 'cluster'), JSON.stringify(meta));
     for (const { id, ip, appAddr, roles } of this.#world.nodes) {
-      const node: Node = { node_id: id, ip, app_addr: appAddr, roles };
+      const node: Node = { node_id: id, ip, app_addr: appAddr, roles, labels: { site: id } };
       await this.#write(keyOf(clusterId, 'node', id), JSON.stringify(node));
     }
     await this.#write(keyOf(clusterId, 'grant', 'legacy'), JSON.stringify({ service: 'legacy', access: [`loopback:${legacyPort}`] }));

@@ -30,6 +30,8 @@ export interface Endpoint {
   meshPort: number | undefined;
   /** The port of the app, if the mesh port leads to several. */
   namedPort?: NamedPort;
+  nodeId: string;
+  revision: string | undefined;
 }
 
 /** A called service at one of its ports, as far as it is known. */
@@ -48,6 +50,10 @@ export interface Target {
   traffic: TargetSpec['traffic'];
   /** Ready instances; if there are none, those on nodes that are lost or reboot, and those that answer too slowly. */
   endpoints: Endpoint[];
+  /** By node id; undefined in a cluster without sites. */
+  sites: ReadonlyMap<string, string> | undefined;
+  /** The revision of the canaries, if it has sites. */
+  canary: string | undefined;
   /** An instance is starting, and may be ready at any moment. */
   isStarting: boolean;
   /** Whether `extra` has all ports that lead to the service. Otherwise the remaining ones lead to its main port. */
@@ -434,6 +440,8 @@ function describeTarget(records: Records, key: string): Target {
     stack: found?.stack,
     traffic: found?.traffic,
     endpoints: endpointsOf(callable),
+    sites: record?.sites && new Map(Object.entries(record.sites)),
+    canary: record?.canary,
     isStarting: callable.some(({ state }) => state === 'starting'),
     isExact,
   };
@@ -502,5 +510,12 @@ function extraOf({ extra_ports: extra = [] }: ServiceInstance, port: number | un
 }
 
 function endpointOf(one: ServiceInstance, extra: InstancePort | undefined): Endpoint {
-  return { instanceId: one.instance_id, ip: one.ip, port: extra?.app_port ?? one.port, meshPort: (extra ?? one).mesh_port };
+  return {
+    instanceId: one.instance_id,
+    ip: one.ip,
+    port: extra?.app_port ?? one.port,
+    meshPort: (extra ?? one).mesh_port,
+    nodeId: one.node_id,
+    revision: one.revision,
+  };
 }

@@ -85,6 +85,22 @@ describe('balancing', () => {
     assert.equal(run(balancer, () => 5, local)['c'], 0);
   });
 
+  it('the own site gets the calls until it fails or is full, and a canary keeps its share', () => {
+    const balancer = new Balancer(new SimulatedClock(), seededRandom(11));
+    const groups = { canaries: candidates(['c']), replicas: candidates(['a', 'b']), near: candidates(['a']) };
+    const share = (key: string, preference = usual): number =>
+      Array.from({ length: 3000 }, () => balancer.chooseBySite(groups, preference)).filter((one) => one?.key === key).length / 3000;
+    assert.equal(share('b'), 0);
+    assert.ok(Math.abs(share('c') - 1 / 3) < 0.05);
+    balancer.begin('a');
+    assert.equal(share('a', { ...usual, max_requests: 1 }), 0);
+    balancer.end('a', { ok: false });
+    assert.ok(share('b') > 0.6);
+    assert.ok(Math.abs(share('c') - 1 / 3) < 0.05);
+    balancer.end('a', { ok: true, latencyMs: 5 });
+    assert.equal(share('b'), 0);
+  });
+
   it('deletes the measurements of removed endpoints', () => {
     const balancer = new Balancer(new SimulatedClock(), seededRandom(7));
     balancer.end('a', { ok: false });

@@ -25,6 +25,15 @@ export interface Candidate {
   isLocal: boolean;
 }
 
+/** The endpoints of a service, for a caller with a site. */
+export interface SiteGroups<C> {
+  canaries: readonly C[];
+  /** All others. */
+  replicas: readonly C[];
+  /** The replicas at the caller's site. */
+  near: readonly C[];
+}
+
 /** An endpoint with `max_requests` open calls gets no more. */
 type Preference = Pick<ResolvedTraffic, 'max_requests' | 'prefer_local'>;
 
@@ -63,6 +72,16 @@ export class Balancer {
     const healthy = free.filter(({ key }) => !this.isEjected(key));
     const local = prefer_local ? healthy.filter(({ isLocal }) => isLocal) : [];
     return this.#choose(local.length > 0 ? local : this.#atLeast(Math.ceil(candidates.length * floorShare), healthy, free));
+  }
+
+  /** Prefers the caller's site while the last call to one of its endpoints has succeeded. Canaries get their share wherever they run. */
+  chooseBySite<C extends Candidate>({ canaries, near, replicas }: SiteGroups<C>, preference: Preference): C | undefined {
+    const isUsable = ({ key }: C): boolean => this.load(key).underWay < preference.max_requests && !this.isEjected(key);
+    const isCanaryTurn = this.#random.next() * (canaries.length + replicas.length) < canaries.length;
+    const canary = isCanaryTurn ? this.#choose(canaries.filter(isUsable)) : undefined;
+    if (canary) return canary;
+    const usable = near.filter(isUsable);
+    return this.choose(usable.some(({ key }) => this.load(key).failures === 0) ? usable : replicas, preference);
   }
 
   isEjected(key: string): boolean {

@@ -6,6 +6,7 @@ import { type Dial, dialOf, type ModeSettings, type Resolution, resolvePolicy, t
 import type { Address } from '#mesh-agent/config/config.ts';
 import type { NamedPort } from '#mesh-agent/io/called-port.ts';
 import type { Discovery, Endpoint, Target } from '#mesh-agent/discovery/discovery.ts';
+import type { SiteGroups } from './balancer.ts';
 
 /** An endpoint, and how to connect to it. */
 export interface Route {
@@ -25,6 +26,8 @@ export interface Route {
 export interface RoutingTable {
   target: Target;
   routes: readonly Route[];
+  /** Undefined unless some of the routes lead to the caller's site, and some do not. */
+  bySite: SiteGroups<Route> | undefined;
   /** Why policies allow none of the existing endpoints. */
   refused: string | undefined;
 }
@@ -36,6 +39,7 @@ export interface RoutingOptions {
   settings: () => ModeSettings;
   /** Addresses of the caller's own node. */
   ownHosts: () => ReadonlySet<string>;
+  nodeId: string | undefined;
 }
 
 export class Routing {
@@ -76,7 +80,19 @@ export class Routing {
       if ('refused' in dial) refused ??= dial.refused;
       else routes.push(routeTo(target, endpoint, dial, ownHosts));
     }
-    return { target, routes, refused: routes.length === 0 ? refused : undefined };
+    return { target, routes, bySite: this.#groupBySite(target, routes), refused: routes.length === 0 ? refused : undefined };
+  }
+
+  #groupBySite({ canary, endpoints, sites }: Target, routes: readonly Route[]): SiteGroups<Route> | undefined {
+    const { discovery, nodeId = '', service } = this.#options;
+    const site = sites && discovery.watched(service)?.sites?.get(nodeId);
+    if (site === undefined) return undefined;
+    const keysOf = (matches: (one: Endpoint) => boolean): Set<string> => new Set(endpoints.filter(matches).map(keyOfEndpoint));
+    const here = keysOf((one) => sites?.get(one.nodeId) === site);
+    if (here.size === 0 || here.size === endpoints.length) return undefined;
+    const tried = keysOf(({ revision }) => canary !== undefined && revision === canary);
+    const { canaries = [], replicas = [] } = Object.groupBy(routes, ({ key }) => (tried.has(key) ? 'canaries' : 'replicas'));
+    return { canaries, replicas, near: replicas.filter(({ key }) => here.has(key)) };
   }
 
   /** How calls to a service are secured from this side. */

@@ -38,6 +38,7 @@ export interface CallsOptions {
   settings: () => ModeSettings;
   /** Addresses of the own node. */
   ownHosts: () => ReadonlySet<string>;
+  nodeId: string | undefined;
   clock: Clock;
   random: Random;
   limits: Limits;
@@ -324,11 +325,15 @@ export class Calls {
 
   /** The endpoint for the next attempt, or undefined if none can be called now. */
   #choose({ session, target, tried, traffic }: PendingCall): Route | undefined {
-    const routes = this.#routing.table(target)?.routes ?? [];
+    const table = this.#routing.table(target);
+    const routes = table?.routes ?? [];
     const fresh = tried.size === 0 ? routes : routes.filter(({ key }) => !tried.has(key));
     const own = session && fresh.find((route) => session.isAt(route) && !this.#balancer.isEjected(route.key));
     // A session waits for its instance if that is at its limit.
     if (own) return this.#balancer.choose([own], traffic);
+    // A retry may go to any site: a call has only a few attempts, and a whole site may have failed.
+    const preferred = table?.bySite && tried.size === 0 && this.#balancer.chooseBySite(table.bySite, traffic);
+    if (preferred) return preferred;
     // A single endpoint is tried again.
     return this.#balancer.choose(fresh.length > 0 ? fresh : routes, traffic);
   }

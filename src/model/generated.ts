@@ -1867,6 +1867,16 @@ export interface CallTarget {
     has_routes?: boolean;
   };
   /**
+   * The label `site` of each node that runs the service, by node id. Absent if all nodes have the same site. The record `ingress` has only this field.
+   */
+  sites?: {
+    [k: string]: string;
+  };
+  /**
+   * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+   */
+  canary?: string;
+  /**
    * The record of the service was never valid. Its callers need mTLS unless a policy decides.
    */
   invalid?: boolean;

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { CallTarget } from '#model/generated.ts';
 import { planCallTargets } from './call-targets.ts';
+import { withNodeReport } from './reports/copy.ts';
 import { ModelCluster, serviceOf } from './testing/model-cluster.ts';
 
 /** Applies the plan, checks that no second one follows, and returns the record. */
@@ -66,4 +67,26 @@ test('a record that was changed, damaged or deleted by hand is written again, bu
   cluster.delete(cluster.key('service', 'web'));
   derived(cluster);
   assert.equal(cluster.store.has(key), false);
+});
+
+test('a site comes from the label of a node, and from no report', () => {
+  const cluster = new ModelCluster();
+  const label = (id: string, site: string): void => cluster.put('node', { node_id: id, ip: '10.0.0.1', labels: { site } });
+  cluster.put('service', serviceOf('web'));
+  cluster.put('instance', instance);
+  for (const id of ['a', 'b']) label(id, 'office');
+  assert.equal(derived(cluster)?.sites, undefined);
+  label('b', 'cloud');
+  assert.deepEqual(derived(cluster)?.sites, { a: 'office' });
+  cluster.put('instance', { ...instance, instance_id: 'web-b', node_id: 'b' });
+  const report = { last_heartbeat: '2026-12-01T00:00:00Z', labels: { site: 'office' } };
+  cluster.put(
+    'node',
+    withNodeReport(cluster.node('b') ?? assert.fail(), report, () => false, 0),
+  );
+  assert.deepEqual(derived(cluster)?.sites, { a: 'office', b: 'cloud' });
+  cluster.putText(cluster.key('node', 'b'), '{');
+  assert.deepEqual(derived(cluster)?.sites, { a: 'office', b: 'cloud' });
+  label('b', 'office');
+  assert.equal(derived(cluster)?.sites, undefined);
 });

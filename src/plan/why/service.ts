@@ -5,6 +5,7 @@ import { parseKey } from '#model/keys.ts';
 import { failedUpdateOf } from '#plan/cluster/services/requested-revision.ts';
 import { isAbsent } from '#plan/cluster/nodes/node-health.ts';
 import { servicesOf } from '#plan/cluster/rebalance/step.ts';
+import { sitesOf } from '#plan/cluster/sites.ts';
 import { explain } from '#model/reasons.ts';
 import { editCommand } from '#model/reasons/commands.ts';
 import { explainBackups } from './backups.ts';
@@ -63,7 +64,7 @@ export function explainService(why: Why, name: string): boolean {
   else if (entry) answer.actual.push('waiting for a controller');
   if (entry && status?.rollout?.canary) answer.has_canaries = true;
   const runs = runsOf(why, name);
-  answer.actual.push(...instanceLines(why, instances), ...runs.slice(0, mostRuns).map(runLine));
+  answer.actual.push(...instanceLines(why, instances), ...siteLines(why, instances), ...runs.slice(0, mostRuns).map(runLine));
   if (broken) {
     why.block(`service ${name}`, invalidRecordReason(broken, 'its instances do not change'), {
       since: brokenSince(why, broken),
@@ -158,6 +159,13 @@ function instanceLines(why: Why, instances: readonly ServiceInstance[]): string[
   const shown = instances.slice(0, mostInstances).map((record) => instanceLine(why, record));
   const more = instances.length - shown.length;
   return more > 0 ? [...shown, `and ${more} more`] : shown;
+}
+
+function siteLines({ tables }: Why, instances: readonly ServiceInstance[]): string[] {
+  const sites = sitesOf(tables);
+  const ready = instances.filter((one) => one.state === 'ready' && desiredOf(one) === 'running' && !one.has_no_port);
+  const own = new Set(ready.flatMap(({ node_id: id }) => sites.get(id) ?? []));
+  return own.size === 0 ? [] : [`callers prefer their own site; sites with a ready instance: ${[...own].sort().join(', ')}`];
 }
 
 /** Newest first. */

@@ -4,10 +4,12 @@ import type { DriverName } from '#model/generated.ts';
 import { openDockerDriver } from './docker/driver.ts';
 import type { Driver, DriverContext, OpenDriver } from './driver.ts';
 import { openProcessDriver } from './process/driver.ts';
+import { openWasiDriver } from './wasi/driver.ts';
 
 /** Logs and terminals ask in this order. Drivers that depend on another program come last, so that its failure does not affect the others. */
 const list: Readonly<Record<DriverName, OpenDriver>> = {
   process: openProcessDriver,
+  wasi: openWasiDriver,
   docker: openDockerDriver,
 };
 

@@ -50,8 +50,9 @@ function restrictions(spec: ProcessSpec, confining: Confining | undefined): stri
   // Nothing runs as root among the files of an app that has started.
   if ('enter' in confining)
     return [helper('nsenter'), ...confining.enter, `--setuid=${uid}`, `--setgid=${gid}`, '--', ...withoutPrivileges([]), ...scope];
+  const network = spec.confinement.isOffline ? ['--net'] : [];
   // The first child of the waiter is the first process of the namespace.
-  const namespaces = [helper('unshare'), '--mount', '--pid', '--ipc', '--', ...waiter(spec)];
+  const namespaces = [helper('unshare'), '--mount', '--pid', '--ipc', ...network, '--', ...waiter(spec)];
   return [...namespaces, '/bin/sh', '-c', confining.script, 'sh', ...drop, ...scope];
 }
 

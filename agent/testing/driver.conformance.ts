@@ -38,14 +38,22 @@ export interface DriverUnderTest extends EngineUnderTest {
   shell: readonly string[];
   /** The image with that shell, if the driver has images. */
   shellImage?: string;
+  /** Without a shell: an app that prints `one` to standard output and `two` to standard error, and then stays busy. */
+  busyCommand?: string[];
 }
 
 const { signal } = new AbortController();
 const codeIs = (code: string) => (error: unknown) => (error as PhotonError).code === code;
 
+/** Adds a test of ports, signals or commands beside an app, unless the driver runs modules, which have none of these. */
+function nativeTestsOf(driver: DriverName): (name: string, body: (t: TestContext) => Promise<void>) => void {
+  return (name, body) => void (abilitiesOf({ driver }).isModule ?? it(name, body));
+}
+
 /** Tests an engine for all that the row of its driver claims. `name`: of the suite. */
 export function engineConformance(name: string, driver: DriverName, make: () => EngineUnderTest): void {
   const row = abilitiesOf({ driver });
+  const ifNative = nativeTestsOf(driver);
   describe(`engine ${name}`, () => {
     let used: Engine[] = [];
     const on = (test: EngineUnderTest, nodeId = 'node-1'): Engine => {
@@ -85,7 +93,7 @@ export function engineConformance(name: string, driver: DriverName, make: () => 
       await test.finish(engine.stop(running.id, 'SIGTERM', 5));
       await test.finish(engine.stop(running.id, 'SIGTERM', 5));
       const stopped = await unitOf(engine, 'life-1');
-      assert.deepEqual([stopped?.state, stopped?.exitCode, stopped?.pid], ['exited', 0, undefined]);
+      assert.deepEqual([stopped?.state, stopped?.exitCode, stopped?.pid], ['exited', row.isModule ? 143 : 0, undefined]);
       assert.ok((stopped?.endedAt ?? 0) >= (stopped?.startedAt ?? 0), 'when it ended is known');
       const { text, cut } = await engine.output(running.id);
       assert.deepEqual([typeof text, cut], ['string', false]);
@@ -97,9 +105,10 @@ export function engineConformance(name: string, driver: DriverName, make: () => 
 
     it('has exactly the parts that its row claims', () => {
       const engine = on(make());
+      const check = !row.schedulesChecks && !row.isModule;
       assert.deepEqual(
         { driver: engine.driver, images: !!engine.images, networks: !!engine.networks, volumes: !!engine.volumes, check: !!engine.check },
-        { driver, images: row.hasImage, networks: row.hasOwnNetwork, volumes: row.isContainer, check: !row.schedulesChecks },
+        { driver, images: row.hasImage, networks: row.hasOwnNetwork, volumes: row.isContainer, check },
       );
     });
 
@@ -132,7 +141,7 @@ export function engineConformance(name: string, driver: DriverName, make: () => 
       assert.equal((await unitOf(engine, 'again-1'))?.state, 'running');
     });
 
-    it('reports a port in use, and starts the unit once the port is free', async () => {
+    ifNative('reports a port in use, and starts the unit once the port is free', async () => {
       const test = make();
       const engine = on(test);
       const spec = await test.spec('node-1', 'port-1');
@@ -150,7 +159,7 @@ export function engineConformance(name: string, driver: DriverName, make: () => 
       assert.deepEqual([running?.state, running?.error], ['running', undefined]);
     });
 
-    it('kills a unit that does not stop in time', async () => {
+    ifNative('kills a unit that does not stop in time', async () => {
       const test = make();
       const engine = on(test);
       const spec = test.deaf(await test.spec('node-1', 'deaf-1'));
@@ -257,6 +266,7 @@ export function driverConformance(name: DriverName, make: () => DriverUnderTest)
 
   describe(`driver ${name}`, () => {
     const { schedulesChecks } = abilitiesOf({ driver: name });
+    const ifNative = nativeTestsOf(name);
     const policy = { rules: () => ({}), admitImage: () => Promise.resolve() };
     const script = (text: string): string[] => [...make().shell, '-c', text];
     /** Starts an app that prints two lines, and is busy until the test ends. */
@@ -264,7 +274,8 @@ export function driverConformance(name: DriverName, make: () => DriverUnderTest)
       const test = make();
       const driver = test.driver();
       const engine = driver.engine ?? assert.fail('it is disabled');
-      const app = { command: script('echo one; echo two >&2; while :; do :; done'), args: [], stopSignal: 'SIGKILL' };
+      const command = test.busyCommand ?? script('echo one; echo two >&2; while :; do :; done');
+      const app = { command, args: [], stopSignal: 'SIGKILL' };
       const image = test.shellImage !== undefined && { image: test.shellImage };
       const id = await engine.create({ ...(await test.spec('node-1', instance)), ...app, ...image, ...change });
       t.after(() => engine.remove(id));
@@ -298,7 +309,7 @@ export function driverConformance(name: DriverName, make: () => DriverUnderTest)
       });
     });
 
-    it('runs a command beside an app, and beside no other instance', async (t) => {
+    ifNative('runs a command beside an app, and beside no other instance', async (t) => {
       const { driver, unit } = await run(t, 'debug-1');
       const { service } = (await unit()).labels;
       const find = driver.openDebug(policy);
@@ -316,7 +327,7 @@ export function driverConformance(name: DriverName, make: () => DriverUnderTest)
       assert.equal((await unit()).state, 'running');
     });
 
-    it('reports a health command that passes, and the exit code and output of one that fails', async (t) => {
+    ifNative('reports a health command that passes, and the exit code and output of one that fails', async (t) => {
       const failureOf = async (instance: string, command: string[]): Promise<CheckFailure | undefined> => {
         const check = { command, intervalMs: 200, timeoutMs: 60_000, startPeriodMs: 0, retries: 1 };
         const { test, engine, unit } = await run(t, instance, schedulesChecks ? { check } : {});

@@ -268,6 +268,7 @@ export function resolveRun(run: t.Run): ResolvedRun {
     driver: driverOfRun(run),
     ...(run.image !== undefined && { image: run.image }),
     ...(run.command !== undefined && { command: run.command }),
+    ...(run.digest !== undefined && { digest: run.digest }),
     args: run.args ?? [],
     env: run.env ?? {},
     ...(run.env_file !== undefined && { env_file: run.env_file }),
@@ -401,8 +402,8 @@ export function trafficOf(service: { traffic?: t.Service['traffic'] }): Resolved
 }
 
 /** Whether the instances of a service have a sidecar. */
-export function meshModeOf(service: Pick<t.Service, 'mesh_mode'>): 'agent' | 'none' {
-  return service.mesh_mode ?? 'agent';
+export function meshModeOf({ mesh_mode: mode, run }: Pick<t.Service, 'mesh_mode' | 'run'>): 'agent' | 'none' {
+  return mode ?? (run && abilitiesOf(run).isModule ? 'none' : 'agent');
 }
 
 /** The state that the controller requests for an instance. */

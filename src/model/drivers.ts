@@ -67,6 +67,8 @@ export interface DriverAbilities {
   usesMachineUsers: boolean;
   /** The engine repeats the health command, and reports the result with the unit. Otherwise the agent schedules each check. */
   schedulesChecks: boolean;
+  /** The app is a WebAssembly module with `run.digest`: a job without network, signals, health command or shell. */
+  isModule?: true;
   /** Validation refuses the other `driverFields`. */
   fields: readonly DriverField[];
 }
@@ -79,6 +81,15 @@ const table: Readonly<Record<DriverName, DriverAbilities>> = {
     hasOwnNetwork: false,
     usesMachineUsers: true,
     schedulesChecks: false,
+    fields: ['volumes'],
+  },
+  wasi: {
+    hasImage: false,
+    isContainer: false,
+    hasOwnNetwork: false,
+    usesMachineUsers: true,
+    schedulesChecks: false,
+    isModule: true,
     fields: ['volumes'],
   },
 };

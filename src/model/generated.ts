@@ -255,7 +255,7 @@ export type DevicePaths = string[];
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "driver_name".
  */
-export type DriverName = 'docker' | 'process';
+export type DriverName = 'docker' | 'process' | 'wasi';
 /**
  * `stream_close_delay`: websockets survive a change of routes. `proxy_protocol`: it reads that protocol. `trusted_proxies_strict`: it finds the client behind several proxies.
  *
@@ -767,18 +767,22 @@ export interface Run {
   /**
    * How to run the instance.
    */
-  driver?: 'docker' | 'process';
+  driver?: 'docker' | 'process' | 'wasi';
   /**
    * Image reference, or the id that `photoncloud-ctl image push` prints; driver docker only.
    */
   image?: string;
   /**
-   * Replaces the entrypoint of the image; `[""]` removes it. For a process, the program and its first arguments.
+   * Replaces the entrypoint of the image; `[""]` removes it. For a process, the program and its first arguments; for driver wasi, the path of the module on the node.
    *
    * @minItems 1
    * @maxItems 64
    */
   command?: string[];
+  /**
+   * `sha256:` and the digest of the module's file; driver wasi only. A file with another digest does not run.
+   */
+  digest?: string;
   /**
    * Arguments after the command.
    *
@@ -818,7 +822,7 @@ export interface Run {
      */
     source: string;
     /**
-     * Absolute path inside the container. For a process, the same as `source`.
+     * Absolute path inside the container or the module. For a process, the same as `source`.
      */
     target: string;
     /**

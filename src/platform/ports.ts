@@ -142,7 +142,7 @@ export interface Engine {
   output(id: string): Promise<Output>;
   /** Reports possible changes, and reconnects by itself. Without `instance`, any unit may have changed. */
   subscribe(onChange: (instance?: string) => void): { cancel(): void };
-  /** Runs the health command of an instance once. Absent with `schedulesChecks`: the engine then reports `health` of the unit. */
+  /** Runs the health command of an instance once. Absent for modules, and with `schedulesChecks`: the unit then has `health`. */
   check?(instance: string, command: readonly string[], timeoutMs: number): Promise<CheckFailure | undefined>;
   /** Only with `hasImage`. */
   readonly images?: ImageStore;
@@ -235,7 +235,7 @@ export interface ProcessSpec {
   /** Not trusted: it can gain no privileges. Any other process may listen on ports below 1024 as its user. */
   isApp?: boolean;
   /** Only for an app with `uid` and `gid`: of the machine's files it sees only the programs, and the paths of these volumes. */
-  confinement?: { volumes: string[] };
+  confinement?: { volumes: string[]; isOffline?: boolean };
   /** An existing cgroup of version 2, directly below the root, by which the packet filter knows the process. */
   cgroup?: string;
   labels?: Record<string, string>;

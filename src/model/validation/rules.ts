@@ -23,6 +23,7 @@ import { checkSecrets } from './secrets.ts';
 import { isNetworkFile } from '#model/joins.ts';
 import { isRuntimePath, normalizePath } from '#model/path.ts';
 import { isHttpRoute, streamName, streamsOf } from '#model/routes.ts';
+import { checkModule } from './modules.ts';
 import { checkStreams } from './streams.ts';
 
 /** Service name of the mesh on ingress nodes. No Service record may have it. */
@@ -217,6 +218,7 @@ function checkJoin(run: Run, { mesh_mode: mode, name, ports, stack }: Service, r
 function checkRun(run: Run, service: Service, refuse: Refuse): void {
   checkDriver(run, refuse);
   checkJoin(run, service, refuse);
+  checkModule(run, service, refuse);
   if (run.network === 'none' && (service.mesh_mode !== 'none' || Object.keys(service.ports).length > 0))
     refuse(
       '$.run.network',
@@ -228,7 +230,7 @@ function checkRun(run: Run, service: Service, refuse: Refuse): void {
   if (signal !== undefined && !abilitiesOf(run).isContainer && !processSignals.includes(signal))
     refuse('$.run.stop_signal', signal, 'enum', `of a process must be one of ${processSignals.join(', ')}; found ${signal}`);
   for (const [at, volume] of (run.volumes ?? []).entries()) {
-    if (!abilitiesOf(run).isContainer && volume.source !== volume.target)
+    if (!abilitiesOf(run).isContainer && !abilitiesOf(run).isModule && volume.source !== volume.target)
       refuse(
         `$.run.volumes[${at}].source`,
         volume.source,

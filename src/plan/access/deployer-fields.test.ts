@@ -20,7 +20,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       run.join.service run.ipc run.sandbox.unconfined run.publish.address run.publish.host_port routes.listen run.image_volumes`,
     executes: `kind protocol ports.http ports.grpc ports.tcp extra_ports.port extra_ports.protocol extra_ports.host_port mesh_mode
       placement.roles placement.constraints health.type health.command health.path pre_stop.path
-      run.command run.args run.env run.volumes.target run.volumes.local run.host_port run.stop_signal
+      run.command run.digest run.args run.env run.volumes.target run.volumes.local run.host_port run.stop_signal
       run.volumes.file run.volumes.origin run.volumes.content run.volumes.must_exist run.volumes.per_slot run.restart_policy
       run.volumes.pool run.volumes.size_bytes
       run.volume_paths run.secrets.name run.secrets.version run.secrets.env run.secrets.target run.secrets.mode run.secrets.uid
@@ -93,6 +93,8 @@ function sampleOf(given: Schema, variant: number, changed: string | undefined, p
     return Object.fromEntries(values.filter(([, value]) => value !== undefined));
   }
   const step = path === changed ? 1 : 0;
+  // With as many drivers as protocols, containers would get only one protocol.
+  if (path === 'run.driver') return (variant + step) % 2 === 0 ? 'docker' : 'process';
   if (schema.enum) return schema.enum.length === 1 && step === 1 ? undefined : schema.enum[(variant + step) % schema.enum.length];
   if (schema.type === 'boolean') return (variant + step) % 2 === 0;
   if (path === 'run.image' && variant % 2 === 0) return `localhost:${1 + step}/app`;

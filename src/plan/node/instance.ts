@@ -394,6 +394,7 @@ function unitSpecOf(
     labels: { cluster: snapshot.clusterId, node: snapshot.nodeId, service, instance: instance_id, revision: assignment.revision ?? '' },
     ...(image !== undefined && hasImage && { image }),
     ...(run.command && { command: run.command }),
+    ...(run.digest !== undefined && { digest: run.digest }),
     args: run.args,
     env: environmentOf(snapshot, assignment),
     ...(run.env_file !== undefined && { envFile: run.env_file }),

@@ -125,6 +125,8 @@ export interface UnitSpec {
   labels: UnitLabels;
   image?: string;
   command?: string[];
+  /** Only with `isModule`: of the file that `command` names. */
+  digest?: string;
   args?: string[];
   env: Record<string, string>;
   envFile?: string;

@@ -207,7 +207,7 @@ export function withLocalPorts(instance: ServiceInstance, { mesh, protocol }: Pi
 /** The sidecar of an instance. Allocates the control port and the upstream binds that the service does not have on the node yet. */
 export function meshOf(
   use: NodeUse,
-  service: Pick<Service, 'name' | 'kind' | 'mesh_mode' | 'mtls_required' | 'stack' | 'traffic' | 'upstreams'>,
+  service: Pick<Service, 'name' | 'kind' | 'mesh_mode' | 'mtls_required' | 'run' | 'stack' | 'traffic' | 'upstreams'>,
   meshPort: number | undefined,
   run: Run | undefined,
 ): Assignment['mesh'] {

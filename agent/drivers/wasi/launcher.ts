@@ -1,0 +1,78 @@
+// Builds the command that runs a module with wasmer, inside the confinement of a process and as its user.
+// Guarantees: wasmer runs the bytes whose digest was checked, and never takes them for compiled code or for a package. The module's
+// variables are in no argument list, and none of them takes effect on wasmer, as LD_PRELOAD would.
+import { basename } from 'node:path';
+import { normalizePath } from '#model/path.ts';
+import type { UnitSpec } from '#platform/ports.ts';
+
+/** The exit code of a module that could not start, or whose runtime has crashed. */
+const failed = 125;
+const variablePrefix = 'MODULE_';
+
+/** For Perl. It writes a package for wasmer, because only the manifest of a package can have variables. */
+const launcher = String.raw`
+  sub fail { print STDERR "$_[0]\n"; exit ${failed} }
+  sub quoted { '"' . $_[0] =~ s/[\0-\x1f\x7f"\\]/sprintf('\u%04x', ord $&)/ger . '"' }
+  my ($module, $name, $digest, $count) = splice @ARGV, 0, 4;
+  # A volume can hide any of these.
+  my ($private) = grep { (stat)[0] == (stat '/')[0] } '/tmp', '/var/tmp', '/dev/shm';
+  mkdir "$private/package", 0700 and chdir "$private/package" or fail "could not start the module: its volumes hide all temporary directories";
+
+  -f $module && -r _ or fail "could not read the module $module. Put it below /opt or /usr, or into one of run.volumes, and let all users read it";
+  system('cp', '--', $module, 'module.wasm') == 0 or fail "could not copy the module $module";
+  my ($found) = qx(sha256sum module.wasm) =~ /^(\w+)/;
+  "sha256:$found" eq $digest or fail "refused the module $module: its digest is sha256:$found, and run.digest is $digest. Replace the file, or correct run.digest";
+
+  my @env = map { /^${variablePrefix}(.*)/s ? quoted("$1=$ENV{$_}") : () } sort keys %ENV;
+  open my $manifest, '>', 'wasmer.toml';
+  print $manifest qq([[module]]\nname = "module"\nsource = "module.wasm"\n[[command]]\nname = "$name"\nmodule = "module"\nrunner = "wasi"\n),
+    '[command.annotations.wasi]', "\nenv = [", join(',', @env), "]\n";
+  close $manifest or fail "could not pass the variables to the module: $!";
+
+  my @volumes;
+  for my $at (1 .. $count) {
+    my ($source, $target, $access) = splice @ARGV, 0, 3;
+    my $place = "$private/volume-$at";
+    -d $source or fail "could not start the module: $source is not a directory. Name its directory in run.volumes";
+    # wasmer opens each file for writing, so it can read none of a read-only mount.
+    if ($access eq 'read') {
+      system('cp', '-R', '--preserve=timestamps', '--', "$source/.", $place) == 0
+        and system('find', $place, qw(-type d -exec chmod 500 {} + -o -type f -exec chmod 600 {} +)) == 0
+        or fail "could not copy the read-only directory $source into memory. Let the user of the job read all its files";
+    } else {
+      symlink $source, $place;
+    }
+    push @volumes, "--volume=$place:$target";
+  }
+
+  $ENV{HOME} = $private;
+  open my $output, '-|', 'sh', '-c', 'exec "$@" 2>&1', 'sh',
+    $ENV{RUNTIME}, 'run', '--quiet', '--disable-cache', @volumes, "$private/package", '--', @ARGV
+    or fail "could not start wasmer: $!";
+  $| = 1;
+  my ($seen, $has_crashed) = ('');
+  while (sysread $output, my $more, 65536) {
+    print $more;
+    $seen = substr($seen, -256) . $more;
+    $has_crashed ||= $seen =~ /^thread '[Tt]okio.* panicked at /m;
+  }
+  close $output;
+  # wasmer exits with 0 after a crash of the module's thread.
+  fail 'wasmer has crashed before the module was done' if $has_crashed && !$?;
+  exit($? & 127 ? 128 + ($? & 127) : $? >> 8);
+`;
+
+/** The command for a unit whose own command is a module. It expects the volumes at their sources, and the secrets at their targets. */
+export function launcherCommand({ args = [], command: [module = '', ...first] = [], digest = '', secrets, volumes }: UnitSpec): string[] {
+  const directories = [
+    ...volumes.map(({ readOnly, source, target }) => [normalizePath(source), normalizePath(target), readOnly ? 'read' : 'write']),
+    ...(secrets?.mounts ?? []).map(({ target }) => [target, target, 'read']),
+  ];
+  const name = basename(module).replaceAll(/[^\w.-]/g, '_');
+  return ['perl', '-e', launcher, '--', module, name, digest, String(directories.length), ...directories.flat(), ...first, ...args];
+}
+
+/** The variables of the launcher that become these variables of the module. */
+export function forModule(variables: Readonly<Record<string, string>>): Record<string, string> {
+  return Object.fromEntries(Object.entries(variables).map(([name, value]) => [variablePrefix + name, value]));
+}

@@ -1,4 +1,5 @@
 // The JSON Schema of node-agent.toml. config-validator.ts is generated from it.
+import { containerEngines } from '#model/container-engines.ts';
 import { defaultNetworkPool } from '#model/defaults.ts';
 import { driverNames } from '#model/drivers.ts';
 import type { DriverName } from '#model/generated.ts';
@@ -39,6 +40,7 @@ const longestDataDir = 107 - '/mesh/admin-0123456789abcdef.sock'.length;
 /** Each driver has a section with `enabled`, and with these settings. */
 const driverSettings: Partial<Record<DriverName, Record<string, object>>> = {
   docker: {
+    engine: { enum: Object.keys(containerEngines) },
     socket: path,
     network_pool: {
       type: 'string',

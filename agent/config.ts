@@ -1,6 +1,7 @@
 // Reads node-agent.toml, checks it and applies defaults.
 import { managedCaddyUser } from './config-schema.ts';
 import { type ClusterSection, type HealthSection, type LogSection, parseConfig, readConfig } from '#platform/config.ts';
+import type { ContainerEngineName } from '#model/container-engines.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { DriverName, NodePolicy } from '#model/generated.ts';
 import type { ImageSettings } from '#plan/node/images/unused-images.ts';
@@ -18,7 +19,14 @@ export interface AgentConfig extends Partial<Record<DriverName, { enabled: boole
   node: { node_id: string; follow_address?: boolean };
   /** Absent if this node needs no certificates. */
   controller?: { api: string | string[] };
-  docker: { enabled: boolean; socket?: string; network_pool: string; network_prefix: number; debug_image: string };
+  docker: {
+    enabled: boolean;
+    engine?: ContainerEngineName;
+    socket?: string;
+    network_pool: string;
+    network_prefix: number;
+    debug_image: string;
+  };
   process: { enabled: boolean; user?: string; uid_range: UidRange };
   policy: NodePolicy;
   /** Directories for volumes, by the name of their pool. */
@@ -62,6 +70,12 @@ function checked(value: unknown, file: string): AgentConfig {
     throw new PhotonError('invalid_config', '$.controller: missing, but mesh.enabled is true', {
       where: file,
       expected: 'api = ["https://HOST:PORT"] of the controllers, which sign the certificates',
+    });
+  }
+  if (config.docker.enabled && config.docker.engine === 'podman' && !(config.mesh.enabled && config.mesh.packet_filter)) {
+    throw new PhotonError('invalid_config', '$.docker.engine: podman, but mesh.enabled or mesh.packet_filter is false', {
+      where: file,
+      expected: "both to be true: with Podman, only the agent's rules separate the networks of services",
     });
   }
   if (config.caddy.mode === 'external' && config.caddy.user === managedCaddyUser) {

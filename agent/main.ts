@@ -131,7 +131,9 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     ...(caddy.mode !== 'off' && { caddy: createCaddyAdmin(caddyAdminAddress(config, paths)), findCaddyUid: () => findCaddyUid(config) }),
     ...(caddy.mode !== 'off' && { hosts: hostChecks }),
     ...(config.mesh.enabled &&
-      config.mesh.packet_filter && { packetFilter: createPacketFilter(tableOf(cluster.cluster_id, node.node_id)) }),
+      config.mesh.packet_filter && {
+        packetFilter: createPacketFilter(tableOf(cluster.cluster_id, node.node_id), config.docker.engine === 'podman'),
+      }),
     sidecar: createSidecarAdmin,
     ...(sidecarUser && { sidecarUser }),
     sidecarProgram: await installedProgram(config.mesh.command),

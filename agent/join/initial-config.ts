@@ -4,6 +4,7 @@ import { stringify } from 'smol-toml';
 import { findBeside, findProgram } from '#platform/system/exec.ts';
 import { currentRelease, ownRelease } from '#platform/system/release.ts';
 import { hostSubnets } from '#platform/net/host-subnets.ts';
+import { containerEngines } from '#model/container-engines.ts';
 import { installPaths } from '#model/installation.ts';
 import { freeRange, networkPools } from '#plan/install/ranges.ts';
 import type { ClusterFacts } from '#api/protocol.ts';
@@ -11,6 +12,8 @@ import type { ClusterFacts } from '#api/protocol.ts';
 /** Parts of this machine that the configuration names. */
 export interface FoundParts {
   dockerSocket: string | undefined;
+  /** Whether Podman has its socket, and Docker has none. */
+  hasPodman?: boolean;
   /** Path of the program. */
   caddy: string | undefined;
   /** Its command. */
@@ -19,12 +22,15 @@ export interface FoundParts {
   networkPool?: string | undefined;
 }
 
-const dockerSocket = '/var/run/docker.sock';
+const [dockerSocket, podmanSocket] = [containerEngines.docker.socket, containerEngines.podman.socket];
 
 export async function findParts(): Promise<FoundParts> {
-  const socket = await stat(dockerSocket).catch(() => undefined);
+  const [docker, podman] = await Promise.all([dockerSocket, podmanSocket].map((path) => stat(path).catch(() => undefined)));
+  // The package podman-docker links Docker's path to Podman's socket.
+  const hasDocker = docker?.isSocket() === true && !(docker.dev === podman?.dev && docker.ino === podman.ino);
   return {
-    dockerSocket: socket?.isSocket() ? dockerSocket : undefined,
+    dockerSocket: hasDocker ? dockerSocket : undefined,
+    ...(!hasDocker && podman?.isSocket() && process.getuid?.() === 0 && { hasPodman: true }),
     caddy: await findProgram('caddy'),
     meshAgent: await findMeshAgent(),
     networkPool: freeRange(networkPools, await hostSubnets()),
@@ -54,15 +60,16 @@ export function firstConfig({ dataDir, nodeId, cluster, apis }: FirstConfig, fou
   const { cluster_id, environment, endpoints, controllers } = cluster;
   const section = (name: string, comment: string, fields: object): string => `${comment}\n[${name}]\n${stringify(fields)}`;
   const pool = (found.networkPool ?? networkPools[0]) === networkPools[0] ? {} : { network_pool: found.networkPool };
+  const socket = found.hasPodman ? podmanSocket : found.dockerSocket;
   const api = [...new Set([...apis, ...controllers])];
   return [
     `# Created by photoncloud-agent join. Edit it as needed: no program changes it.\n${stringify({ data_dir: dataDir })}`,
     section('cluster', '# The store.', { cluster_id, environment, endpoints }),
     section('node', '# Each node needs its own id.', { node_id: nodeId }),
     section('controller', '# Controllers that sign certificates.', { api }),
-    found.dockerSocket === undefined
+    socket === undefined
       ? section('docker', `# ${dockerSocket} was not found. The driver process works without Docker.`, { enabled: false })
-      : section('docker', `# ${found.dockerSocket} was found.`, { enabled: true, ...pool }),
+      : section('docker', `# ${socket} was found.`, { enabled: true, ...(found.hasPodman && { engine: 'podman' }), ...pool }),
     found.meshAgent === undefined
       ? section(
           'mesh',

@@ -37,12 +37,13 @@ import { uplinkBridges } from './uplinks.ts';
 
 const hostsFile = '/etc/hosts';
 
-export function createPacketFilter(table: string): PacketFilter {
-  return new NftTable(table);
+export function createPacketFilter(table: string, isPodman = false): PacketFilter {
+  return new NftTable(table, isPodman);
 }
 
 class NftTable implements PacketFilter {
   readonly #table: string;
+  readonly #isPodman: boolean;
   readonly #cgroups: FilterCgroups;
   #written: FilterView['written'];
   /** Docker's chain for the rules of others, when it last existed. */
@@ -51,7 +52,8 @@ class NftTable implements PacketFilter {
   /** The table as the last write has left it. No write waits for it, because containers start after the write. */
   #listing: Promise<string | undefined> | undefined;
 
-  constructor(table: string) {
+  constructor(table: string, isPodman: boolean) {
+    this.#isPodman = isPodman;
     this.#table = table;
     this.#cgroups = new FilterCgroups(table);
   }
@@ -61,6 +63,8 @@ class NftTable implements PacketFilter {
     const [listing, isLocal] = await Promise.all([listTable(this.#table), isLocalRange(range)]);
     const chain = await readDockerChain(this.#dockerChain);
     this.#dockerChain = chain ?? this.#dockerChain;
+    // Podman's rules pass what its containers send.
+    const forwarding = chain ?? (this.#isPodman ? 'open' : undefined);
     const conflict = isLocal ? undefined : await conflictWith(range);
     const uplinks = await uplinkBridges();
     const clientPorts = await diskFiles.read('/proc/sys/net/ipv4/ip_local_port_range');
@@ -69,7 +73,8 @@ class NftTable implements PacketFilter {
       ...(this.#written && { written: this.#written }),
       isLocal,
       ...(conflict !== undefined && { conflict }),
-      ...(chain && (await canForward()) && { forwarding: chain }),
+      ...(forwarding && (await canForward()) && { forwarding }),
+      ...(this.#isPodman && { hasPodman: true }),
       ...((chain !== this.#dockerChain || this.#isHalfRestored) && { isDockerFlushed: true }),
       ...(uplinks.length > 0 && { uplinkBridges: uplinks }),
       ...(clientPorts !== undefined && { firstClientPort: Number.parseInt(clientPorts) }),

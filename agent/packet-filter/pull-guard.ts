@@ -4,8 +4,9 @@
 import { lookup } from 'node:dns/promises';
 import PQueue from 'p-queue';
 import { isUnspecified, normalizedIp } from '#model/address.ts';
+import { type ContainerEngineName, containerEngines } from '#model/container-engines.ts';
 import { hostNameOf, isLocalAddress, type LocalPort, localPortsOf } from '#plan/access/registry-addresses.ts';
-import { dockerCgroup, mayStillPull, pullRules, pullTableOf } from '#plan/node/packet-filter/pulls.ts';
+import { mayStillPull, pullRules, pullTableOf } from '#plan/node/packet-filter/pulls.ts';
 import type { Clock, Log } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { applyRules, listTable, removeTable, watchTable } from '#platform/system/packet-filter.ts';
@@ -17,11 +18,12 @@ const quietLooks = 12;
 const defaultPorts: Readonly<Record<string, number>> = { 'http:': 80, 'https:': 443 };
 const socksPort = 1080;
 
-/** Does nothing unless Docker runs as docker.service, and the packet filter can match cgroups. */
+/** Does nothing unless the engine runs as its usual unit, and the packet filter can match cgroups. */
 export class PullGuard {
   readonly #table: string;
   readonly #clock: Clock;
   readonly #log: Log;
+  readonly #engine: { unit: string; program: string };
   readonly #changes = new PQueue({ concurrency: 1 });
   /** The ports that each running pull opens. */
   readonly #pulls = new Set<readonly LocalPort[]>();
@@ -35,10 +37,11 @@ export class PullGuard {
   #watch: { cancel(): void } | undefined;
 
   /** `table`: the agent's main table. */
-  constructor(table: string, clock: Clock, log: Log) {
+  constructor(table: string, clock: Clock, log: Log, engine?: ContainerEngineName) {
     this.#table = pullTableOf(table);
     this.#clock = clock;
     this.#log = log;
+    this.#engine = engine === undefined ? containerEngines.docker : containerEngines[engine];
   }
 
   /** Takes over the rules of a previous agent. */
@@ -66,8 +69,12 @@ export class PullGuard {
     }
   }
 
+  #cgroup(): string | undefined {
+    return cgroupPathOf(`system.slice/${this.#engine.unit}`);
+  }
+
   async #applies(): Promise<boolean> {
-    const cgroup = cgroupPathOf(dockerCgroup);
+    const cgroup = this.#cgroup();
     if (cgroup === undefined) return false;
     if (this.#isSupported) return true;
     const checked = await runTool('nft', ['--check', '-f', '-'], pullRules(this.#table, cgroup, [])).catch((thrown: Error) =>
@@ -81,7 +88,7 @@ export class PullGuard {
   }
 
   async #write(): Promise<void> {
-    const cgroup = cgroupPathOf(dockerCgroup);
+    const cgroup = this.#cgroup();
     const isNeeded = cgroup !== undefined && (this.#pulls.size > 0 || this.#looksLeft > 0);
     if (isNeeded) this.#watch ??= watchTable(this.#clock, this.#table, () => void this.#restore());
     else {
@@ -120,7 +127,7 @@ export class PullGuard {
 
   async #look(): Promise<void> {
     const sockets = await runTool('ss', ['-Htunp']).catch(() => undefined);
-    const isQuiet = sockets?.status === 0 && !mayStillPull(sockets.out);
+    const isQuiet = sockets?.status === 0 && !mayStillPull(sockets.out, this.#engine.program);
     this.#looksLeft = isQuiet ? this.#looksLeft - 1 : quietLooks;
     this.#isLooking = false;
     if (this.#looksLeft > 0) this.#lookLater();

@@ -16,12 +16,12 @@ ip route add default via "${address%.*}.254"
 [[ -d $disk/files ]] && is_new=false || is_new=true
 # `volatile` saves a sync of the tests' whole file system at each shutdown. It needs an empty work directory.
 rm -rf "$disk/work"
-mkdir -p "$disk"/{files,work,root,docker,containerd}
+mkdir -p "$disk"/{files,work,root,docker,containerd,containers}
 mount -t overlay overlay -o "volatile,lowerdir=$image,upperdir=$disk/files,workdir=$disk/work" "$root"
 cd "$root"
 
 if $is_new; then
-  mkdir -p var/lib/{docker,containerd} etc/docker
+  mkdir -p var/lib/{docker,containerd,containers} etc/docker
   touch etc/.updated var/.updated
   echo "$name" >etc/hostname
   printf '127.0.0.1 localhost\n%s %s\n' "$address" "$name" >etc/hosts
@@ -37,9 +37,10 @@ if $is_new; then
   done
 fi
 
-# Docker can't keep its layers on an overlay file system.
+# Docker and Podman can't keep their layers on an overlay file system.
 mount --bind "$disk/docker" var/lib/docker
 mount --bind "$disk/containerd" var/lib/containerd
+mount --bind "$disk/containers" var/lib/containers
 
 mount -t tmpfs -o mode=755 tmpfs dev
 mkdir dev/{pts,shm}

@@ -172,7 +172,7 @@ interface CtlConfig {
   cluster: { cluster_id: string; endpoints: string[]; ca_file: string; cert_file: string; key_file: string };
 }
 
-async function personOf(first: Machine, user: string, configFile: string): Promise<Person> {
+export async function personOf(first: Machine, user: string, configFile: string): Promise<Person> {
   const { cluster } = parse(await first.read(configFile)) as unknown as CtlConfig;
   const read = async (file: string): Promise<Buffer> => Buffer.from(await first.read(posix.resolve(configFile, '..', file)));
   // Compilation takes most of the time of a command.

@@ -12,11 +12,14 @@ import { type Machine, onAll } from './machine.ts';
 export const busyboxImage = 'localhost/busybox:1';
 
 /** Creates `busyboxImage` from the machine's own busybox. */
-export async function addBusyboxImage(machine: Machine): Promise<void> {
+export const addBusyboxImage = (machine: Machine): Promise<void> => importBusybox(machine, 'docker');
+
+/** The same, for either engine. */
+export async function importBusybox(machine: Machine, engine: 'docker' | 'podman'): Promise<void> {
   await machine.must(`root=$(mktemp -d); cd "$root"; chmod 755 .
     mkdir bin www; mkdir -m 1777 tmp; echo ok >www/healthz
     cp /bin/busybox bin/; chroot . /bin/busybox --install -s /bin
-    tar -c . | docker import --change 'CMD trap exit TERM; httpd -f -p 8080 -h /www & wait' - ${busyboxImage}
+    tar -c . | ${engine} import --change 'CMD trap exit TERM; httpd -f -p 8080 -h /www & wait' - ${busyboxImage}
     rm -r "$root"`);
 }
 

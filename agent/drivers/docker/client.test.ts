@@ -7,7 +7,8 @@ import type { AddressInfo, Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { dockerClient, familyOf, usedApi } from './client.ts';
+import { dockerClient, usedApi } from './client.ts';
+import { familyOf } from './errors.ts';
 
 const page = readFileSync(join(import.meta.dirname, '../../../docs/settings.md'), 'utf8');
 

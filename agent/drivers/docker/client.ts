@@ -2,9 +2,14 @@
 // Guarantees: an error of a client names its request, so that it can tell what a proxy of the Docker socket refuses. No client
 // follows a redirect: the library would do so over TCP, to any address that the path names.
 import Docker from 'dockerode';
+import type { EngineRequest } from './errors.ts';
+import { speakPodman } from './podman/dialect.ts';
+import type { Dialer } from './podman/requests.ts';
 
 /** The client does not negotiate a version. Docker 20.10 and newer support this one. */
 const apiVersion = 'v1.41';
+/** Of Podman's own API. */
+const libpodVersion = 'v4.0.0';
 
 /**
  * Families of the API, as proxies of the Docker socket name them, with their methods. Tests refuse all other requests, and compare this list
@@ -21,23 +26,16 @@ export const usedApi: Readonly<Record<string, readonly string[]>> = {
   VOLUMES: ['GET', 'POST', 'DELETE'],
 };
 
-export interface EngineRequest {
-  method: string;
-  /** With the version and the query. */
-  path: string;
-}
-
-/** The family of a request: `CONTAINERS` for `/v1.41/containers/json`. */
-export function familyOf({ path }: Pick<EngineRequest, 'path'>): string {
-  const [, family = '', exec] = /^(?:\/v[\d.]+)?\/_?(\w+)(?:\/[^/]+\/(exec)\b)?/.exec(path) ?? [];
-  return (exec ?? family).toUpperCase();
-}
-
-export interface ClientOptions {
+/** How to reach the engine. */
+export interface EngineSocket {
   /** Default: DOCKER_HOST, or Docker's default socket. */
   socketPath?: string | undefined;
+  isPodman?: boolean | undefined;
+}
+
+export interface ClientOptions extends EngineSocket {
   /** How long an answer may pause; default: no limit. */
-  timeout?: number;
+  timeout?: number | undefined;
   version?: string;
 }
 
@@ -50,7 +48,7 @@ interface Modem {
 
 const attachHeaders = { Connection: 'Upgrade', Upgrade: 'tcp', 'Content-Length': 0 };
 
-export function dockerClient({ socketPath, timeout, version = apiVersion }: ClientOptions): Docker {
+export function dockerClient({ isPodman, socketPath, timeout, version = apiVersion }: ClientOptions): Docker {
   const docker = new Docker({ version, ...(socketPath !== undefined && { socketPath }), ...(timeout !== undefined && { timeout }) });
   const modem = docker.modem as object as Modem;
   const dial = modem.dial.bind(modem);
@@ -65,5 +63,6 @@ export function dockerClient({ socketPath, timeout, version = apiVersion }: Clie
     context.hijack && context.openStdin
       ? build({ ...request, maxRedirects: 0, headers: attachHeaders }, { ...context, openStdin: false }, undefined, done)
       : build({ ...request, maxRedirects: 0 }, context, body, done);
+  if (isPodman) speakPodman(modem, dockerClient({ socketPath, timeout, version: libpodVersion }).modem as object as Dialer);
   return docker;
 }

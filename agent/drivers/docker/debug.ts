@@ -4,7 +4,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Duplex } from 'node:stream';
 import type Docker from 'dockerode';
-import { dockerClient } from './client.ts';
+import { dockerClient, type EngineSocket } from './client.ts';
 import { type DebugSpec, debugContainerBody, debugLabel, debugRunOf, labelNames } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';
 import { connectedRun, startCopy, startExec } from './exec.ts';
@@ -19,11 +19,9 @@ import type { Clock, ContainerEngine, Log, Timer, Unit } from '#platform/ports.t
 import type { DebugRun, DebugTarget } from '#agent/debug/sessions.ts';
 
 /** The node, and the engine that runs its apps. */
-export interface DebugContainersOptions {
+export interface DebugContainersOptions extends EngineSocket {
   clusterId: string;
   nodeId: string;
-  /** Default: DOCKER_HOST, or Docker's default socket. */
-  socketPath?: string;
   /** If the person names none. */
   image: string;
   engine: ContainerEngine & { held: HeldStarts };
@@ -47,9 +45,9 @@ export class DebugContainers {
 
   constructor(options: DebugContainersOptions) {
     this.#options = options;
-    const { socketPath } = options;
-    this.#docker = dockerClient({ socketPath, timeout: answerMs });
-    this.#stream = dockerClient({ socketPath });
+    const { isPodman, socketPath } = options;
+    this.#docker = dockerClient({ isPodman, socketPath, timeout: answerMs });
+    this.#stream = dockerClient({ isPodman, socketPath });
   }
 
   async find(service: string, instanceId: string): Promise<DebugTarget | undefined> {

@@ -3,6 +3,7 @@ import { pathsOf } from '#agent/config.ts';
 import type { Driver, DriverContext } from '#agent/drivers/driver.ts';
 import { PullGuard } from '#agent/packet-filter/pull-guard.ts';
 import { Archives } from '#agent/state/archives.ts';
+import { engineSocketOf } from '#model/container-engines.ts';
 import { harmlessFiles } from '#plan/access/host-access.ts';
 import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
 import { DebugContainers } from './debug.ts';
@@ -15,10 +16,10 @@ import { usageOfContainer } from './usage.ts';
 export function openDockerDriver({ clock, config, log }: Pick<DriverContext, 'clock' | 'config' | 'log'>): Driver | undefined {
   const { cluster, docker, mesh, node } = config;
   if (!docker.enabled) return undefined;
-  const socket = docker.socket === undefined ? {} : { socketPath: docker.socket };
+  const socket = engineSocketOf(docker);
   const common = { clusterId: cluster.cluster_id, nodeId: node.node_id, ...socket, clock, log };
   const hasFilter = mesh.enabled && mesh.packet_filter && process.getuid?.() === 0;
-  const pullGuard = hasFilter ? new PullGuard(tableOf(cluster.cluster_id, node.node_id), clock, log) : undefined;
+  const pullGuard = hasFilter ? new PullGuard(tableOf(cluster.cluster_id, node.node_id), clock, log, docker.engine) : undefined;
   pullGuard?.start();
   const engine = createDockerEngine({
     ...common,
@@ -33,7 +34,7 @@ export function openDockerDriver({ clock, config, log }: Pick<DriverContext, 'cl
     pullGuard,
   });
   const logs = new DockerLogs(common);
-  const stats = new DockerStats(docker.socket);
+  const stats = new DockerStats(socket.socketPath);
   return {
     engine,
     pushes: engine.images,

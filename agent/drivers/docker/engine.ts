@@ -11,7 +11,7 @@ import { systemClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { FileMount } from '#plan/shared/unit.ts';
 import type { Clock, ContainerEngine, Log, Output, Unit, UnitSpec } from '#platform/ports.ts';
-import { dockerClient } from './client.ts';
+import { dockerClient, type EngineSocket } from './client.ts';
 import { DataRoot } from './data-root.ts';
 import { engineError, isAddressTaken, isSourceMissing, statusOf, wordsOf } from './errors.ts';
 import { DockerEvents } from './events.ts';
@@ -43,9 +43,7 @@ import { DockerVolumes } from './volumes.ts';
 import type { Subnet } from '#plan/shared/subnet.ts';
 
 /** How to reach Docker, and which of its containers belong to this node. */
-export interface DockerOptions {
-  /** Default: DOCKER_HOST, or Docker's default socket. */
-  socketPath?: string;
+export interface DockerOptions extends EngineSocket {
   clusterId: string;
   nodeId: string;
   /** Address of apps on this node, for messages. */
@@ -86,6 +84,8 @@ const lingerStepMs = 200;
 const outputLines = 2_000;
 /** A killed container that still runs after this time has a problem in the kernel. */
 const killTimeoutMs = 20_000;
+/** Podman reports a health check before it saves the result, and does not report one that hangs. */
+const podmanHealthMs = 2000;
 
 /** Contacts Docker only when a call needs it. Throws `invalid_config` if the pool of networks is invalid. */
 export function createDockerEngine(
@@ -118,11 +118,13 @@ function hasRecursiveReadOnly(machine: EngineMachine): boolean {
 interface Observed {
   state: string;
   unit: Unit;
+  /** On the monotonic clock. */
+  untilMs: number;
 }
 
 class DockerEngine implements ContainerEngine {
   readonly driver = 'docker';
-  readonly title = 'the Docker engine';
+  readonly title: string;
   readonly #options: DockerOptions;
   readonly #clock: Clock;
   readonly #log: Log;
@@ -165,12 +167,14 @@ class DockerEngine implements ContainerEngine {
     this.#options = options;
     this.#clock = options.clock ?? systemClock;
     this.#log = options.log ?? silentLog;
-    const { socketPath, timeoutMs = questionTimeoutMs } = options;
-    const work = { socketPath, timeout: timeoutMs * workFactor };
-    this.#ask = dockerClient({ socketPath, timeout: timeoutMs });
+    const { isPodman, socketPath, timeoutMs = questionTimeoutMs } = options;
+    const socket = { isPodman, socketPath };
+    const work = { ...socket, timeout: timeoutMs * workFactor };
+    this.title = isPodman ? 'Podman' : 'the Docker engine';
+    this.#ask = dockerClient({ ...socket, timeout: timeoutMs });
     this.#work = dockerClient(work);
     this.#newer = dockerClient({ ...work, version: newerApi.apiVersion });
-    this.#stream = dockerClient({ socketPath });
+    this.#stream = dockerClient(socket);
     this.images = new DockerImages({
       unary: this.#ask,
       work: this.#work,
@@ -182,7 +186,7 @@ class DockerEngine implements ContainerEngine {
     });
     this.networks = new DockerNetworks(this.#work, options);
     this.volumes = new DockerVolumes(this.#work, { ...options, host: async () => (await this.#asked()).Name });
-    this.#fills = new VolumeFills(dockerClient({ socketPath, timeout: fillTimeoutMs }), this.volumes, options.archives);
+    this.#fills = new VolumeFills(dockerClient({ ...socket, timeout: fillTimeoutMs }), this.volumes, options.archives, isPodman);
     this.#dataRoot = new DataRoot(this.#ask);
     this.held = new HeldStarts(this.#clock);
     this.#starts = new StartQueue(this.#clock);
@@ -276,7 +280,7 @@ class DockerEngine implements ContainerEngine {
 
   async #observe(id: string, state: string, host: () => Promise<Subnet[]>): Promise<Unit | undefined> {
     const known = this.#remembered.get(id);
-    if (known?.state === state) return known.unit;
+    if (known?.state === state && this.#clock.monotonic() < known.untilMs) return known.unit;
     const last = this.#changing.has(id) ? this.#last.get(id) : undefined;
     if (last) return last;
     const before = this.#changes;
@@ -285,7 +289,8 @@ class DockerEngine implements ContainerEngine {
     const unit = unitOf(found, found.State.Running ? await host() : [], this.#oomKills.get(id));
     this.#ours.add(id);
     this.#last.set(id, unit);
-    if (this.#live && before === this.#changes) this.#remembered.set(id, { state: found.State.Status, unit });
+    const untilMs = this.#options.isPodman && unit.health ? this.#clock.monotonic() + podmanHealthMs : Infinity;
+    if (this.#live && before === this.#changes) this.#remembered.set(id, { state: found.State.Status, unit, untilMs });
     return unit;
   }
 

@@ -2,7 +2,18 @@
 import { STATUS_CODES } from 'node:http';
 import { type ErrorFacts, PhotonError, type ErrorCode } from '#model/errors.ts';
 import { nextStep } from '#model/reasons/advice.ts';
-import { type EngineRequest, familyOf } from './client.ts';
+
+export interface EngineRequest {
+  method: string;
+  /** With the version and the query. */
+  path: string;
+}
+
+/** The family of a request: `CONTAINERS` for `/v1.41/containers/json`. */
+export function familyOf({ path }: Pick<EngineRequest, 'path'>): string {
+  const [, family = '', exec] = /^(?:\/v[\d.]+)?\/_?(\w+)(?:\/[^/]+\/(exec)\b)?/.exec(path) ?? [];
+  return (exec ?? family).toUpperCase();
+}
 
 interface EngineFailure {
   statusCode?: number;

@@ -40,6 +40,8 @@ const relevant = new Set([
   'stop',
   'kill',
   'destroy',
+  // Podman's word for it.
+  'remove',
   'pause',
   'unpause',
   'restart',

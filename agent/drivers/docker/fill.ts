@@ -14,6 +14,7 @@ import { releaseVolumeCommand } from '#model/reasons/commands.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { fillContainerBody } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';
+import { copyFromImage, type Fill, unpackArchive } from './podman/fill.ts';
 import type { DockerVolumes } from './volumes.ts';
 
 /** The caller must create no other container with the volumes of a spec while one of these methods runs. */
@@ -21,12 +22,14 @@ export class VolumeFills {
   readonly #docker: Docker;
   readonly #volumes: DockerVolumes;
   readonly #archives: Archives | undefined;
+  readonly #isPodman: boolean;
 
   /** `docker`: its timeout must allow for a copy of many files. */
-  constructor(docker: Docker, volumes: DockerVolumes, archives: Archives | undefined) {
+  constructor(docker: Docker, volumes: DockerVolumes, archives: Archives | undefined, isPodman = false) {
     this.#docker = docker;
     this.#volumes = volumes;
     this.#archives = archives;
+    this.#isPodman = isPodman;
   }
 
   /** Also ends each fill of these volumes that was interrupted. Throws `process_failed` if an archive is missing. */
@@ -49,8 +52,11 @@ export class VolumeFills {
         const mount = { source: volume, target: `${directory}/${archiveRoot}` };
         await this.#docker.createVolume({ Name: marker.name });
         await this.#volumes.create(volume, pool);
-        await this.#docker.createContainer({ name: to.id, ...fillContainerBody(spec, mount) });
-        await to.putArchive(createReadStream(file), { path: directory });
+        if (this.#isPodman) await this.#throughStaging(spec, volume, (fill) => unpackArchive(fill, file, directory));
+        else {
+          await this.#docker.createContainer({ name: to.id, ...fillContainerBody(spec, mount) });
+          await to.putArchive(createReadStream(file), { path: directory });
+        }
         await removeIfPresent(to);
         await marker.remove();
         await this.#archives?.remove({ volume, sha256 });
@@ -74,6 +80,10 @@ export class VolumeFills {
         const found = await this.#volumes.directoryOf(volume);
         const directory = found !== undefined && (await isEmpty(found)) ? found : undefined;
         if (!isNew && directory === undefined) return;
+        if (this.#isPodman) {
+          await this.#throughStaging(spec, volume, (fill) => copyFromImage(fill, target));
+          return isNew ? void (await marker.remove()) : undefined;
+        }
         // A rename does not leave its file system.
         const beside = directory !== undefined && (await this.#volumes.poolOf(volume)) ? await emptyBeside(directory) : undefined;
         // Without a source, Docker creates a volume that only this container has.
@@ -91,6 +101,18 @@ export class VolumeFills {
         if (isNew) await marker.remove();
       });
     }
+  }
+
+  /** For Podman. Moves the files that `get` has put beside the volume into it, if it is still empty. */
+  async #throughStaging(spec: UnitSpec, volume: string, get: (fill: Fill) => Promise<string | undefined>): Promise<void> {
+    const directory = await this.#volumes.directoryOf(volume);
+    if (directory === undefined)
+      throw new PhotonError('engine_failed', `could not fill the volume ${volume}: Podman runs on another machine`);
+    const [{ to }, staging] = [this.#partsOf(volume), await emptyBeside(directory)];
+    const files = await get({ docker: this.#docker, to, spec, staging });
+    if (files !== undefined && (await isEmpty(directory))) await moveEntries(files, directory);
+    await removeIfPresent(to);
+    await rm(staging, { recursive: true });
   }
 
   #partsOf(volume: string): Parts {

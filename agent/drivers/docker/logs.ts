@@ -6,14 +6,12 @@ import type { Clock } from '#platform/ports.ts';
 import { containerName } from '#model/unit-names.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { DockerFrames, positionOf, sinceFor } from '#plan/logs/docker-frames.ts';
-import { dockerClient } from './client.ts';
+import { dockerClient, type EngineSocket } from './client.ts';
 import { isAttached, labelsOf } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';
 import { openLogs } from './stream.ts';
 
-export interface DockerLogsOptions {
-  /** Default: DOCKER_HOST, or Docker's default socket. */
-  socketPath?: string;
+export interface DockerLogsOptions extends EngineSocket {
   clusterId: string;
   nodeId: string;
   clock: Clock;
@@ -32,7 +30,7 @@ export class DockerLogs {
 
   constructor(options: DockerLogsOptions) {
     this.#options = options;
-    this.#docker = dockerClient({ socketPath: options.socketPath });
+    this.#docker = dockerClient(options);
   }
 
   /** Undefined if this node has no container of the instance. Ends after the current output, or with `follow` when the container is removed. */

@@ -11,7 +11,7 @@ import { PhotonError } from '#model/errors.ts';
 import { networkFiles } from '#model/joins.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
 import { type TargetMount, targetProblem, userFileProblem } from '#plan/access/mount-targets.ts';
-import { isRuncFixed, runcVersionOf } from '#plan/shared/runc.ts';
+import { isRuncFixed, runcVersionOf, runtimeName } from '#plan/shared/runc.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { orderOf } from './container-spec.ts';
 import { engineError } from './errors.ts';
@@ -181,7 +181,7 @@ function unsafe(problem: string, oldRunc: string | undefined): PhotonError {
     return new PhotonError('process_failed', `could not start the container safely: ${problem}`, {
       next: 'Correct the image. If the app has changed the file, replace its container with photoncloud-ctl rollout restart',
     });
-  return new PhotonError('process_failed', `could not start the container safely with runc ${oldRunc}: ${problem}`, {
+  return new PhotonError('process_failed', `could not start the container safely with ${runtimeName(oldRunc)}: ${problem}`, {
     next: `Change the mounts or the image, or ${adviceOn('runc_old')}`,
   });
 }

@@ -3,9 +3,8 @@
 // overlapped no subnet of this host or engine at their creation. Only networks with this node's labels are removed.
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/errors.ts';
-import { hostSubnets, isOwnAddress } from '#platform/net/host-subnets.ts';
+import { hostSubnets, interfaceNames, isOwnAddress } from '#platform/net/host-subnets.ts';
 import type { NetworkStore, UnitNetwork } from '#platform/ports.ts';
-import { diskFiles } from '#platform/system/files.ts';
 import { restoreDockerChains } from '#platform/system/local-calls.ts';
 import { engineError, statusOf, wordsOf } from './errors.ts';
 import { labelNames, networkName } from './container-spec.ts';
@@ -17,18 +16,13 @@ export interface NetworkOptions {
   nodeId: string;
   networkPool: string;
   networkPrefix: number;
+  isPodman?: boolean | undefined;
 }
 
 /** Number of subnets to try if the engine rejects one that looked free. */
 const attempts = 64;
 
 type Listed = Docker.NetworkInspectInfo;
-
-/** Names of this machine's interfaces, also of those that are down. */
-async function interfaceNames(): Promise<ReadonlySet<string>> {
-  const text = (await diskFiles.read('/proc/net/dev')) ?? '';
-  return new Set(text.split('\n').flatMap((line) => /^\s*(\S+):/.exec(line)?.[1] ?? []));
-}
 
 function bridgeOf(network: Pick<Listed, 'Id' | 'Options'>, here: ReadonlySet<string>): Pick<UnitNetwork, 'bridge'> {
   const bridge = bridgeNameOf(network);
@@ -175,6 +169,8 @@ export class DockerNetworks implements NetworkStore {
         IPAM: { Driver: 'default', Config: subnets.map(({ gateway, subnet }) => ({ Subnet: subnet, Gateway: gateway })) },
         Labels: { [labelNames.cluster]: clusterId, [labelNames.node]: nodeId, [labelNames.service]: service },
       });
+      // Podman's bridge is not named after the id.
+      if (this.#options.isPodman) return await this.#existing(name);
       return { ...network, ...bridgeOf({ Id: id }, await interfaceNames()) };
     } catch (error) {
       if (/overlap|conflicts with network|already in use/i.test(wordsOf(error))) return undefined;

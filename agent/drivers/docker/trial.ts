@@ -7,6 +7,7 @@ import { connect } from 'node:net';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import type Docker from 'dockerode';
+import { engineSocketOf } from '#model/container-engines.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { trialHost, trialMs, trialService } from '#model/trial.ts';
 import { containerName } from '#model/unit-names.ts';
@@ -81,9 +82,10 @@ class NetworkTrial {
     const { cluster, docker, node } = config;
     this.#config = config;
     this.#signal = signal;
-    this.#docker = dockerClient({ socketPath: docker.socket, timeout: patienceMs });
+    const socket = engineSocketOf(docker);
+    this.#docker = dockerClient({ ...socket, timeout: patienceMs });
     const pool = { networkPool: docker.network_pool, networkPrefix: docker.network_prefix };
-    this.#networks = new DockerNetworks(this.#docker, { clusterId: cluster.cluster_id, nodeId: node.node_id, ...pool });
+    this.#networks = new DockerNetworks(this.#docker, { clusterId: cluster.cluster_id, nodeId: node.node_id, ...pool, ...socket });
   }
 
   async run(): Promise<Trial> {

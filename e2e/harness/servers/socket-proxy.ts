@@ -5,7 +5,8 @@
 import { Agent, createServer, type IncomingMessage, request, type Server, type ServerResponse } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
-import { familyOf, usedApi } from '#agent/drivers/docker/client.ts';
+import { usedApi } from '#agent/drivers/docker/client.ts';
+import { familyOf } from '#agent/drivers/docker/errors.ts';
 
 export interface SocketProxy {
   /** Throws if the proxy has refused a request. */

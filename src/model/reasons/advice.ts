@@ -357,7 +357,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   ports_exposed: 'update Docker to 28 or later, or close the ports: iptables -t raw -I PREROUTING ! -i lo -d 127.0.0.0/8 -j DROP',
   kill_mode: (_, { unit }) => `set KillMode=process: systemctl edit ${unit}`,
   no_network: "if Docker's rules were flushed, restart dockerd: with live-restore, containers keep running",
-  bridge_unknown: 'use Docker, as root',
+  bridge_unknown: 'use Docker or Podman as root. For Podman, set engine = "podman" under [docker] in the configuration of the agent',
   app_exposed: 'check that the agent runs as root, and that no other program removes its table from the packet filter',
   app_unreachable: (_, { pool }) => `let the firewall pass connections to containers. With ufw: ufw allow out to ${pool}`,
   dns_blocked: (_, { pool }) =>

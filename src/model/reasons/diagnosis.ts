@@ -90,7 +90,10 @@ export const diagnosisReasons = {
   ),
   // Real packets of containers. `pool`: the network of all containers.
   no_network: row({ problem: 'text' }, ({ problem }) => `no new service can start here: ${problem}`),
-  bridge_unknown: row({}, () => "the agent does not find the engine's bridges, as with Podman or a rootless Docker"),
+  bridge_unknown: row(
+    {},
+    () => "the agent does not find the engine's bridges, as with a rootless Docker, or with Podman without docker.engine",
+  ),
   app_exposed: row({ callers: 'texts' }, ({ callers }) => `${callers.join(' and ')} reached a container past its sidecar`),
   app_unreachable: row({ pool: 'text' }, () => 'this machine did not reach the port of a container'),
   dns_blocked: row({ pool: 'text' }, () => "a container got no answer from the sidecar's DNS server"),

@@ -18,6 +18,7 @@ const controlling = [
   '/root',
   '/var/lib/docker',
   '/var/lib/containerd',
+  '/var/lib/containers',
   '/var/lib/etcd',
 ];
 const ownData = /^\/var\/lib\/(photoncloud|chainfire)/;

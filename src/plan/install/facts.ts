@@ -9,6 +9,8 @@ export interface MachineFacts {
   missingTools: readonly string[];
   /** Absent if Docker is not installed. */
   docker?: DockerFacts;
+  /** Absent if Podman is not installed, or if Docker is. `isListening`: its socket is active and enabled. */
+  podman?: { version: string; hasNetavark: boolean; isListening: boolean };
   /** The unit of Caddy's package, if it is enabled or runs. `isUnused`: its Caddyfile is still that of the package. */
   caddyUnit?: { isUnused: boolean };
   /** TCP listeners. `owner`: the unit of the process, or else its name. */

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { parseSubnet, type Subnet } from '#plan/shared/subnet.ts';
 import type { ClusterFiles, MachineFacts } from './facts.ts';
 import { type InstallRequest, planInstall } from './install.ts';
-import { startablePrograms } from './machine.ts';
+import { planMachine, startablePrograms } from './machine.ts';
 
 const all = ['photoncloud-chainfire', 'photoncloud-controller', 'photoncloud-agent'] as const;
 const networks = (...cidrs: string[]): Subnet[] => cidrs.flatMap((cidr) => parseSubnet(cidr) ?? []);
@@ -151,4 +151,16 @@ test('ufw gets the rules that it lacks, and another firewall gets none', () => {
 test('with the settings of etcd, the embedded store does not start', () => {
   assert.deepEqual(startablePrograms(['photoncloud-chainfire', 'photoncloud-agent']), ['photoncloud-chainfire', 'photoncloud-agent']);
   assert.deepEqual(startablePrograms(['photoncloud-chainfire', 'photoncloud-etcd']), ['photoncloud-etcd']);
+});
+
+test('without Docker, a usable Podman gets its socket, and any other a warning', () => {
+  const { docker: _, ...bare } = fresh;
+  const after = (podman: Partial<MachineFacts['podman']>): string[] => {
+    const facts = { ...bare, hasRelease: true, podman: { version: '4.10.0', hasNetavark: true, isListening: false, ...podman } };
+    const { changes, troubles } = planMachine(facts, { programs: [], isIngress: false });
+    return [...changes.map(({ change }) => change), ...troubles.map(({ message }) => message)];
+  };
+  assert.deepEqual([after({}), after({ isListening: true })], [['start_podman'], []]);
+  assert.match(after({ version: '3.4.4' }).join(), /^Podman 3\.4\.4 is too old/);
+  assert.match(after({ hasNetavark: false }).join(), /^Podman does not use netavark/);
 });

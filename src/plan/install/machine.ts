@@ -9,7 +9,7 @@ import type { DockerFacts, MachineFacts } from './facts.ts';
 import { freeRange, networkPools } from './ranges.ts';
 
 export type MachineChange =
-  | { change: 'link_release' | 'disable_caddy_unit' | 'start_docker' }
+  | { change: 'link_release' | 'disable_caddy_unit' | 'start_docker' | 'start_podman' }
   | { change: 'live_restore'; settings: string }
   | { change: 'open_firewall'; rules: string[] };
 
@@ -50,13 +50,14 @@ export function planMachine(facts: MachineFacts, role: MachineRole): Planned<Mac
     { changes: facts.hasRelease ? [] : [{ change: 'link_release' }] },
     { troubles: checkSystem(facts) },
     planPorts(facts, role),
-    planDocker(facts.docker),
+    facts.podman ? planPodman(facts.podman) : planDocker(facts.docker),
     planFirewall(facts, role),
   ];
   return { troubles: parts.flatMap(({ troubles = [] }) => troubles), changes: parts.flatMap(({ changes = [] }) => changes) };
 }
 
-function checkSystem({ configured, docker, freeBytes, isClockSynchronized, kernel, missingTools, networks }: MachineFacts): Trouble[] {
+function checkSystem(facts: MachineFacts): Trouble[] {
+  const { configured, docker, freeBytes, isClockSynchronized, kernel, missingTools, networks, podman } = facts;
   const troubles: Trouble[] = [];
   const [major = 0, minor = 0] = kernel.split('.').map((part) => Number.parseInt(part));
   if (major * 1000 + minor < 5010) troubles.push(failure(`Linux ${kernel} is too old`, 'install Linux 5.10 or newer'));
@@ -68,7 +69,7 @@ function checkSystem({ configured, docker, freeBytes, isClockSynchronized, kerne
     );
   if (isClockSynchronized === false)
     troubles.push(warning('the clock is not synchronized, and certificates depend on it', 'run: timedatectl set-ntp true'));
-  if (docker && !configured.includes('photoncloud-agent') && freeRange(networkPools, networks) === undefined)
+  if ((docker ?? podman) && !configured.includes('photoncloud-agent') && freeRange(networkPools, networks) === undefined)
     troubles.push(failure(`the networks of this machine use all ranges for containers: ${networkPools.join(', ')}`, 'free one of them'));
   return troubles;
 }
@@ -112,6 +113,16 @@ function planDocker(docker: DockerFacts | undefined): Partial<Planned<MachineCha
   // A swarm does not allow it. `doctor` reports it if it is off.
   if (info?.liveRestore === true || info?.isInSwarm === true || 'live-restore' in parsed) return { changes: start };
   return { changes: [...start, { change: 'live_restore', settings: withLiveRestore(settings, Object.keys(parsed).length === 0) }] };
+}
+
+function planPodman({ hasNetavark, isListening, version }: NonNullable<MachineFacts['podman']>): Partial<Planned<MachineChange>> {
+  const without = (problem: string, advice: string): Partial<Planned<MachineChange>> => ({
+    troubles: [warning(`${problem}, so it can't run the cluster's containers`, `${advice}, and see docs/install.md#use-podman`)],
+  });
+  if (version.localeCompare('4.3', 'en', { numeric: true }) < 0)
+    return without(`Podman ${version} is too old`, 'install Podman 4.3 or newer');
+  if (!hasNetavark) return without('Podman does not use netavark', 'install the packages netavark and iptables');
+  return { changes: isListening ? [] : [{ change: 'start_podman' }] };
 }
 
 function parseSettings(text: string): Record<string, unknown> | undefined {
@@ -161,6 +172,8 @@ export function describeMachineChange(change: MachineChange): string {
       return "disable caddy.service, which serves only its package's example: the agent runs its own Caddy";
     case 'start_docker':
       return 'start Docker';
+    case 'start_podman':
+      return 'enable podman.socket: Podman runs the containers';
     case 'live_restore':
       return `turn on live-restore in ${daemonJson}; no container restarts`;
     case 'open_firewall':

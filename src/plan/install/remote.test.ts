@@ -25,6 +25,10 @@ test('a machine lacks Caddy only as an ingress node, and its texts cannot change
   assert.deepEqual([arch, missing, system], ['arm64', ['caddy'], 'a[2Jb']);
 });
 
+test('a machine with Podman gets no Docker', () => {
+  assert.deepEqual(read({ podman: 'yes' }).missing, ['nftables']);
+});
+
 test('a machine that cannot become a node is refused with the reason', () => {
   assert.throws(() => read({ arch: 'riscv64' }), /riscv64/);
   assert.throws(() => read({ glibc: 'glibc 2.31' }), /glibc 2\.34/);

@@ -12,7 +12,7 @@ const largestSkewS = 30;
 export const describeScript = `echo "arch=$(uname -m)"; echo "name=$(uname -n)"; echo "id=$(cat /etc/machine-id)"; echo "now=$(date +%s)"
   echo "glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null)"; (. /etc/os-release; echo "system=$PRETTY_NAME")
   [ ! -d /run/systemd/system ] || echo systemd=yes; [ ! -d /etc/pve ] || echo proxmox=yes
-  for tool in apt-get ${Object.keys(packageOf).join(' ')}; do ! command -v $tool >/dev/null || echo $tool=yes; done`;
+  for tool in apt-get podman ${Object.keys(packageOf).join(' ')}; do ! command -v $tool >/dev/null || echo $tool=yes; done`;
 
 export interface RemoteMachine {
   system: string;
@@ -37,7 +37,8 @@ export function readRemote(output: string, { isIngress, nowMs }: { isIngress: bo
   const skewS = Math.round(Number(text('now')) - nowMs / 1000);
   if (!(Math.abs(skewS) <= largestSkewS))
     throw unsupported(`its clock differs from this one by ${skewS} s`, 'Run on both machines: timedatectl set-ntp true');
-  const missing = Object.entries(packageOf).flatMap(([tool, name]) => (said.has(tool) || (tool === 'caddy' && !isIngress) ? [] : [name]));
+  const unneeded = [...(isIngress ? [] : ['caddy']), ...(said.has('podman') ? ['dockerd'] : [])];
+  const missing = Object.entries(packageOf).flatMap(([tool, name]) => (said.has(tool) || unneeded.includes(tool) ? [] : [name]));
   if (missing.length > 0 && !said.has('apt-get'))
     throw unsupported(
       `it has no apt, and lacks ${missing.join(', ')}`,

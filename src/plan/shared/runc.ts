@@ -2,7 +2,16 @@
 
 /** The version in Docker's answer to `GET /version`, or `unknown`. NVIDIA's runtime calls runc, and Docker lists runc under its name. */
 export function runcVersionOf({ Components: parts = [] }: { Components?: { Name?: string; Version?: string }[] }): string {
+  const ofPodman = parts.find(({ Name: name }) => name?.startsWith('OCI Runtime'))?.Version ?? '';
+  const [, runtime, version] = /^(c?runc?) version (\S+)/.exec(ofPodman) ?? [];
+  // crun has versions of its own, so it never counts as fixed.
+  if (version !== undefined) return runtime === 'runc' ? version : `crun ${version}`;
   return parts.find(({ Name: name }) => name === 'runc' || name === 'nvidia')?.Version ?? 'unknown';
+}
+
+/** `runc 1.1.5` or `crun 1.8.1`, for a result of `runcVersionOf`. */
+export function runtimeName(version: string): string {
+  return version.startsWith('crun ') ? version : `runc ${version}`;
 }
 
 /** They are in 1.2.8, 1.3.3 and 1.4.0-rc.3. False for a text that is no version. */

@@ -55,3 +55,9 @@ export function addressTowards(address: string): Promise<string | undefined> {
     socket.connect(9, address, () => end(socket.address().address));
   });
 }
+
+/** Names of this machine's interfaces, also of those that are down. */
+export async function interfaceNames(): Promise<ReadonlySet<string>> {
+  const text = await readFile('/proc/net/dev', 'utf8').catch(() => '');
+  return new Set(text.split('\n').flatMap((line) => /^\s*(\S+):/.exec(line)?.[1] ?? []));
+}

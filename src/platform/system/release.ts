@@ -90,8 +90,11 @@ export async function pruneReleases(): Promise<void> {
 
 export const unitFileOf = (program: UnitProgram): string => join(installPaths.units, `${program}.service`);
 
-/** Belongs to the agent's unit. */
-export const scopeDropIn = join(installPaths.units, 'docker-.scope.d/photoncloud.conf');
+/** Belong to the agent's unit: for the containers of Docker, and of Podman. */
+export const scopeDropIns = [
+  join(installPaths.units, 'docker-.scope.d/photoncloud.conf'),
+  join(installPaths.units, 'libpod-.scope.d/photoncloud.conf'),
+];
 
 /** The unit of a program in a release. */
 export const unitIn = (dir: string, program: UnitProgram | 'photoncloud-revert'): Promise<string> =>
@@ -101,7 +104,8 @@ export const unitIn = (dir: string, program: UnitProgram | 'photoncloud-revert')
 export async function startUnit(program: UnitProgram, verb: 'start' | 'restart' = 'start'): Promise<void> {
   await diskFiles.write(unitFileOf(program), await unitIn(installPaths.current, program), 0o644);
   if (program === 'photoncloud-agent')
-    await runProgram('install', ['-D', '-m', '644', join(installPaths.current, 'units/docker-scope.conf'), scopeDropIn]);
+    for (const dropIn of scopeDropIns)
+      await runProgram('install', ['-D', '-m', '644', join(installPaths.current, 'units/docker-scope.conf'), dropIn]);
   // This also lets systemd read the files.
   await systemctl('enable', program);
   try {

@@ -3,6 +3,7 @@ import { readFile, stat } from 'node:fs/promises';
 import type { ClusterSection } from '#platform/config.ts';
 import { readTable } from '#platform/config.ts';
 import { systemClock } from '#platform/time/clock.ts';
+import { type ContainerEngineName, engineSocketOf } from '#model/container-engines.ts';
 import { PhotonError } from '#model/errors.ts';
 import { defaultConfigFile, pathsOf } from '#model/node-files.ts';
 import { caIdOf } from '#pki/x509/keys.ts';
@@ -28,7 +29,7 @@ export async function readAgentSettings(file: string, env: Readonly<Record<strin
     data_dir?: string;
     node?: { node_id?: string };
     cluster?: Partial<ClusterSection>;
-    docker?: { enabled?: boolean; socket?: string };
+    docker?: { enabled?: boolean; engine?: ContainerEngineName; socket?: string };
     mesh?: { enabled?: boolean; packet_filter?: boolean };
   };
   const { cluster, data_dir: dataDir, docker, mesh, node } = table;
@@ -40,7 +41,7 @@ export async function readAgentSettings(file: string, env: Readonly<Record<strin
     });
   }
   const usual = env['DOCKER_HOST']?.replace(/^unix:\/\//, '') || '/var/run/docker.sock';
-  const socket = docker?.enabled === false ? undefined : (docker?.socket ?? usual);
+  const socket = docker?.enabled === false ? undefined : (engineSocketOf(docker ?? {}).socketPath ?? usual);
   const filter = { table: mesh?.packet_filter === false ? undefined : tableOf(clusterId, node.node_id) };
   const settings = { file, dataDir, nodeId: node.node_id, cluster: { ...cluster, cluster_id: clusterId, endpoints }, socket };
   return { ...settings, ...(mesh?.enabled !== false && { filter }) };

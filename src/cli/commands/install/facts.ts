@@ -40,10 +40,12 @@ export async function readMachine(): Promise<MachineFacts> {
     readFirewall(),
     outputOf('timedatectl', 'show', '--property=NTPSynchronized', '--value'),
   ]);
+  const podman = docker ? undefined : await readPodman();
   return {
     kernel: release(),
     missingTools: await select(['nft', 'ip', 'caddy'], async (tool) => !(await hasTool(tool))),
     ...(docker && { docker }),
+    ...(podman && { podman }),
     ...(caddyUnit && { caddyUnit }),
     ...(firewall && { firewall }),
     listeners: await Promise.all(boundPorts('tcp').flatMap(({ inode, port }) => (port < 10_000 ? [ownerOf(port, inode)] : []))),
@@ -78,6 +80,14 @@ async function readDocker(): Promise<DockerFacts | undefined> {
   // A question to the socket would start dockerd.
   const answer = isActive ? await askDocker() : undefined;
   return { ...(settings !== undefined && { settings }), ...(answer && { info: answer }) };
+}
+
+async function readPodman(): Promise<MachineFacts['podman']> {
+  const answer = await outputOf('podman', 'info', '--format={{.Version.Version}} {{.Host.NetworkBackend}}');
+  if (answer === undefined) return undefined;
+  const [version = '', backend] = answer.trim().split(' ');
+  const { isActive, isEnabled } = await readUnitState('podman.socket');
+  return { version, hasNetavark: backend === 'netavark', isListening: isActive && isEnabled };
 }
 
 /** Undefined if dockerd does not answer. */

@@ -74,6 +74,8 @@ export async function changeMachine(change: MachineChange, release: Release): Pr
       return void (await systemctl('disable', '--now', 'caddy'));
     case 'start_docker':
       return void (await systemctl('enable', '--now', 'docker.service'));
+    case 'start_podman':
+      return void (await systemctl('enable', '--now', 'podman.socket'));
     case 'live_restore':
       return turnOnLiveRestore(change.settings);
     case 'open_firewall':

@@ -11,7 +11,7 @@ import { ufwComment } from '#plan/install/machine.ts';
 import { readTable } from '#platform/config.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { removeUnit, scopeDropIn, unitFileOf } from '#platform/system/release.ts';
+import { removeUnit, scopeDropIns, unitFileOf } from '#platform/system/release.ts';
 import { endTrial } from './activate.ts';
 import type { InstallHost } from './command.ts';
 import { outputOf } from './facts.ts';
@@ -27,7 +27,7 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
   if (!yes) await confirm(terminal, purge ? data : undefined);
   await endTrial();
   // Removing a unit lets systemd read its files again.
-  await rm(scopeDropIn, { force: true });
+  for (const dropIn of scopeDropIns) await rm(dropIn, { force: true });
   const units = unitProgramNames.filter((program) => existsSync(unitFileOf(program))).reverse();
   for (const program of units) {
     terminal.err(`removing ${program}.service\n`);

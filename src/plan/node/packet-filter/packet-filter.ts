@@ -295,6 +295,7 @@ function rulesOf(observed: NodeSnapshot, packetFilter: PacketFilterSnapshot): st
     hostServices: hostServicesOf(snapshot, packetFilter, range === undefined ? () => undefined : portOfService),
     ...(others !== undefined && { namesPort: others }),
     uplinkBridges: (packetFilter.view.known && packetFilter.view.value.uplinkBridges) || [],
+    hasPodman: packetFilter.view.known && packetFilter.view.value.hasPodman === true,
   });
 }
 

@@ -3,8 +3,6 @@
 import type { LocalPort } from '#plan/access/registry-addresses.ts';
 import { tablePrefix } from './packet-filter.ts';
 
-/** Below the root of the hierarchy. */
-export const dockerCgroup = 'system.slice/docker.service';
 const dnsPort = 53;
 
 /** A table of its own, because the agent replaces its main `table` as a whole. */
@@ -40,6 +38,6 @@ export function pullRules(table: string, cgroup: string, open: readonly LocalPor
 }
 
 /** Whether Docker has a connection, which may belong to a pull: a deployer's registry can be local too. `sockets`: the output of `ss -Htunp`. */
-export function mayStillPull(sockets: string): boolean {
-  return sockets.includes('("dockerd",');
+export function mayStillPull(sockets: string, program = 'dockerd'): boolean {
+  return sockets.includes(`("${program}",`);
 }

@@ -90,6 +90,8 @@ export interface FilterFacts {
   namesPort?: number;
   /** Bridges that lead to other machines. */
   uplinkBridges?: readonly string[];
+  /** Whether Podman runs the containers. */
+  hasPodman?: boolean;
 }
 
 /**
@@ -452,7 +454,7 @@ function isolationChains(facts: FilterFacts): string[] {
       // Before version 27, Docker separates its networks only for IPv4.
       `meta nfproto ipv6 iifname @bridges ct status ! dnat ${toLocalBridge(facts.uplinkBridges)} reject`,
       // `nft flush ruleset` removes Docker's rules until it restarts. These and the next chain do their work for our bridges.
-      ...['docker0', 'br-*'].map(
+      ...['docker0', 'br-*', ...(facts.hasPodman ? ['podman*', 'cni-podman*'] : [])].map(
         (name) => `iifname @bridges ct status ! dnat oifname "${name}" ${toLocalBridge(facts.uplinkBridges)} drop`,
       ),
     ]),

@@ -20,6 +20,8 @@ export interface FilterView {
   forwarding?: 'closed' | 'open';
   /** Docker's chains were there, and another program has removed them. */
   isDockerFlushed?: boolean;
+  /** Podman runs the containers. It does not separate its networks. */
+  hasPodman?: boolean;
 }
 
 /** A cgroup of version 2. */

@@ -1,0 +1,116 @@
+// Podman's networks, with bridges that exist as long as the network does. Podman has one only while a container runs on it, but the
+// packet filter and the sidecar need it before the first start.
+// Guarantees: no network of an agent is listed without its bridge. Changes only interfaces that are named after such a network.
+import type Docker from 'dockerode';
+import PQueue from 'p-queue';
+import { sha256Hex } from '#model/digest.ts';
+import { PhotonError } from '#model/errors.ts';
+import { interfaceNames } from '#platform/net/host-subnets.ts';
+import { runTool } from '#platform/system/exec.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import type { Apis, Request } from './requests.ts';
+
+interface Network {
+  name: string;
+  id: string;
+  network_interface?: string;
+  labels?: Record<string, string>;
+  subnets?: { subnet: string; gateway: string }[];
+}
+
+/** Podman keeps a bridge that has a port. This one is down, and its other end too. */
+const keeperPrefix = 'pk-';
+const changes = new PQueue({ concurrency: 1 });
+
+/** After `br-`, as Docker names its bridges. */
+const suffixOf = (name: string): string => sha256Hex(name).slice(0, 12);
+
+export async function listNetworks(apis: Apis, { options = {} }: Request): Promise<object[]> {
+  const { label: required = [] } = (options['filters'] ?? {}) as { label?: string[] };
+  const hasLabels = ({ labels = {} }: Network): boolean =>
+    required.every((one) => Object.entries(labels).some((pair) => pair.join('=') === one));
+  return (await withBridges(apis)).filter(hasLabels).map(({ id, labels, name, network_interface: bridge, subnets = [] }) => ({
+    Id: id,
+    Name: name,
+    Labels: labels,
+    Options: { 'com.docker.network.bridge.name': bridge },
+    IPAM: { Config: subnets.map(({ gateway, subnet }) => ({ Subnet: subnet, Gateway: gateway })) },
+  }));
+}
+
+export async function createNetwork(apis: Apis, { options }: Request): Promise<{ Id: string }> {
+  const { EnableIPv6, IPAM, Labels, Name } = options as object as Docker.NetworkCreateOptions;
+  const network = {
+    name: Name,
+    driver: 'bridge',
+    network_interface: `br-${suffixOf(Name)}`,
+    labels: Labels,
+    ipv6_enabled: EnableIPv6,
+    // The sidecar answers for names, and the agent's rules separate the bridges.
+    dns_enabled: false,
+    subnets: IPAM?.Config?.map(({ Gateway, Subnet }) => ({ subnet: Subnet, gateway: Gateway })),
+  };
+  const { id } = await apis.libpod<Network>({ method: 'POST', path: '/networks/create', options: { _body: network } });
+  await withBridges(apis);
+  return { Id: id };
+}
+
+export async function removeNetwork(apis: Apis, request: Request, id: string): Promise<void> {
+  const network = (await withBridges(apis)).find((one) => one.id === id);
+  await apis.docker(request);
+  await withBridges(apis);
+  if (network) await removeRules(network);
+}
+
+/** Lists all networks, adds the bridges that are missing, as after a boot, and removes those without a network. */
+function withBridges({ libpod }: Apis): Promise<Network[]> {
+  return changes.add(async () => {
+    // Read first: another process creates a network before its bridge.
+    const keepers = [...(await interfaceNames())].filter((name) => new RegExp(`^${keeperPrefix}[0-9a-f]{12}$`).test(name));
+    const left = new Set(keepers.map((name) => name.slice(keeperPrefix.length)));
+    const networks = await libpod<Network[]>({ method: 'GET', path: '/networks/json' });
+    for (const network of networks) {
+      const suffix = suffixOf(network.name);
+      if (network.network_interface === `br-${suffix}` && !left.delete(suffix)) await addBridge(suffix, network);
+    }
+    for (const suffix of left) await ip([`link delete br-${suffix}`, `link delete ${keeperPrefix}${suffix}`]);
+    return networks;
+  });
+}
+
+/** Runs all commands, also after a failure: another process may do the same. */
+const ip = (commands: readonly string[]) => runTool('ip', ['-force', '-batch', '-'], `${commands.join('\n')}\n`);
+
+async function addBridge(suffix: string, { name, subnets = [] }: Network): Promise<void> {
+  const [bridge, keeper] = [`br-${suffix}`, keeperPrefix + suffix];
+  const addresses = subnets.map(({ gateway, subnet }) => {
+    const address = `${gateway}/${subnet.split('/')[1]} ${gateway.includes(':') ? 'nodad' : 'broadcast +'}`;
+    return `address replace ${address} dev ${bridge}`;
+  });
+  const { error } = await ip([
+    // Without an address of its own, a bridge takes that of a port, and containers keep the previous one in their caches.
+    `link add ${bridge} address 02${suffix.slice(2).replaceAll(/../g, ':$&')} type bridge`,
+    ...addresses,
+    `link set ${bridge} up`,
+    `link add ${keeper} master ${bridge} type veth peer name pl-${suffix}`,
+  ]);
+  if ((await diskFiles.list(`/sys/class/net/${bridge}/brif`)).includes(keeper)) return;
+  throw new PhotonError('engine_failed', `could not create the bridge of network ${name}: ${error.split('\n')[0]}`, {
+    next: 'Run the agent as root, on the machine of Podman',
+  });
+}
+
+/** Podman removes the rules of a network only together with its bridge. If they stay, they do no harm. */
+async function removeRules({ subnets = [] }: Network): Promise<void> {
+  for (const { subnet } of subnets) {
+    const iptables = (...args: string[]) => runTool(subnet.includes(':') ? 'ip6tables' : 'iptables', ['--wait', '2', ...args]);
+    for (const [table, chain] of Object.entries({ filter: 'NETAVARK_FORWARD', nat: 'POSTROUTING' })) {
+      const { out } = await iptables('-t', table, '-S', chain).catch(() => ({ out: '' }));
+      for (const rule of out.split('\n').filter((line) => line.includes(` ${subnet} `) && line.includes('NETAVARK'))) {
+        await iptables('-t', table, '-D', ...rule.split(' ').slice(1));
+        const [own] = /NETAVARK-[0-9A-F]+$/.exec(rule) ?? [];
+        if (own) for (const verb of ['-F', '-X']) await iptables('-t', table, verb, own);
+      }
+    }
+  }
+}

@@ -1,0 +1,82 @@
+// Creates, starts, inspects and removes containers of Podman, as Docker does.
+// Guarantees: Podman mounts nothing of a container before its start, which the agent checks, and starts no other container with it.
+import { mkdir, writeFile } from 'node:fs/promises';
+import { type Duplex, duplexPair } from 'node:stream';
+import type Docker from 'dockerode';
+import { confinedCalls } from '#agent/drivers/docker/system-calls.ts';
+import { sha256Hex } from '#model/digest.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import { asDockerDescribes, hostsOf, requestedOf } from './described.ts';
+import { type Apis, failure, type Request } from './requests.ts';
+import { isOnBridge, podmanSpec } from './spec.ts';
+import { createVolume, podmanImage } from './storage.ts';
+
+const seccompDirectory = '/run/photoncloud-seccomp';
+const cleanup = { tries: 50, everyMs: 100 };
+
+/** The connections that wait for the start of their container, by its id. Another client starts it. */
+const attaching = new Map<string, () => Promise<void>>();
+
+export async function createContainer(apis: Apis, { options }: Request): Promise<unknown> {
+  const { _body: body, _query: query } = options as { _body: Docker.ContainerCreateOptions; _query: { name: string } };
+  const spec = podmanSpec(query.name, body, await podmanImage(apis, body.Image ?? ''), await seccompFile());
+  // Podman would create them without labels.
+  for (const { Source: name, Type: type, VolumeOptions: volume } of body.HostConfig?.Mounts ?? [])
+    if (type === 'volume') await createVolume(apis, { Name: name, Labels: volume?.Labels ?? {} });
+  return apis.libpod({ method: 'POST', path: '/containers/create', options: { _body: spec } });
+}
+
+async function seccompFile(): Promise<string> {
+  const profile = confinedCalls.replace('seccomp=', '');
+  const file = `${seccompDirectory}/${sha256Hex(profile).slice(0, 16)}.json`;
+  await mkdir(seccompDirectory, { recursive: true, mode: 0o700 });
+  if ((await diskFiles.read(file)) !== profile) await diskFiles.write(file, profile, 0o600);
+  return file;
+}
+
+/** As Podman describes it. */
+export function readContainer({ docker }: Apis, id: string): Promise<Docker.ContainerInspectInfo> {
+  return docker({ method: 'GET', path: `/containers/${id}/json` });
+}
+
+export async function inspectContainer(apis: Apis, id: string): Promise<Docker.ContainerInspectInfo> {
+  let found = await readContainer(apis, id);
+  // Another process of Podman still removes its mounts, its address and its ports.
+  for (let tries = 0; found.State.Status === 'stopped' && tries < cleanup.tries; tries++) {
+    await systemClock.sleep(cleanup.everyMs);
+    found = await readContainer(apis, id);
+  }
+  return asDockerDescribes(found, systemClock.now());
+}
+
+/** Podman would mount all that the container has at once, so the connection is made in its start. */
+export function attachLater({ docker }: Apis, request: Request, id: string): Duplex {
+  const [outer, inner] = duplexPair();
+  outer.once('close', () => attaching.delete(id));
+  attaching.set(id, async () => {
+    const socket = await docker<Duplex>(request);
+    socket.on('error', (error) => outer.destroy(error));
+    outer.once('close', () => socket.destroy());
+    inner.pipe(socket).pipe(inner);
+  });
+  return outer;
+}
+
+export async function startContainer(apis: Apis, request: Request, id: string): Promise<unknown> {
+  await apis.libpod({ method: 'POST', path: `/containers/${id}/init` });
+  const found = await readContainer(apis, id);
+  if (found.State.Running) return apis.docker(request);
+  if (!(found.State.Pid > 0)) throw failure(409, 'cannot join the namespaces of a container that is not running');
+  if (isOnBridge(requestedOf(found)?.HostConfig ?? found.HostConfig)) await writeFile(found.HostsPath, hostsOf(found));
+  const attach = attaching.get(id);
+  attaching.delete(id);
+  await attach?.();
+  return apis.docker(request);
+}
+
+/** By Docker's API, Podman would wait for the app to stop, and keep a container whose namespaces another one has joined. */
+export async function removeContainer({ libpod }: Apis, { options = {} }: Request, id: string): Promise<void> {
+  const query = { force: options['force'] === true, volumes: options['v'] === true, depend: true, timeout: 0 };
+  await libpod({ method: 'DELETE', path: `/containers/${id}?`, options: query });
+}

@@ -1,0 +1,81 @@
+// Converts Podman's description of a container to Docker's. Pure.
+import type Docker from 'dockerode';
+import { type Requested, requestedLabel } from './spec.ts';
+
+type Container = Docker.ContainerInspectInfo;
+type Health = NonNullable<Container['State']['Health']>;
+
+const nanosPerMs = 1_000_000;
+/** Podman keeps no more results. */
+const keptChecks = 5;
+/** Each check starts a new process of Podman, which is late on a busy machine. */
+const lateMs = 10_000;
+/** As Docker reports a container that ran when its machine stopped. */
+const lostExitCode = 255;
+
+/** Undefined for the container of another program. */
+export function requestedOf({ Config: config }: Container): Requested | undefined {
+  try {
+    const requested = JSON.parse(config.Labels[requestedLabel] ?? '') as Partial<Requested>;
+    return requested.HostConfig && (requested as Requested);
+  } catch {
+    return undefined;
+  }
+}
+
+export function asDockerDescribes(found: Container, nowMs: number): Container {
+  const { HostConfig = found.HostConfig, NetworkingConfig: config, StdinOnce = false } = requestedOf(found) ?? {};
+  const networks = Object.entries(found.NetworkSettings.Networks ?? {}).map(([name, network]) => [
+    name,
+    { ...network, IPAMConfig: config?.EndpointsConfig?.[name]?.IPAMConfig },
+  ]);
+  const { Health: _, ...state } = stateOf(found.State);
+  const health = state.Running ? healthOf(found, nowMs) : undefined;
+  return {
+    ...found,
+    HostConfig,
+    Config: { ...found.Config, StdinOnce },
+    NetworkSettings: { ...found.NetworkSettings, Networks: Object.fromEntries(networks) as Container['NetworkSettings']['Networks'] },
+    State: { ...state, ...(health && { Health: health }) },
+  };
+}
+
+function stateOf(state: Container['State']): Container['State'] {
+  if (state.Status === 'stopping') return { ...state, Status: 'running', Running: true };
+  const [startedAt, endedAt] = [Date.parse(state.StartedAt), Date.parse(state.FinishedAt)];
+  if (state.Status !== 'created' || !(startedAt > 0)) return state;
+  // After a boot, Podman calls it new. A task would then run a second time.
+  return { ...state, Status: 'exited', ...(endedAt < startedAt && { ExitCode: lostExitCode, FinishedAt: '0001-01-01T00:00:00Z' }) };
+}
+
+/** Podman never ends a check that hangs, and counts no failure in the start period even after a pass. Here both count, as for Docker. */
+function healthOf({ Config: config, State: state }: Container, nowMs: number): Health | undefined {
+  const { Interval = 0, Retries: retries = 1, StartPeriod = 0, Test: test, Timeout = 0 } = config.Healthcheck ?? {};
+  if (!state.Health || !test || test[0] === 'NONE') return undefined;
+  const startedAt = Date.parse(state.StartedAt);
+  const log = (state.Health.Log ?? []).filter(({ Start }) => Date.parse(Start) >= startedAt);
+  const status = log.length === 0 ? 'starting' : state.Health.Status;
+  const failed = log.length - 1 - log.findLastIndex(({ ExitCode }) => ExitCode === 0);
+  const counted = Math.min(state.Health.FailingStreak, failed < keptChecks ? failed : Infinity);
+  const ended = status === 'healthy' ? Math.max(counted, failed < keptChecks ? failed : retries) : counted;
+  const graceEnd = status === 'starting' ? startedAt + StartPeriod / nanosPerMs : 0;
+  const silentSince = Math.max(Date.parse(log.at(-1)?.End ?? state.StartedAt), graceEnd);
+  const hung = Math.max(0, Math.floor((nowMs - silentSince - lateMs) / ((Interval + Timeout) / nanosPerMs)));
+  const [Start, End] = [new Date(silentSince).toISOString(), new Date(nowMs).toISOString()];
+  return {
+    Status: ended + hung >= retries ? 'unhealthy' : status,
+    FailingStreak: ended + hung,
+    Log: hung === 0 ? log : [...log, { Start, End, ExitCode: -1, Output: 'it has not ended within its timeout' }],
+  };
+}
+
+/** The /etc/hosts that Docker writes for a container on a bridge. Podman adds all names of the machine, which would hide those of services. */
+export function hostsOf(found: Container): string {
+  const { Gateway: gateway, GlobalIPv6Address: six, IPAddress: four } = Object.values(found.NetworkSettings.Networks)[0] ?? {};
+  const extra = ((requestedOf(found)?.HostConfig.ExtraHosts ?? []) as string[]).map((line) => {
+    const [name, address] = line.split(/:(.*)/, 2);
+    return `${address === 'host-gateway' ? gateway : address}\t${name}`;
+  });
+  const own = [four, six].flatMap((address) => (address ? `${address}\t${found.Config.Hostname}` : []));
+  return `${['127.0.0.1\tlocalhost', '::1\tlocalhost ip6-localhost ip6-loopback', ...extra, ...own].join('\n')}\n`;
+}

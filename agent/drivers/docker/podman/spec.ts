@@ -1,0 +1,207 @@
+// Converts the body of Docker's create call to that of Podman's own. Pure.
+// Podman's conversion joins mounts and health commands into texts, and splits them again: a comma in a target would mount any path.
+// Guarantees: a container gets no right that Docker would not give it for the same body, whatever its image says.
+import { constants } from 'node:os';
+import type { ContainerCreateOptions, HealthConfig, HostConfig, MountSettings } from 'dockerode';
+import { dockerCapabilities } from '#model/defaults.ts';
+import { PhotonError } from '#model/errors.ts';
+import { capabilities } from '#model/validation/startable.ts';
+
+/** What Podman knows of an image. */
+export interface PodmanImage {
+  Id: string;
+  User?: string;
+  Config?: { Env?: string[] | null };
+  Healthcheck?: HealthConfig | null;
+  Annotations?: Record<string, string> | null;
+}
+
+/** Has the parts of the body that Podman does not report back, as JSON of `Requested`. */
+export const requestedLabel = 'photoncloud.requested';
+
+export type Requested = Pick<ContainerCreateOptions, 'NetworkingConfig' | 'StdinOnce'> & { HostConfig: HostConfig };
+
+/** Podman reads a seccomp profile only from a file. In the label, this replaces the whole profile. */
+const ownProfile = 'seccomp={}';
+/** Podman passes an image's annotations on. By these, the runtime replaces the seccomp profile, loads plugins, or sets properties of units. */
+const runtimeAnnotation = /^(run\.oci|org\.systemd|org\.criu|io\.podman|io\.kubernetes|io\.container|module\.wasm|cdi\.k8s)/;
+const dockerPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
+/** Docker sets them in each network namespace that it creates. */
+const dockerSysctls = { 'net.ipv4.ip_unprivileged_port_start': '0', 'net.ipv4.ping_group_range': '0 2147483647' };
+const dockerHealth = { Interval: 30e9, Timeout: 30e9, Retries: 3 };
+const cpuPeriod = 100_000;
+const realTime = { RTMIN: 34, RTMAX: 64 };
+/** A number of JavaScript can't hold it. */
+const unlimited = (JSON as JSON & { rawJSON(text: string): object }).rawJSON('18446744073709551615');
+
+/** `seccompFile`: has the agent's profile. Throws `process_failed` for a body or an image that Podman can't run safely. */
+export function podmanSpec(name: string, body: ContainerCreateOptions, image: PodmanImage, seccompFile: string): object {
+  const { HostConfig: host = {}, NetworkingConfig, StdinOnce = false } = body;
+  const refused = Object.keys(image.Annotations ?? {}).find((key) => runtimeAnnotation.test(key));
+  if (refused !== undefined)
+    throw new PhotonError('process_failed', `the image has the annotation ${JSON.stringify(refused)}, which would configure the runtime`, {
+      next: 'Build the image without this annotation, or run the service on a node with Docker',
+    });
+  const options = ((host.SecurityOpt ?? []) as string[]).map((one) => (one.startsWith('seccomp={') ? ownProfile : one));
+  const requested: Requested = { HostConfig: { ...host, SecurityOpt: options }, StdinOnce, ...(NetworkingConfig && { NetworkingConfig }) };
+  const lines = [`PATH=${dockerPath}`, ...(body.Tty ? ['TERM=xterm'] : []), ...(image.Config?.Env ?? []), ...(body.Env ?? [])];
+  return {
+    name,
+    image: image.Id,
+    raw_image_name: body.Image,
+    entrypoint: body.Entrypoint,
+    command: body.Cmd,
+    // For a variable without a value, an image would get that of Podman's own process.
+    unsetenvall: true,
+    env: Object.fromEntries(lines.filter((line) => line.includes('=')).map((line) => line.split(/=(.*)/s, 2))) as object,
+    // With the label of an image, `podman auto-update` would restart any unit of the machine.
+    labels: { ...body.Labels, 'io.containers.autoupdate': 'disabled', [requestedLabel]: JSON.stringify(requested) },
+    terminal: body.Tty,
+    stdin: body.OpenStdin,
+    hostname: body.Hostname,
+    work_dir: body.WorkingDir,
+    create_working_dir: true,
+    stop_signal: body.StopSignal === undefined ? undefined : signalNumber(body.StopSignal),
+    healthconfig: healthOf(body.Healthcheck, image.Healthcheck),
+    log_configuration: logsOf(host),
+    init: host.Init,
+    restart_policy: 'no',
+    // Otherwise an image whose command is named like systemd gets a writable cgroup.
+    systemd: 'false',
+    sdnotifyMode: 'ignore',
+    manage_password: false,
+    user: body.User,
+    ...rightsOf(host, body.User || image.User || '0'),
+    ...profilesOf(options, seccompFile),
+    ...storageOf(host, Object.keys(body.Volumes ?? {})),
+    ...namespacesOf(body),
+    ...limitsOf(host),
+  };
+}
+
+function signalNumber(signal: string): number {
+  const [, end, offset = 0] = /^SIG(RTMIN|RTMAX)([+-]\d+)?$/.exec(signal) ?? [];
+  return end ? realTime[end as keyof typeof realTime] + Number(offset) : constants.signals[signal as NodeJS.Signals];
+}
+
+/** Podman takes a check whole, from the body or from the image. If the agent needs none, it runs none. */
+function healthOf(own: HealthConfig | undefined, ofImage: HealthConfig | null | undefined): HealthConfig {
+  const given = [ofImage, own].flatMap((one) => Object.entries(one ?? {}).filter(([, value]) => value));
+  const check: HealthConfig = { ...dockerHealth, ...Object.fromEntries(given) };
+  return own && check.Test?.[0] !== 'NONE' ? check : { Test: ['NONE'] };
+}
+
+/** Podman keeps one file, and empties it at the limit. */
+function logsOf({ LogConfig: logs }: HostConfig): object {
+  if (logs?.Type === 'none') return { driver: 'none' };
+  const { 'max-file': files = '2', 'max-size': size = '16m' } = (logs?.Config ?? {}) as Record<string, string>;
+  return { driver: 'k8s-file', size: Number.parseInt(size) * (size.endsWith('m') ? 2 ** 20 : 1) * Number(files) };
+}
+
+/** For a user other than root, Podman makes each added capability an ambient one. With SETUID, that user would be root. */
+function rightsOf(host: HostConfig, user: string): object {
+  const added = (host.CapAdd ?? []) as string[];
+  const common = { privileged: host.Privileged, groups: host.GroupAdd, read_only_filesystem: host.ReadonlyRootfs, read_write_tmpfs: false };
+  if (host.Privileged) return common;
+  const all = [...capabilities].filter((name) => name !== 'ALL');
+  const kept = added.includes('ALL') ? all : added;
+  if (/^(0|root)(:|$)/.test(user)) return { ...common, cap_drop: ['ALL'], cap_add: kept };
+  const granted = kept.filter((name) => !dockerCapabilities.includes(name));
+  return { ...common, cap_drop: all.filter((name) => !kept.includes(name)), cap_add: granted };
+}
+
+function profilesOf(options: readonly string[], seccompFile: string): object {
+  return {
+    no_new_privileges: options.includes('no-new-privileges'),
+    ...(options.includes(ownProfile) && { seccomp_profile_path: seccompFile }),
+    ...(options.includes('seccomp=unconfined') && { seccomp_profile_path: 'unconfined' }),
+    ...(options.includes('apparmor=unconfined') && { apparmor_profile: 'unconfined' }),
+    ...(options.includes('label=disable') && { selinux_opts: ['disable'] }),
+  };
+}
+
+function storageOf(host: HostConfig, unnamed: readonly string[]): object {
+  const { Mounts: mounts = [], Tmpfs: tmpfs = {} } = host;
+  const access = ({ ReadOnly }: MountSettings): string => (ReadOnly ? 'ro' : 'rw');
+  const binds = mounts
+    .filter(({ Type }) => Type === 'bind')
+    .map((mount) => {
+      const { NonRecursive: isFlat } = (mount.BindOptions ?? {}) as { NonRecursive?: boolean };
+      return { type: 'bind', source: mount.Source, destination: mount.Target, options: [isFlat ? 'bind' : 'rbind', access(mount)] };
+    });
+  const inMemory = Object.entries(tmpfs).map(([destination, text]) => {
+    const own = text.split(',').filter((option) => option !== '');
+    const usual = ['exec', 'suid', 'dev'].filter((name) => !own.includes(name)).map((name) => `no${name}`);
+    return { type: 'tmpfs', source: 'tmpfs', destination, options: [...new Set([...usual, ...own, 'notmpcopyup'])] };
+  });
+  const named = mounts.filter(({ Type }) => Type === 'volume');
+  const isFree = (path: string): boolean => !(path in tmpfs) && !mounts.some(({ Target }) => Target === path);
+  return {
+    mounts: [...binds, ...inMemory],
+    volumes: [
+      ...named.map((mount) => ({ Name: mount.Source, Dest: mount.Target, Options: ['nocopy', access(mount)] })),
+      ...unnamed.filter(isFree).map((path) => ({ Dest: path })),
+    ],
+    devices: devicesOf(host).map((path) => ({ path })),
+    shm_size: (host.IpcMode !== 'host' && host.ShmSize) || undefined,
+  };
+}
+
+function devicesOf({ Devices: devices, DeviceRequests: requests = [] }: HostConfig): string[] {
+  const paths = ((devices ?? []) as Record<string, string>[]).map(({ PathOnHost = '', PathInContainer = '', CgroupPermissions }) => {
+    if (!`${PathOnHost}${PathInContainer}`.includes(':')) return `${PathOnHost}:${PathInContainer}:${CgroupPermissions}`;
+    throw new PhotonError('process_failed', `devices: Podman takes no path with a colon, as for ${PathInContainer}`, {
+      next: 'Name the device by another path in run.devices',
+    });
+  });
+  return [...paths, ...requests.flatMap(({ DeviceIDs: ids = [] }) => ids.map((id) => `nvidia.com/gpu=${id}`))];
+}
+
+function namespaceOf(mode: string | undefined): object | undefined {
+  const [nsmode, value] = mode?.split(':') ?? [];
+  return nsmode ? { nsmode, value } : undefined;
+}
+
+/** Whether the container has a network namespace of its own, on a bridge. */
+export function isOnBridge({ NetworkMode: mode = '' }: HostConfig): boolean {
+  return !/^(host$|none$|container:)/.test(mode);
+}
+
+function namespacesOf({ Domainname: domain, HostConfig: host = {}, NetworkingConfig: config }: ContainerCreateOptions): object {
+  const { NetworkMode: mode } = host;
+  const isBridge = isOnBridge(host);
+  const address = config?.EndpointsConfig?.[mode ?? '']?.IPAMConfig?.IPv4Address;
+  const bindings = Object.entries((host.PortBindings ?? {}) as Record<string, { HostIp: string; HostPort: string }[]>);
+  const hosts = (host.ExtraHosts ?? []) as string[];
+  return {
+    pidns: namespaceOf(host.PidMode),
+    ipcns: namespaceOf(host.IpcMode || 'private'),
+    netns: namespaceOf(isBridge ? 'bridge' : mode),
+    ...(isBridge && mode && { Networks: { [mode]: { static_ips: address && [address] } } }),
+    portmappings: bindings.flatMap(([target, places]) => {
+      const [port, protocol] = target.split('/');
+      return places.map((one) => ({ host_ip: one.HostIp, host_port: Number(one.HostPort), container_port: Number(port), protocol }));
+    }),
+    sysctl: { ...(isBridge && dockerSysctls), ...(domain && { 'kernel.domainname': domain }), ...(host.Sysctls as object | undefined) },
+    dns_server: host.Dns as string[] | undefined,
+    dns_search: host.DnsSearch,
+    dns_option: host.DnsOptions,
+    // On a bridge, the agent writes the file at each start.
+    ...(mode === 'host' && { hostadd: hosts.map((line) => line.replace(/:host-gateway$/, ':127.0.0.1')) }),
+  };
+}
+
+function limitsOf(host: HostConfig): object {
+  const { NanoCpus: nanoCpus, Ulimits: ulimits = [] } = host;
+  const limit = (value: number | undefined): unknown => (value === -1 ? unlimited : value);
+  return {
+    cgroup_parent: host.CgroupParent,
+    resource_limits: {
+      memory: { limit: host.Memory, swap: host.MemorySwap, reservation: host.MemoryReservation },
+      cpu: { shares: host.CpuShares, cpus: host.CpusetCpus, ...(nanoCpus && { period: cpuPeriod, quota: (nanoCpus * cpuPeriod) / 1e9 }) },
+      // Podman has a limit by default; 0 is none.
+      pids: { limit: host.PidsLimit ?? 0 },
+    },
+    r_limits: ulimits.map(({ Hard, Name, Soft }) => ({ type: Name, soft: limit(Soft), hard: limit(Hard ?? Soft) })),
+  };
+}

@@ -1,0 +1,55 @@
+// Podman's images and volumes, as Docker describes them.
+import type Docker from 'dockerode';
+import { type Apis, failure, type Request } from './requests.ts';
+import type { PodmanImage } from './spec.ts';
+
+/** Without an owner, Podman gives a volume to the user of its first container, also a volume with restored data. */
+const ownedByRoot = 'uid=0';
+
+/** Only Docker's API takes a short name for one of Docker Hub, and only Podman's own has all fields. */
+async function readImage({ docker, libpod }: Apis, name: string): Promise<[Docker.ImageInspectInfo, PodmanImage]> {
+  const found = await docker<Docker.ImageInspectInfo>({ method: 'GET', path: `/images/${name}/json` });
+  return [found, await libpod({ method: 'GET', path: `/images/${found.Id.replace('sha256:', '')}/json` })];
+}
+
+export async function podmanImage(apis: Apis, name: string): Promise<PodmanImage> {
+  return (await readImage(apis, name))[1];
+}
+
+export async function inspectImage(apis: Apis, name: string): Promise<object> {
+  const [found, { Healthcheck }] = await readImage(apis, name);
+  return withDockersNames({ ...found, Config: { ...found.Config, ...(Healthcheck && { Healthcheck }) } });
+}
+
+/** Docker leaves its own registry out. */
+const short = (name: string): string => name.replace(/^docker\.io\/(library\/(?=[^/]+$))?/, '');
+
+/** Podman lists digests that are no names of an image. By such a one it would remove the image, with a name that the caller has not given. */
+export async function removeImage({ docker, libpod }: Apis, request: Request, name: string): Promise<unknown> {
+  if (name.includes('@')) {
+    const images = await libpod<{ Names?: string[] | null }[]>({ method: 'GET', path: '/images/json' });
+    if (!images.some(({ Names }) => Names?.map(short).includes(short(name)))) throw failure(404, `no such image: ${name}`);
+  }
+  return docker(request);
+}
+
+/** Docker has digests only for images from a registry. */
+export function withDockersNames<Image extends Pick<Docker.ImageInfo, 'RepoDigests' | 'RepoTags'>>(image: Image): Image {
+  const digests = (image.RepoDigests ?? []).filter((name) => name.includes('@') && !name.startsWith('localhost/'));
+  const tags = (image.RepoTags ?? []).filter((name) => !name.includes('@'));
+  return { ...image, RepoTags: tags.map(short), RepoDigests: digests.map(short) };
+}
+
+/** An existing volume stays as it is. */
+export function createVolume({ docker }: Apis, { DriverOpts: options = {}, ...volume }: Docker.VolumeCreateOptions): Promise<unknown> {
+  const o = [options['o'] ?? [], ownedByRoot].flat().join();
+  return docker({ method: 'POST', path: '/volumes/create', options: { ...volume, DriverOpts: { ...options, o } } });
+}
+
+/** Without the option that `createVolume` adds. */
+export function asDockersVolume(volume: Docker.VolumeInspectInfo): Docker.VolumeInspectInfo {
+  const { UID: uid, o = '', ...options } = volume.Options ?? {};
+  if (uid !== '0') return volume;
+  const rest = o.split(',').filter((option) => option !== ownedByRoot);
+  return { ...volume, Options: { ...options, ...(rest.length > 0 && { o: rest.join() }) } };
+}

@@ -1,0 +1,198 @@
+// Machines that have Podman and no Docker: from `install` to a reboot, with the records and compose files of any other node.
+import assert from 'node:assert/strict';
+import { after, afterEach, before, test } from 'node:test';
+import { quote } from '#cli/machines/shell.ts';
+import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import { call, instances, type Manifest, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
+import type { Finding } from '#plan/doctor/finding.ts';
+import { type Person, personOf } from './cluster.ts';
+import { busyboxImage, importBusybox } from './images.ts';
+import { bootMachines, type Machine, onAll, type Site } from './machine.ts';
+import { installPackage, trustSsh } from './packages.ts';
+
+let site: Site<['one', 'two']>;
+let [one, two] = [] as unknown as [Machine, Machine];
+let admin: Person;
+
+const serves = 'trap exit TERM; echo "started $VERSION"; httpd -f -p 8080 -h /www & wait';
+const webOf = (version: string): Manifest =>
+  serviceOf(
+    'web',
+    { routes: [{ host: 'web.example' }] },
+    { image: busyboxImage, command: ['sh', '-c', serves], env: { VERSION: version } },
+  );
+/** The comma would give the container /etc of the machine, if Podman read the mount from Docker's API. */
+const trick = '/mnt,type=bind,source=/etc';
+const compose = `services:
+  front:
+    image: ${busyboxImage}
+    user: '1000'
+    ports: ['8081:8080']
+    volumes: ['./pages:/pages:ro', 'trick:${trick}']
+    extra_hosts: ['outside:192.0.2.7']
+    depends_on: { db: { condition: service_healthy } }
+  db:
+    image: ${busyboxImage}
+    volumes: ['data:/www']
+    healthcheck: { test: [CMD, sh, -c, 'while test -e /tmp/hang; do sleep 1; done; test ! -e "/tmp/is sick"'], interval: 2s, timeout: 5s, retries: 2 }
+volumes: { data: , trick: }
+`;
+
+before(async () => {
+  site = await bootMachines('podman', ['one', 'two']);
+  [one, two] = site.machines;
+  await onAll([one, two], async (machine) => {
+    await machine.must(`systemctl stop docker.socket docker containerd; dpkg --remove docker.io
+      rm -f /run/docker.sock; ip link delete docker0; nft flush ruleset; echo 0 >/proc/sys/net/ipv4/ip_forward
+      echo '192.0.2.1 db' >>/etc/hosts`);
+    await importBusybox(machine, 'podman');
+  });
+  await installPackage(one);
+  await trustSsh(one, [two]);
+});
+afterEach(async (t) => {
+  if (!('passed' in t) || t.passed) return;
+  const { stdout } = await one.run('podman ps -a; photoncloud-ctl events | tail -n 20; journalctl -u photoncloud-agent -o cat -n 30');
+  process.stderr.write(`${t.name} failed\n${stdout}\n`);
+});
+after(() => site?.stop());
+
+async function ctl(...args: string[]): Promise<string> {
+  const { code, stderr, stdout } = await admin.ctl(args);
+  assert.equal(code, 0, stdout + stderr);
+  return stdout;
+}
+
+const idOf = (service: string): string => `$(podman ps -q --filter label=photoncloud.service=${service})`;
+const inside = async (service: string, line: string, machine = one): Promise<string> =>
+  (await machine.run(`podman exec ${idOf(service)} sh -c ${quote(line)}`)).stdout.trim();
+const get = (url: string): string => `timeout 3 wget -qO- ${url} || echo failed`;
+const reaches = (service: string, url: string, machine = one): Promise<boolean> =>
+  waitFor(`${service} to reach ${url}`, async () => (await inside(service, get(url), machine)) === 'ok');
+const addressOf = async (container: string): Promise<string> =>
+  (await one.must(`podman inspect -f '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}' ${container}`)).trim();
+const starts = (): Promise<string> => one.must("podman ps --format '{{.ID}} {{.StartedAt}}' | sort");
+const route = async (): Promise<string> => (await call({ host: one.ip, port: 80 }, 'web.example', '/healthz')).body;
+const isReady = async (service: string): Promise<boolean> => (await instances(admin, service)).some(({ state }) => state === 'ready');
+
+async function checkIsolation(): Promise<void> {
+  await reaches('shop-front', 'http://db:8080/healthz');
+  const direct = `http://${await addressOf(idOf('shop-db'))}:8080/healthz`;
+  assert.equal(await one.must(`curl -s ${direct}`), 'ok\n');
+  assert.equal(await inside('web', get(direct)), 'failed');
+  assert.match(await inside('web', 'nslookup -type=a shop-db'), /Name:\s+shop-db/);
+  assert.equal(await inside('web', get('http://shop-db:8080/healthz')), 'failed');
+  assert.notEqual((await one.run(`curl -s -m 3 ${direct}`, { user: 'daemon' })).code, 0);
+}
+
+test('install chooses Podman, and a record and a compose file run on it', async () => {
+  assert.match(await one.must('photoncloud-ctl install --cluster prod'), /enable podman\.socket/);
+  admin = await personOf(one, 'root', '/etc/photoncloud/config.toml');
+  await setTimings(admin.ctl, { lease_s: longLeaseS, unfit_after_s: longLeaseS });
+  await one.write('/home/shop/compose.yaml', compose);
+  await one.write('/home/shop/pages/index.html', 'sent\n');
+  const deployer = 'photoncloud-ctl store credentials --name deployer --role deployer --out /root/deployer';
+  await one.must(`${deployer}; cd /home/shop; PHOTONCLOUD_CONFIG=/root/deployer/config.toml photoncloud-ctl stack deploy shop`);
+  await admin.apply([webOf('1')]);
+  await Promise.all(['web', 'shop-db', 'shop-front'].map((service) => readyInstances(admin, service, 1)));
+  await waitFor('the route', async () => (await route()) === 'ok\n');
+  assert.equal(await two.must(`curl -s -m 10 http://${one.ip}:8081/healthz`), 'ok\n');
+});
+
+test('a name leads to an allowed service, and neither a name nor an address to any other', async () => {
+  await checkIsolation();
+  const db = await addressOf(idOf('shop-db'));
+  await waitFor('calls to stay in the kernel', async () => (await one.must('nft list ruleset inet')).includes(`dnat ip to ${db}`));
+  await reaches('shop-front', 'http://db:8080/healthz');
+  await one.must(`podman run -d --name foreign ${busyboxImage}`);
+  const foreign = `http://${await addressOf('foreign')}:8080/healthz`;
+  await waitFor('the foreign container', async () => (await one.run(`curl -s ${foreign}`)).stdout === 'ok\n');
+  assert.equal(await inside('web', get(foreign)), 'failed');
+  assert.equal(
+    await one.must(`podman exec foreign sh -c '${get(`http://${db}:8080/healthz`)}'; podman rm -f foreign`),
+    'failed\nforeign\n',
+  );
+});
+
+test('a container has the rights and the files that Docker would give it, and no others', async () => {
+  assert.match(await inside('shop-front', 'cat /proc/1/status'), /^CapEff:\s+0+$.*^CapAmb:\s+0+$.*^Seccomp:\s+2$/ms);
+  assert.equal(await inside('shop-front', `ls -A /mnt; ls -A ${trick} && cat /pages/index.html`), 'sent');
+  assert.match(await inside('shop-front', 'cat /etc/hosts'), /^192\.0\.2\.7\toutside$/m);
+  assert.equal(await inside('shop-front', `stat -c %u ${trick}`), '0');
+  assert.equal(await inside('shop-db', 'cat /www/healthz; echo kept >/www/data'), 'ok');
+});
+
+test('logs, exec and a shell beside the app work', async () => {
+  await inside('web', 'seq 3000 >/proc/1/fd/1');
+  await waitFor('the last line', async () => /\b3000$/m.test(await ctl('logs', 'web', '--tail', '1')));
+  const follower = one.start('timeout 300 photoncloud-ctl logs web --tail 2 --follow & echo $! >/run/follower; wait');
+  await waitFor('the follower', () => /\b3000$/m.test(follower.output()));
+  await inside('web', 'echo later >/proc/1/fd/2');
+  await waitFor('the new line', () => follower.output().includes('later'));
+  await one.must('kill $(cat /run/follower)');
+  assert.deepEqual((await follower.ended).stdout.match(/\w+$/gm), ['2999', '3000', 'later']);
+  assert.equal(await ctl('exec', 'web', 'cat', '/www/healthz'), 'ok\n');
+  const [{ instance_id: id } = assert.fail()] = await readyInstances(admin, 'web', 1);
+  assert.equal(await ctl('debug', id, '--image', busyboxImage, '--', 'cat', '/proc/1/root/www/healthz'), 'ok\n');
+});
+
+test('a health command that fails or hangs makes the instance unready', async () => {
+  for (const file of ['/tmp/is sick', '/tmp/hang']) {
+    await inside('shop-db', `touch '${file}'`);
+    await waitFor(`${file} to be noticed`, async () => !(await isReady('shop-db')));
+    await inside('shop-db', `rm '${file}'`);
+    await readyInstances(admin, 'shop-db', 1);
+  }
+});
+
+test('an update fails no request', async () => {
+  const update = { isDone: false };
+  const applied = admin.apply([webOf('2')], '--wait').finally(() => (update.isDone = true));
+  const answers = new Set<string>();
+  await waitFor('the update', async () => answers.add(await route().catch(String)) && update.isDone);
+  await applied;
+  await readyInstances(admin, 'web', 1);
+  assert.deepEqual([...answers], ['ok\n']);
+  assert.match(await ctl('logs', 'web'), /started 2/);
+});
+
+test('a restart of the agent and of Podman restarts no container, and doctor passes its trial', async () => {
+  const before = await starts();
+  await one.must('systemctl restart podman.service photoncloud-agent');
+  const findings = JSON.parse(await ctl('doctor', 'machine', '-o', 'json')) as Finding[];
+  const passed = findings.filter(({ result }) => result === 'pass').map(({ check }) => check);
+  assert.match(passed.join(), /isolation,names/, JSON.stringify(findings));
+  await waitFor('the containers of the trial to end', async () => (await starts()) === before);
+});
+
+test('after a reboot and after a power cut, apps run with their data, names and isolation', async () => {
+  for (const stop of [() => one.shutDown(), () => one.cutPower()]) {
+    await stop();
+    await one.boot();
+    await waitFor('the route', async () => (await route()) === 'ok\n');
+    await checkIsolation();
+    assert.equal(await inside('shop-db', 'cat /www/data'), 'kept');
+  }
+});
+
+test('node add uses Podman without installing Docker, and a call reaches the other machine', async () => {
+  await one.must(`photoncloud-ctl node add root@${two.ip}`);
+  await two.must('test ! -e /usr/sbin/dockerd');
+  const policy = {
+    kind: 'MTLSPolicy',
+    policy_id: 'far-web',
+    environment: 'prod',
+    source_service: 'far',
+    target_service: 'web',
+    access: 'allow',
+  };
+  await admin.apply([serviceOf('far', { placement: { constraints: ['node.id==two'] } }, { image: busyboxImage }), policy]);
+  await reaches('far', 'http://web:8080/healthz', two);
+});
+
+test('uninstall removes the containers, the bridges and their rules', async () => {
+  await two.must('photoncloud-ctl uninstall --yes');
+  assert.equal(await two.must('podman ps -aq'), '');
+  assert.doesNotMatch(await two.must('ip -brief link; nft list ruleset'), /^(br|pk)-|10\.210\./m);
+});

@@ -1,0 +1,18 @@
+// The engines that can run the containers of the driver docker on a node (ADR 24).
+
+export const containerEngines = {
+  docker: { socket: '/var/run/docker.sock', unit: 'docker.service', program: 'dockerd' },
+  podman: { socket: '/run/podman/podman.sock', unit: 'podman.service', program: 'podman' },
+} as const;
+
+export type ContainerEngineName = keyof typeof containerEngines;
+
+/** From `[docker]` of an agent's configuration. Without a path, a client of Docker reads DOCKER_HOST. */
+export function engineSocketOf({ engine, socket }: { engine?: ContainerEngineName; socket?: string }): {
+  socketPath?: string;
+  isPodman: boolean;
+} {
+  const isPodman = engine === 'podman';
+  const socketPath = socket ?? (isPodman ? containerEngines.podman.socket : undefined);
+  return { ...(socketPath !== undefined && { socketPath }), isPodman };
+}

@@ -52,6 +52,7 @@ const driverSettings: Partial<Record<DriverName, Record<string, object>>> = {
     debug_image: { type: 'string', minLength: 1, maxLength: 512, default: 'busybox' },
   },
   process: {
+    systemd: flag,
     user,
     uid_range: section({ from: uid(66_000), to: uid(79_999) }),
   },
@@ -80,7 +81,7 @@ export const schema: ConfigSchema = {
         items: {
           type: 'string',
           pattern:
-            '^((read|write|device)(:/.*)?|(volume|gpu|user)(:.+)?|capability(:(?!CAP_)[A-Z_]+)?|loopback(:[1-9][0-9]{0,4})?|unconfined(:(seccomp|apparmor|selinux))?|privileged|network|pid|ipc)$',
+            '^((read|write|device)(:/.*)?|(volume|gpu|user|unit)(:.+)?|capability(:(?!CAP_)[A-Z_]+)?|loopback(:[1-9][0-9]{0,4})?|unconfined(:(seccomp|apparmor|selinux))?|privileged|network|pid|ipc)$',
           maxLength: 1040,
           description: 'access as a grant spells it, such as write:/srv or capability:NET_ADMIN, or only its kind, such as gpu',
         },

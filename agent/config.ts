@@ -27,7 +27,7 @@ export interface AgentConfig extends Partial<Record<DriverName, { enabled: boole
     network_prefix: number;
     debug_image: string;
   };
-  process: { enabled: boolean; user?: string; uid_range: UidRange };
+  process: { enabled: boolean; systemd: boolean; user?: string; uid_range: UidRange };
   policy: NodePolicy;
   /** Directories for volumes, by the name of their pool. */
   pools?: Record<string, string>;

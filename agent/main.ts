@@ -47,6 +47,7 @@ import { hostChecks } from './caddy/host-checks.ts';
 import { handOnWaiting } from './caddy/listeners.ts';
 import { LogFiles } from './processes/log-file.ts';
 import { createProcessStarter } from './processes/supervisor.ts';
+import { isAgentUnit } from './processes/transient-units.ts';
 import { openMemoryFiles } from './secrets/memory.ts';
 import { installedProgram } from './sidecar/installed-build.ts';
 import { runsAlready } from './join/already-running.ts';
@@ -79,7 +80,8 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
   const ids = { clusterId: cluster.cluster_id, nodeId: node.node_id };
   const files = createStateFiles(diskFiles, log, () => systemClock.now());
   const outputs = new LogFiles(paths.processes, systemClock);
-  const starter = createProcessStarter({ dataDir: config.data_dir, clock: systemClock, files, logs: outputs });
+  const startsUnits = config.process.systemd && isAgentUnit();
+  const starter = createProcessStarter({ dataDir: config.data_dir, clock: systemClock, files, logs: outputs, startsUnits });
   const credentials = () => readCredentials(config, files, systemClock);
   const controllers = controller && (await KnownControllers.open(config, files, log));
   const asking = controllers && {

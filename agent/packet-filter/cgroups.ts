@@ -5,9 +5,11 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { PhotonError } from '#model/errors.ts';
+import { confinedEnding, sliceOf } from '#plan/node/packet-filter/confined.ts';
 import { cgroupPrefixOf, inCgroup } from '#plan/node/packet-filter/host-network.ts';
 import type { Cgroup } from '#plan/node/packet-filter/view.ts';
 import { runTool } from '#platform/system/exec.ts';
+import { hasSystemd } from '#platform/system/systemd.ts';
 
 /** `nft` reads paths from here. */
 const mounts = '/sys/fs/cgroup';
@@ -20,6 +22,10 @@ const findHierarchy = (): string | undefined => ['', 'unified'].find((one) => ex
 export function cgroupPathOf(name: string): string | undefined {
   const hierarchy = findHierarchy();
   return hierarchy !== undefined && existsSync(join(mounts, hierarchy, name)) ? join(hierarchy, name) : undefined;
+}
+
+async function cgroupAt(path: string): Promise<Cgroup> {
+  return { path, id: String((await stat(join(mounts, path), { bigint: true })).ino) };
 }
 
 /** The cgroups of one table. */
@@ -44,7 +50,10 @@ export class FilterCgroups {
     for (const name of (await readdir(join(mounts, hierarchy))).filter((one) => one.startsWith(this.#prefix))) {
       const path = join(hierarchy, name);
       await this.#checkSupport(path);
-      found.set(name, { path, id: String((await stat(join(mounts, path), { bigint: true })).ino) });
+      const slice = name.endsWith(confinedEnding) && hasSystemd() ? join(hierarchy, sliceOf(name)) : undefined;
+      // systemd uses a directory that exists, so the rules are there before the first unit.
+      if (slice !== undefined) await mkdir(join(mounts, slice), { recursive: true });
+      found.set(name, { ...(await cgroupAt(path)), ...(slice !== undefined && { slice: await cgroupAt(slice) }) });
     }
     return found;
   }

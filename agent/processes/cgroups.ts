@@ -193,17 +193,12 @@ export class Cgroups {
 
   /** Pids in the group. */
   members(name: string): number[] {
-    const pids = new Set<number>();
-    for (const group of this.#groups(name)) {
-      for (const line of readFileSync(join(group, 'cgroup.procs'), 'utf8').split('\n')) if (line) pids.add(Number(line));
-    }
-    return [...pids];
+    return membersOf(this.#groups(name));
   }
 
   /** How many processes of the group the kernel has killed because memory was exhausted. */
   oomKills(name: string): number {
-    const files = this.#groups(name).flatMap((group) => ['memory.events', 'memory.oom_control'].map((file) => join(group, file)));
-    return Math.max(0, ...files.map((file) => Number(/^oom_kill (\d+)$/m.exec(textOf(file))?.[1] ?? 0)));
+    return oomKillsIn(this.#groups(name));
   }
 
   /** Removes the group, unless it still has processes. */
@@ -218,13 +213,24 @@ export class Cgroups {
   }
 }
 
+/** Pids in the directories of a group. */
+export function membersOf(groups: readonly string[]): number[] {
+  return [...new Set(groups.flatMap((group) => textOf(join(group, 'cgroup.procs')).match(/\d+/g) ?? []))].map(Number);
+}
+
+/** As `Cgroups.oomKills`, for the directories of a group. */
+export function oomKillsIn(groups: readonly string[]): number {
+  const files = groups.flatMap((group) => ['memory.events', 'memory.oom_control'].map((file) => join(group, file)));
+  return Math.max(0, ...files.map((file) => Number(/^oom_kill (\d+)$/m.exec(textOf(file))?.[1] ?? 0)));
+}
+
 function enable(directory: string, controller: string): void {
   const control = join(directory, 'cgroup.subtree_control');
   if (!readFileSync(control, 'utf8').split(/\s+/).includes(controller)) writeFileSync(control, `+${controller}`);
 }
 
 /** Empty if the file does not exist, or disappears during the read. */
-function textOf(path: string): string {
+export function textOf(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {

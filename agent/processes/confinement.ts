@@ -18,8 +18,9 @@ const deviceLinks = { fd: '/proc/self/fd', stdin: 'fd/0', stdout: 'fd/1', stderr
 /** Only root can enter it. */
 const setup = '.setup';
 const readOnly = 'ro,nosuid,nodev';
-const doneLine = 'the process is confined';
-const setupTimeoutMs = 60_000;
+/** The script writes this to its standard error just before the program starts. */
+export const doneLine = 'the program starts';
+export const setupTimeoutMs = 60_000;
 
 /** An expression for Perl: whether Landlock can close abstract sockets, which it can from its version 6 in Linux 6.12. */
 export const hasSocketScopes = 'syscall(444, 0, 0, 1) >= 6';
@@ -152,8 +153,13 @@ export async function confined({ stderr }: ChildProcess, name: string): Promise<
   } finally {
     giveUp();
   }
+  throw confinementFailure(name, output);
+}
+
+/** The error for the output of a script that has not started its program. */
+export function confinementFailure(name: string, output: string): PhotonError {
   const problem = output.trim().replaceAll(/\s+/g, ' ') || 'its helper was killed';
-  throw new PhotonError('process_failed', `could not confine process ${name}: ${problem}`, {
+  return new PhotonError('process_failed', `could not confine process ${name}: ${problem}`, {
     next: "Check run.volumes, and that the agent may create namespaces and overlay mounts. Processes run unconfined with process.user in the agent's configuration",
   });
 }

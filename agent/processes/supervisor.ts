@@ -7,12 +7,15 @@
 //   while there is a subscriber. The program gets no other open files of the agent.
 // - If a state file is damaged, the token finds the process again. A process that has exited counts as exited, never as not started.
 // - stop and remove end the whole family: the process group, the cgroup, and all processes with the token.
+// - An app whose output is in a file stays a detached process. With `startsUnits`, any other app starts as a unit of systemd, with the same
+//   state file: an agent that knows no units finds it too.
 // The caller must: run one agent per state directory, and cancel its subscriptions.
 import type { ChildProcess, ChildProcessWithoutNullStreams } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
 import { closeSync, existsSync, fchownSync, lstatSync, mkdirSync, openSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { constants as osConstants } from 'node:os';
 import { basename, dirname, join } from 'node:path';
+import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { contain } from '#platform/exceptions.ts';
@@ -21,9 +24,11 @@ import type { CheckFailure } from '#plan/shared/unit.ts';
 import { Cgroups, spawnIn } from './cgroups.ts';
 import { runCheck } from './check.ts';
 import { confined, namespacesOf, setupScript } from './confinement.ts';
+import { type JournalSource, outputOfJournal, readJournal, syncJournal } from './journal.ts';
 import { type Confining, defaultPath, launchOf, shellsAbove, type Variables } from './launch.ts';
 import { LogFiles } from './log-file.ts';
 import { outputOfFile } from './output.ts';
+import { appJournal, TransientUnits } from './transient-units.ts';
 import { tryKill } from '#platform/system/exec.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import {
@@ -48,6 +53,8 @@ export interface ProcessStarterOptions {
   logs?: LogFiles;
   /** Default /sys/fs/cgroup. */
   cgroupRoot?: string;
+  /** New apps start as units of systemd. Those that run as units are found in any case. */
+  startsUnits?: boolean;
 }
 
 interface Prepared {
@@ -75,6 +82,12 @@ interface StateFile {
   previous?: StateFile;
 }
 
+type Started = StateFile & Required<Pick<StateFile, 'pid' | 'startTime'>>;
+
+function started(intent: StateFile, pid: number, startedAt: number): Started {
+  return { ...intent, pid, startTime: kernelProcess(pid)?.startTime ?? '', startedAt };
+}
+
 function parseState(text: string): StateFile | undefined {
   const state = JSON.parse(text) as Partial<StateFile> | null;
   return state?.name !== undefined && state.token !== undefined && state.spec && state.boot !== undefined
@@ -84,8 +97,8 @@ function parseState(text: string): StateFile | undefined {
 
 const tokenVariable = 'PHOTONCLOUD_PROCESS';
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,199}$/;
-/** File name endings of the output of a process and its shell. */
-const outputs = ['log', 'log.1', 'times', 'exit'];
+/** File name endings of the output of a process and its shell. The last file says that the output is in the journal. */
+const outputs = ['log', 'log.1', 'times', 'exit', 'unit'];
 const pollMs = 50;
 /** How often to check processes that this agent did not start. */
 const watchMs = 1_000;
@@ -105,6 +118,8 @@ export interface LocalStarter extends ProcessStarter {
    * ends it.
    */
   attach(spec: ProcessSpec, app: Pick<ObservedProcess, 'pid' | 'startTime'>): Promise<AttachedProcess>;
+  /** The output of a process, from its file or from the journal; undefined if it has none. */
+  readLogs(name: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined>;
 }
 
 /** A process whose input and output the agent passes on. */
@@ -131,6 +146,8 @@ class Starter implements LocalStarter {
   readonly #clock: Clock;
   readonly #cgroups: Cgroups;
   readonly #logs: LogFiles;
+  readonly #units: TransientUnits;
+  readonly #startsUnits: boolean;
   readonly #turns = new Map<string, Promise<unknown>>();
   /** Tokens of this agent's own children until their exit event: the exit code arrives shortly after the exit. */
   readonly #living = new Set<string>();
@@ -147,6 +164,8 @@ class Starter implements LocalStarter {
     this.#clock = options.clock ?? systemClock;
     this.#cgroups = new Cgroups(options.cgroupRoot);
     this.#logs = options.logs ?? new LogFiles(this.#dir, this.#clock);
+    this.#units = new TransientUnits(this.#dir, this.#clock);
+    this.#startsUnits = options.startsUnits ?? false;
   }
 
   async endForgotten(): Promise<string[]> {
@@ -215,6 +234,8 @@ class Starter implements LocalStarter {
       const state = await this.#peek(name);
       const observed = state && this.#observed(state);
       if (observed) found.push(observed);
+      // systemd would wait for them, while the app counts as running.
+      if (state && observed?.state === 'running' && !this.#running(state)) this.#units.members(state.spec, state.pid).forEach(tryKill);
     }
     this.#seen = new Map(found.filter(({ state, isLeaving }) => state === 'running' && !isLeaving).map((one) => [one.name, one]));
     return found;
@@ -296,7 +317,8 @@ class Starter implements LocalStarter {
     const launch = (mark: Variables['marks']): Launch =>
       launchOf({ ...spec, command, args }, { env, marks: { ...marks, ...mark } }, namespaces && { enter: namespaces.flags });
     try {
-      return await runCheck(launch, this.#cgroups.entrances(this.#group(spec.name)), timeoutMs);
+      const ofUnit = this.#units.groups(spec).map((group) => join(group, 'cgroup.procs'));
+      return await runCheck(launch, [...this.#cgroups.entrances(this.#group(spec.name)), ...ofUnit], timeoutMs);
     } finally {
       namespaces?.close();
     }
@@ -328,6 +350,7 @@ class Starter implements LocalStarter {
       this.#cgroups.remove(this.#group(name));
       await this.#files.remove(this.#file(name, 'json'));
       this.#ends.delete(name);
+      if (existsSync(this.#file(name, 'unit'))) this.#units.forget(name);
       await this.#makeWay(name);
       for (const ending of outputs) rmSync(this.#file(name, ending), { force: true });
       this.#logs.forget(name);
@@ -335,15 +358,32 @@ class Starter implements LocalStarter {
     this.#tell(name);
   }
 
-  output(name: string): Promise<Output> {
-    return outputOfFile(this.#file(name, 'log'), this.#file(name, 'log.1'));
+  async output(name: string): Promise<Output> {
+    const source = await this.#journalOf(name);
+    return source ? outputOfJournal(source) : outputOfFile(this.#file(name, 'log'), this.#file(name, 'log.1'));
+  }
+
+  async readLogs(name: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
+    const source = await this.#journalOf(name);
+    return source ? readJournal(source, query, this.#clock, signal) : this.#logs.read(name, query, signal);
+  }
+
+  /** Undefined unless the output is in the journal. After the end of the process, the journal has all of it. */
+  async #journalOf(name: string): Promise<JournalSource | undefined> {
+    const isRemoved = (): boolean => !existsSync(this.#file(name, 'unit'));
+    if (isRemoved() || existsSync(this.#file(name, 'log'))) return undefined;
+    const state = await this.#peek(name);
+    if (!state || !this.#running(state)) await syncJournal(appJournal);
+    return { unit: this.#units.unitOf(name), namespace: appJournal, isRemoved };
   }
 
   subscribe(onChange: (name: string) => void): { cancel(): void } {
     this.#subscribers.add(onChange);
     this.#watch ??= this.#clock.after(watchMs, () => void this.#look());
+    const ends = this.#startsUnits ? this.#units.subscribe(onChange) : undefined;
     return {
       cancel: () => {
+        ends?.cancel();
         this.#subscribers.delete(onChange);
         if (this.#subscribers.size > 0) return;
         this.#watch?.cancel();
@@ -469,9 +509,13 @@ class Starter implements LocalStarter {
   }
 
   #observed(state: StateFile): ObservedProcess | undefined {
-    const running = this.#running(state);
+    const lives = this.#running(state);
+    // First the cgroup: systemd removes it after the end is saved.
+    const hasUnit = !lives && state.boot === bootId() && this.#units.groups(state.spec).length > 0;
+    const ofUnit = lives ? undefined : this.#units.endOf(state.name, state.token);
+    const running = lives || (hasUnit && !ofUnit);
     const end = this.#ends.get(state.name);
-    const seen = { ...state, ...(running ? {} : this.#writtenEnd(state)), ...(end?.token === state.token ? end : {}) };
+    const seen = { ...state, ...ofUnit, ...(running ? {} : this.#writtenEnd(state)), ...(end?.token === state.token ? end : {}) };
     const { name, pid, startTime, startedAt, endedAt, exitCode, oomKills, spec } = seen;
     if (pid === undefined || startTime === undefined) return undefined;
     return {
@@ -484,9 +528,13 @@ class Starter implements LocalStarter {
       startedAt: startedAt ?? 0,
       ...(running || endedAt === undefined ? {} : { endedAt }),
       ...(running || exitCode === undefined ? {} : { exitCode }),
-      ...((!running || spec.memoryBytes !== undefined) && { oomKills: oomKills ?? this.#cgroups.oomKills(this.#group(name)) }),
+      ...((!running || spec.memoryBytes !== undefined) && { oomKills: oomKills ?? this.#oomKills(spec) }),
       spec,
     };
+  }
+
+  #oomKills(spec: ProcessSpec): number {
+    return this.#cgroups.oomKills(this.#group(spec.name)) || this.#units.oomKills(spec);
   }
 
   #observedNow(state: StateFile): ObservedProcess {
@@ -509,7 +557,7 @@ class Starter implements LocalStarter {
   }
 
   /** Prepares everything for a start, including limits. */
-  async #prepared(spec: ProcessSpec, secretEnv: Record<string, string>, confining?: Confining): Promise<Prepared> {
+  async #prepared(spec: ProcessSpec, secretEnv: Record<string, string>, confining?: Confining, isUnit = false): Promise<Prepared> {
     const { name } = spec;
     // The path in the token identifies the state directory to other programs.
     const token = `${this.#file(name, 'json')}#${randomBytes(16).toString('hex')}`;
@@ -519,7 +567,7 @@ class Starter implements LocalStarter {
     }
     await this.#makeWay(name);
     await this.#logs.look(name);
-    const groups = this.#cgroups.prepare(this.#group(name), spec);
+    const groups = isUnit ? [] : this.#cgroups.prepare(this.#group(name), spec);
     return { intent: { name, token, spec, boot: bootId() }, launch, groups };
   }
 
@@ -527,15 +575,12 @@ class Starter implements LocalStarter {
     const { name } = spec;
     // A group left by a crash has an old count of killed processes.
     this.#cgroups.remove(this.#group(name));
-    const prepared = await this.#prepared(spec, secretEnv, spec.confinement && { script: setupScript(this.#dir, volumes) });
+    const isUnit = this.#startsUnits && spec.isApp === true && !existsSync(this.#file(name, 'log'));
+    const prepared = await this.#prepared(spec, secretEnv, spec.confinement && { script: setupScript(this.#dir, volumes) }, isUnit);
     const { intent } = prepared;
     await this.#write(intent);
     try {
-      const child = this.#fork(prepared);
-      const pid = await born(child, spec.command);
-      const state = { ...intent, pid, startTime: kernelProcess(pid)?.startTime ?? '', startedAt: this.#clock.now() };
-      this.#onExit(child, state);
-      if (spec.confinement) await confined(child, name);
+      const state = await (isUnit ? this.#startUnit(prepared) : this.#startDetached(prepared));
       await this.#write(state);
       this.#seen.set(name, state);
       return this.#observedNow(state);
@@ -544,6 +589,22 @@ class Starter implements LocalStarter {
       await this.#files.remove(this.#file(name, 'json'));
       throw asPhotonError(error);
     }
+  }
+
+  async #startDetached(prepared: Prepared): Promise<Started> {
+    const { intent } = prepared;
+    const child = this.#fork(prepared);
+    const state = started(intent, await born(child, intent.spec.command), this.#clock.now());
+    this.#onExit(child, state);
+    if (intent.spec.confinement) await confined(child, intent.name);
+    return state;
+  }
+
+  async #startUnit({ intent, launch }: Prepared): Promise<Started> {
+    const { name, spec, token } = intent;
+    await this.#files.write(this.#file(name, 'unit'), `${this.#units.unitOf(name)}\n`, 0o600);
+    const startedAt = this.#clock.now();
+    return started(intent, await this.#units.start({ spec, launch, token, exitFile: this.#file(name, 'exit') }), startedAt);
   }
 
   #fork(prepared: Prepared): ChildProcess {
@@ -592,7 +653,7 @@ class Starter implements LocalStarter {
   }
 
   /** Sends SIGKILL to the process, its group, its cgroup and all processes with its token until none is left. */
-  async #endFamily(state: Omit<StateFile, 'spec'>, seen: readonly KernelProcess[] = []): Promise<void> {
+  async #endFamily(state: Omit<StateFile, 'spec'> & Partial<StateFile>, seen: readonly KernelProcess[] = []): Promise<void> {
     if (state.boot !== bootId()) return;
     const until = this.#clock.monotonic() + killTimeoutMs;
     for (;;) {
@@ -600,9 +661,12 @@ class Starter implements LocalStarter {
       // A process that exits loses its token with its memory, and its ports only after that.
       const exiting = seen.filter(({ pid, startTime }) => isAlive(pid, startTime));
       seen = [...new Map([...exiting, ...processesWith(tokenVariable, state.token)].map((found) => [found.pid, found])).values()];
-      const left = [...seen.map(({ pid }) => pid), ...this.#cgroups.members(this.#group(state.name))];
+      const unit = state.spec ?? state;
+      const members = [...this.#cgroups.members(this.#group(state.name)), ...this.#units.members(unit, state.pid)];
+      const left = [...seen.map(({ pid }) => pid), ...members];
       for (const pid of left) if (kernelProcess(pid)?.state !== 'Z') kill(pid, 'SIGKILL');
-      if (left.length === 0 && !this.#running(state)) return state.previous && this.#endFamily(state.previous);
+      const hasEnded = left.length === 0 && !this.#running(state) && this.#units.groups(unit).length === 0;
+      if (hasEnded) return state.previous && this.#endFamily(state.previous);
       if (this.#clock.monotonic() >= until)
         throw new PhotonError('process_failed', `process ${state.name} still runs ${killTimeoutMs / 1000} s after SIGKILL`);
       await this.#clock.sleep(pollMs);

@@ -15,13 +15,15 @@ interface Place {
   dataDir: string;
   /** Settings that differ from the defaults. */
   docker?: Partial<AgentConfig['docker']>;
+  /** Only on a machine with systemd. */
+  startsUnits?: boolean;
 }
 
 /** The context of one run of an agent. */
-export function driverContextOf({ clusterId, dataDir, docker, nodeId }: Place): DriverContext {
+export function driverContextOf({ clusterId, dataDir, docker, nodeId, startsUnits = false }: Place): DriverContext {
   const usual = configOf(nodeId, { data_dir: dataDir });
   const config = { ...usual, cluster: { ...usual.cluster, cluster_id: clusterId }, docker: { ...usual.docker, ...docker } };
   const files = createStateFiles(diskFiles, log, () => clock.now());
   const logFiles = new LogFiles(pathsOf(dataDir).processes, clock);
-  return { config, clock, log, files, logFiles, starter: createProcessStarter({ dataDir, clock, files, logs: logFiles }) };
+  return { config, clock, log, files, logFiles, starter: createProcessStarter({ dataDir, clock, files, logs: logFiles, startsUnits }) };
 }

@@ -40,7 +40,7 @@ export function configOf(nodeId: string, change: Partial<AgentConfig> = {}): Age
     cluster: { cluster_id: cluster, endpoints: ['http://127.0.0.1:2379'] },
     node: { node_id: nodeId },
     docker: { enabled: true, network_pool: '10.210.0.0/16', network_prefix: 26, debug_image: 'busybox' },
-    process: { enabled: true, uid_range: { from: 66_000, to: 79_999 } },
+    process: { enabled: true, systemd: true, uid_range: { from: 66_000, to: 79_999 } },
     policy: {},
     agent_api: { enabled: false, listen: '127.0.0.1:0' },
     logs: { keep_h: 0, keep_mb: 0 },

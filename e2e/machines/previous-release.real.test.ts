@@ -53,6 +53,8 @@ async function assertVersions(...expected: string[]): Promise<void> {
   assert.deepEqual(await runningApps(), apps);
 }
 
+const unitsOfApps = (): Promise<string> => two.must("systemctl list-units --all --plain --no-legend 'photoncloud-app-*'");
+
 async function answers(name: string): Promise<void> {
   for (const { ip } of [one, two])
     await waitFor(`the route of ${name}`, async () => (await call({ host: ip, port: 80 }, `${name}.example`, '/healthz')).body === 'ok\n');
@@ -100,14 +102,21 @@ test('after the upgrade, applying the same records changes nothing, and new inst
   await assertVersions(version, version);
   await cluster.admin.apply([...lasting, routed('after', 'b', asProcess)], '--allow-host-access', '--wait');
   await answers('after');
+  assert.match(await unitsOfApps(), /^photoncloud-app-after-\S+ +loaded active running .*\n$/, 'only the new process is a unit');
   await assertVersions(version, version);
 });
 
 test('the previous release runs the cluster again after a rollback', async () => {
-  await one.must('photoncloud-ctl delete service after --wait; photoncloud-ctl upgrade --rollback');
+  const unit = await instances(cluster, 'after');
+  await one.must('photoncloud-ctl upgrade --rollback');
   await assertVersions(previous, previous);
+  await answers('after');
   await cluster.admin.apply([routed('back', 'b', asProcess)], '--allow-host-access', '--wait');
   await answers('back');
+  const runsOf = (records: typeof unit) => records.map(({ container_id: id, state }) => [id, state]);
+  assert.deepEqual(runsOf(await instances(cluster, 'after')), runsOf(unit), 'it adopts a unit');
+  await one.must('photoncloud-ctl delete service after --wait');
+  await waitFor('the end of the unit', async () => (await unitsOfApps()) === '');
 });
 
 test('meanwhile no call has failed', async () => {

@@ -30,7 +30,7 @@ export function printRequests(print: (text: string) => void, requests: readonly 
     const { access, executes, granted, later_revisions: isLater, placement, secrets = [], service } = request;
     const { run } = executes;
     const where = [...(placement?.roles ?? []).map((role) => `the role ${role}`), ...(placement?.constraints ?? [])].join(', ');
-    const program = run?.image ?? run?.command?.join(' ');
+    const program = run?.image ?? run?.unit ?? run?.command?.join(' ');
     const holds = isLater ? 'every image and command that a deployer chooses' : `${program} with these settings`;
     const lines = [
       `service/${service} asks for access to the machine:`,

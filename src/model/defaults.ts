@@ -144,7 +144,7 @@ export function updateOf(service: PortsSpec & Pick<t.Service, 'update'>, hasImag
   const hasData = hasImageVolumes || dataVolumes(service.run).length > 0;
   const isOverruled = hasData && update.order === 'start-first';
   const maxSurge = update.max_surge ?? 1;
-  const isAlone = hasData || claimedPortsOf(service).length > 0 || service.run?.join?.network === true;
+  const isAlone = hasData || claimedPortsOf(service).length > 0 || service.run?.join?.network === true || service.run?.unit !== undefined;
   const byDefault = isAlone || maxSurge === 0 ? 'stop-first' : 'start-first';
   const order = isOverruled ? 'stop-first' : (update.order ?? byDefault);
   const maxUnavailable = update.max_unavailable ?? (order === 'stop-first' ? 1 : 0);
@@ -269,6 +269,7 @@ export function resolveRun(run: t.Run): ResolvedRun {
     ...(run.image !== undefined && { image: run.image }),
     ...(run.command !== undefined && { command: run.command }),
     ...(run.digest !== undefined && { digest: run.digest }),
+    ...(run.unit !== undefined && { unit: run.unit }),
     args: run.args ?? [],
     env: run.env ?? {},
     ...(run.env_file !== undefined && { env_file: run.env_file }),

@@ -69,6 +69,8 @@ export interface DriverAbilities {
   schedulesChecks: boolean;
   /** The app is a WebAssembly module with `run.digest`: a job without network, signals, health command or shell. */
   isModule?: true;
+  /** `run.unit` may name an existing unit of systemd, in place of a command. */
+  controlsUnits?: true;
   /** Validation refuses the other `driverFields`. */
   fields: readonly DriverField[];
 }
@@ -81,6 +83,7 @@ const table: Readonly<Record<DriverName, DriverAbilities>> = {
     hasOwnNetwork: false,
     usesMachineUsers: true,
     schedulesChecks: false,
+    controlsUnits: true,
     fields: ['volumes'],
   },
   wasi: {

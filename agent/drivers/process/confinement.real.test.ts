@@ -17,6 +17,8 @@ import { TestLog } from '#store/testing/helpers.ts';
 import { findProcess } from './debug.ts';
 import { createProcessEngine } from './engine.ts';
 
+/** e2e/machines/systemd/testing/suites.ts also runs this file, with units. */
+const startsUnits = process.env['STARTS_UNITS'] === '1';
 const uid = 66_123;
 const files = createStateFiles(diskFiles, new TestLog(), Date.now);
 const volume = (path: string, readOnly: boolean) => ({ source: path, target: path, readOnly });
@@ -25,7 +27,7 @@ const volume = (path: string, readOnly: boolean) => ({ source: path, target: pat
 async function setUp(t: TestContext) {
   const dataDir = await ownDirectory('run', 'confined');
   const nextAgent = () => {
-    const starter = createProcessStarter({ dataDir, files });
+    const starter = createProcessStarter({ dataDir, files, startsUnits });
     return { starter, engine: createProcessEngine({ clusterId: 'demo', nodeId: 'node-1', dataDir, files, starter }) };
   };
   const { engine, starter } = nextAgent();

@@ -1,18 +1,32 @@
-// The driver process: apps as detached processes of this machine.
+// The driver process: apps as processes of this machine, and units of systemd that it already has.
 import type { Driver, DriverContext } from '#agent/drivers/driver.ts';
+import { readJournal } from '#agent/processes/journal.ts';
+import { PhotonError } from '#model/errors.ts';
 import { appProcessPrefix } from '#model/unit-names.ts';
 import { findProcess } from './debug.ts';
 import { createProcessEngine } from './engine.ts';
+import { ExistingUnits } from './existing-units.ts';
 import { usageOfProcesses } from './usage.ts';
 
 /** If `process.enabled` is false it has no engine. Its processes may still run then, and people can inspect them. */
-export function openProcessDriver({ config, files, logFiles, starter }: Omit<DriverContext, 'clock' | 'log'>): Driver {
+export function openProcessDriver({ clock, config, files, starter }: Omit<DriverContext, 'log' | 'logFiles'>): Driver {
   const ids = { clusterId: config.cluster.cluster_id, nodeId: config.node.node_id };
   const options = { ...ids, dataDir: config.data_dir, starter, files, ceiling: config.policy.host_access };
+  const existing = new ExistingUnits({ ...options, clock });
   return {
-    engine: config.process.enabled ? createProcessEngine(options) : undefined,
-    readLogs: (instanceId, query, signal) => logFiles.read(appProcessPrefix + instanceId, query, signal),
+    engine: config.process.enabled ? existing.addTo(createProcessEngine(options)) : undefined,
+    readLogs: async (instanceId, query, signal) => {
+      const source = await existing.journalOf(instanceId);
+      return source ? readJournal(source, query, clock, signal) : starter.readLogs(appProcessPrefix + instanceId, query, signal);
+    },
     measure: usageOfProcesses,
-    openDebug: () => (service, instanceId) => findProcess(starter, service, instanceId),
+    openDebug: () => async (service, instanceId) =>
+      (await existing.serviceOf(instanceId)) === service ? { start: refuseShell } : findProcess(starter, service, instanceId),
   };
+}
+
+/** The grant for a unit allows no other command. */
+function refuseShell(): Promise<never> {
+  const next = 'Log in to the node instead';
+  return Promise.reject(new PhotonError('invalid_argument', 'the instance is an existing unit of systemd, which has no shell', { next }));
 }

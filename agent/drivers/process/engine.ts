@@ -1,4 +1,4 @@
-// The engine of the driver process: runs units as detached processes.
+// The engine of the driver process: runs units as detached processes, or as transient units of systemd.
 // Guarantees: created units are saved on disk. The next agent finds running ones by pid and start time. If a unit's file is lost, its
 // process is still listed, but only a new unit can start. `HOST` and `PORT` tell the app where to listen. Fields that
 // only containers support are refused, not ignored.
@@ -258,15 +258,18 @@ function secretVolumes({ isConfined, secrets }: UnitSpec): OpenVolume[] {
 
 async function processSpec(spec: UnitSpec): Promise<ProcessSpec> {
   const [secrets] = spec.secrets?.mounts ?? [];
+  const directory = spec.isConfined ? secrets?.target : secrets?.source;
   const [command = '', ...rest] = spec.command ?? [];
   return {
     name: appProcessPrefix + spec.labels.instance,
     command,
     args: [...rest, ...(spec.args ?? [])],
     env: {
+      // Programs that read the credentials of systemd find the files there. A copy by systemd would not get new versions.
+      ...(directory !== undefined && { CREDENTIALS_DIRECTORY: directory }),
       ...spec.env,
       ...(spec.publish ? { PORT: String(spec.publish.port) } : {}),
-      ...(secrets && { PHOTONCLOUD_SECRETS: spec.isConfined ? secrets.target : secrets.source }),
+      ...(directory !== undefined && { PHOTONCLOUD_SECRETS: directory }),
     },
     ...(spec.secrets && { secretVariables: spec.secrets.variables }),
     labels: { ...spec.labels },
@@ -282,7 +285,7 @@ async function processSpec(spec: UnitSpec): Promise<ProcessSpec> {
 }
 
 /** Binds the port for a moment: an app without its port would report that only in its own log. */
-async function checkCanListen({ addr, port }: { addr: string; port: number }): Promise<void> {
+export async function checkCanListen({ addr, port }: { addr: string; port: number }): Promise<void> {
   const problem = await checkPortFree({ addr, port, protocol: 'tcp' });
   if (problem) throw new PhotonError('process_failed', `could not listen on ${addr}:${port}: ${problem.message}`, { cause: problem });
 }

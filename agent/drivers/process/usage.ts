@@ -5,6 +5,7 @@ import { familyOf, usageOfFamily } from '#plan/usage/files.ts';
 import type { Usage } from '#plan/usage/usage.ts';
 import type { Unit } from '#platform/ports.ts';
 import type { KernelProcess } from '#platform/system/procfs.ts';
+import { isExistingUnit } from './existing-units.ts';
 
 /** In the order of the units. Never rejects: what can't be read is absent. */
 export async function usageOfProcesses(units: readonly Unit[]): Promise<Usage[]> {
@@ -12,13 +13,15 @@ export async function usageOfProcesses(units: readonly Unit[]): Promise<Usage[]>
   return Promise.all(units.map((unit) => usageOfProcess(unit, processes)));
 }
 
-/** A process has a group only if it has limits, and with version 1 only for the controllers of these limits. */
-async function usageOfProcess({ id, labels }: Unit, processes: readonly KernelProcess[]): Promise<Usage> {
-  const leader = processes.find(({ pid, startTime }) => id === `${pid}:${startTime}`);
+/** A detached process has a group only if it has limits, and with version 1 only for the controllers of these limits. */
+async function usageOfProcess({ id, labels, pid: main }: Unit, processes: readonly KernelProcess[]): Promise<Usage> {
+  const isExisting = isExistingUnit(id);
+  const leader = processes.find(({ pid, startTime }) => (isExisting ? pid === main : id === `${pid}:${startTime}`));
   if (!leader) return {};
-  const family = familyOf(processes, leader.pid).map(async ({ cpuS, pid }) => {
+  const family = familyOf(processes, leader.session).map(async ({ cpuS, pid }) => {
     const [status, io] = await Promise.all([readKernelFile(`/proc/${pid}/status`), readKernelFile(`/proc/${pid}/io`)]);
     return { cpuS, status, io };
   });
-  return { ...usageOfFamily(await Promise.all(family)), ...(await usageOfCgroup(leader.pid, `-${appProcessPrefix}${labels.instance}`)) };
+  const group = isExisting ? '.service' : `-${appProcessPrefix}${labels.instance}`;
+  return { ...usageOfFamily(await Promise.all(family)), ...(await usageOfCgroup(leader.pid, group)) };
 }

@@ -136,7 +136,7 @@ function changesText({ changes = [], more_changes: more }: t.AuditRecord): strin
 
 /** The program that a service runs: its image, or the command line of a process. */
 export function programOf(run: t.Run | undefined): string {
-  return run?.image ?? cut((run?.command ?? []).join(' '), 40);
+  return run?.image ?? run?.unit ?? cut((run?.command ?? []).join(' '), 40);
 }
 
 /** The main port, then the extra ones: `http:8080,tcp:9443`. */

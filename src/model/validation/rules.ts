@@ -25,6 +25,7 @@ import { isRuntimePath, normalizePath } from '#model/path.ts';
 import { isHttpRoute, streamName, streamsOf } from '#model/routes.ts';
 import { checkModule } from './modules.ts';
 import { checkStreams } from './streams.ts';
+import { checkUnit } from './units.ts';
 
 /** Service name of the mesh on ingress nodes. No Service record may have it. */
 export const reservedService = 'ingress';
@@ -184,7 +185,7 @@ function checkDriver(run: Run, refuse: Refuse): void {
   const driver = driverOfRun(run);
   const { fields, hasImage } = abilitiesOf(run);
   if (hasImage && run.image === undefined) refuse('$.run.image', undefined, 'required', `is missing: driver ${driver} needs an image`);
-  if (!hasImage && !run.command?.[0])
+  if (!hasImage && run.unit === undefined && !run.command?.[0])
     refuse('$.run.command', run.command, 'required', `must name the program to run: driver ${driver} needs a command`);
   for (const field of driverFields) {
     if (run[field] === undefined || fields.includes(field)) continue;
@@ -219,6 +220,7 @@ function checkRun(run: Run, service: Service, refuse: Refuse): void {
   checkDriver(run, refuse);
   checkJoin(run, service, refuse);
   checkModule(run, service, refuse);
+  checkUnit(run, service, refuse);
   if (run.network === 'none' && (service.mesh_mode !== 'none' || Object.keys(service.ports).length > 0))
     refuse(
       '$.run.network',
@@ -337,6 +339,7 @@ function canaryObstacle(service: Service): string | undefined {
   if (mode === 'global') return 'a global service has one instance on each node';
   if (volume) return `only one can write to the volume ${volume.source}`;
   if (port !== undefined) return `only one can have port ${port} of a machine (a route has no such limit)`;
+  if (run?.unit !== undefined) return `a machine has only one unit ${run.unit}`;
   if (run?.join) return `each shares the namespaces of an instance of ${run.join.service}`;
   if (update?.max_surge === 0) return 'max_surge is 0';
   return update?.order === 'stop-first' ? 'the order is stop-first' : undefined;

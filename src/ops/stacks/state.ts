@@ -75,7 +75,7 @@ async function livingNodes(context: OpContext): Promise<Node[]> {
 }
 
 function programOf(service: Service): string {
-  return imageNameOf(service) ?? (service.run?.command ?? []).join(' ');
+  return imageNameOf(service) ?? service.run?.unit ?? (service.run?.command ?? []).join(' ');
 }
 
 function stateOfJob(job: Service, runs: readonly JobRun[]): ServiceState {

@@ -17,10 +17,11 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
   service: {
     access: `run.driver run.user run.env_file run.volumes.source run.volumes.read_only run.volumes.external
       run.sandbox.cap_add run.devices.source run.gpus run.privileged run.network run.pid run.image stack aliases
-      run.join.service run.ipc run.sandbox.unconfined run.publish.address run.publish.host_port routes.listen run.image_volumes`,
-    executes: `kind protocol ports.http ports.grpc ports.tcp extra_ports.port extra_ports.protocol extra_ports.host_port mesh_mode
+      run.join.service run.ipc run.sandbox.unconfined run.publish.address run.publish.host_port routes.listen run.image_volumes
+      run.unit run.host_port extra_ports.host_port`,
+    executes: `kind protocol ports.http ports.grpc ports.tcp extra_ports.port extra_ports.protocol mesh_mode
       placement.roles placement.constraints health.type health.command health.path pre_stop.path
-      run.command run.digest run.args run.env run.volumes.target run.volumes.local run.host_port run.stop_signal
+      run.command run.digest run.args run.env run.volumes.target run.volumes.local run.stop_signal
       run.volumes.file run.volumes.origin run.volumes.content run.volumes.must_exist run.volumes.per_slot run.restart_policy
       run.volumes.pool run.volumes.size_bytes
       run.volume_paths run.secrets.name run.secrets.version run.secrets.env run.secrets.target run.secrets.mode run.secrets.uid
@@ -98,6 +99,8 @@ function sampleOf(given: Schema, variant: number, changed: string | undefined, p
   if (schema.enum) return schema.enum.length === 1 && step === 1 ? undefined : schema.enum[(variant + step) % schema.enum.length];
   if (schema.type === 'boolean') return (variant + step) % 2 === 0;
   if (path === 'run.image' && variant % 2 === 0) return `localhost:${1 + step}/app`;
+  // Its ports on loopback would hide those of `run.publish`.
+  if (path === 'run.unit' && variant % 3 > 0) return undefined;
   if (path === 'routes.listen') return 54 - step;
   if (path === 'run.publish.address') return step === 0 ? '127.0.0.1' : '10.0.0.1';
   if (schema.type === 'object') return { name: `value${step}` };

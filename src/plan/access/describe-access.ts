@@ -98,6 +98,8 @@ function partsOf(access: string): [string, string] {
       return [`the capability ${value}`, limitedCapabilities[value] ?? `may give ${fullControl}`];
     case 'user':
       return [`the machine's user ${value}`, describeUser(value)];
+    case 'unit':
+      return [`the machine's unit ${value}`, 'starts and stops it, reads its journal, and lets it call as this service'];
     case 'loopback':
       return [
         `port ${value} on the machine's loopback address`,

@@ -9,7 +9,7 @@ import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, Grant, Node, Run, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 import { withVersionsOf } from '#model/secrets.ts';
-import { accessBeyond, hostAccessOf, loopbackAccessOf, routeAccessOf } from './host-access.ts';
+import { accessBeyond, hostAccessOf, loopbackAccessOf, routeAccessOf, unitAccessOf } from './host-access.ts';
 import { isReserved, nameAccessOf, nothingReserved, type Reserved, sharedAccessOf } from './reserved.ts';
 
 /** What a grant must cover. */
@@ -78,7 +78,7 @@ export function workloadOfService(
   const health = service.kind === 'job' ? ({ type: 'none' } as const) : (healthOfRevision(service.health, spec.health) ?? {});
   return workloadOf(
     withVersionsOf(spec.run, service.run),
-    accessOf(service.name, spec.run, reserved, [...nameAccessOf(service, reserved), ...routeAccessOf(service)]),
+    accessOf(service.name, spec.run, reserved, [...nameAccessOf(service, reserved), ...routeAccessOf(service), ...unitAccessOf(spec)]),
     spec.ports[spec.protocol],
     hasEveryPort({ ...service, run: spec.run }) ? everyPort : meshModeOf(service),
     {
@@ -122,7 +122,7 @@ export function workloadOfAssignment(assignment: Assignment, reserved: Reserved,
   return {
     ...workloadOf(
       run,
-      accessOf(assignment.service, run, reserved, ofRoute),
+      accessOf(assignment.service, run, reserved, [...ofRoute, ...unitAccessOf(assignment)]),
       app?.container_port,
       mesh.every_port ? everyPort : mesh.mode,
       assignment,

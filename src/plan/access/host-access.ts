@@ -35,6 +35,7 @@ export function hostAccessOf(run: Run): string[] {
     ...gpus.map((gpu) => `gpu:${gpu}`),
     ...(sandbox?.cap_add ?? []).filter((name) => !dockerCapabilities.includes(name)).map((name) => `capability:${name}`),
     ...(user !== undefined && abilitiesOf(run).usesMachineUsers ? [`user:${user}`] : []),
+    ...(run.unit === undefined ? [] : [`unit:${run.unit}`]),
     ...(registryPort === undefined ? [] : [`loopback:${registryPort}`]),
     ...machinePortsOf(run).flatMap(portAccessOf),
     ...(privileged ? ['privileged'] : []),
@@ -67,6 +68,11 @@ export function routeAccessOf({ routes = [] }: Pick<Service, 'routes'>): string[
  */
 export function loopbackAccessOf(address: string, port: number, extra: readonly number[]): string[] {
   return [...new Set([...(isLoopback(address) ? [port] : []), ...extra].map((one) => `loopback:${one}`))].sort();
+}
+
+/** The ports of an existing unit. It does not get them from the agent, so any other program may listen there. */
+export function unitAccessOf({ extra_ports: extra = [], run }: Pick<Service, 'extra_ports' | 'run'>): string[] {
+  return run?.unit === undefined ? [] : [run, ...extra].flatMap(({ host_port: port }) => (port === undefined ? [] : [`loopback:${port}`]));
 }
 
 /** The part of `needed` that `granted` lacks. The right to write a path includes the right to read it, but not the paths below it. */

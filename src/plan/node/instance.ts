@@ -31,7 +31,7 @@ import { takenAddresses } from './new-ports.ts';
 import { frozen, shutdownCause } from './outage.ts';
 import { containerNetworkOf, controlAddress, needsMesh, portOf } from './service-addresses.ts';
 import { instanceKey, type NodeAction, type NodeSnapshot } from './snapshot.ts';
-import { isConfined, userOf } from './process-users.ts';
+import { isConfined, needsUser, userOf } from './process-users.ts';
 import { driverOff, isEnding, isLeaving, type LocalInstance, type Phase, type Steps } from './local-instances.ts';
 
 /** Shortest drain, if the controller has not announced it to callers. */
@@ -266,8 +266,8 @@ function stepsTowardsUnit(at: Position): Steps {
   const { snapshot, work, blocked } = at;
   const { assignment } = work;
   const run = runHere(snapshot, assignment);
-  const { hasImage, hasOwnNetwork, isContainer, usesMachineUsers } = abilitiesOf(run);
-  if (usesMachineUsers && snapshot.processUsers && run.user === undefined) return blocked(reasonOf('users_used_up'));
+  const { hasImage, hasOwnNetwork, isContainer } = abilitiesOf(run);
+  if (needsUser(assignment) && snapshot.processUsers && run.user === undefined) return blocked(reasonOf('users_used_up'));
   const network = hasOwnNetwork ? containerNetworkOf(snapshot, assignment) : undefined;
   const actions: NodeAction[] = [];
   const image = assignment.image_digest ?? run.image;
@@ -396,6 +396,7 @@ function unitSpecOf(
     ...(run.command && { command: run.command }),
     ...(run.digest !== undefined && { digest: run.digest }),
     args: run.args,
+    ...(run.unit !== undefined && { unit: run.unit }),
     env: environmentOf(snapshot, assignment),
     ...(run.env_file !== undefined && { envFile: run.env_file }),
     ...(run.secrets && { secrets: unitSecretsOf(run, directoryOf(snapshot.secrets.root, name)) }),

@@ -34,20 +34,25 @@ export function uidsAfter(before: ReadonlyMap<string, number>, services: Iterabl
   return uids;
 }
 
-/** Services whose processes need a user: their records name none. */
+/** Whether the agent chooses the user of a process: its record names neither a user nor an existing unit, which has its own. */
+export function needsUser(assignment: Assignment): boolean {
+  const { unit, user } = assignment.run ?? {};
+  return appAbilitiesOf(assignment)?.usesMachineUsers === true && user === undefined && unit === undefined;
+}
+
+/** Services whose processes need a user. */
 export function servicesWithoutUser(assignments: readonly Assignment[]): string[] {
-  const services = assignments
-    .filter((one) => appAbilitiesOf(one)?.usesMachineUsers && one.run?.user === undefined)
-    .map(({ service }) => service);
+  const services = assignments.filter(needsUser).map(({ service }) => service);
   return [...new Set(services)].sort();
 }
 
 /** User of a new process; undefined: that of the agent, or the assignment is no process. */
 export function userOf(processUsers: NodeSnapshot['processUsers'], assignment: Assignment): string | undefined {
-  return appAbilitiesOf(assignment)?.usesMachineUsers ? (assignment.run?.user ?? processUsers?.get(assignment.service)) : undefined;
+  if (needsUser(assignment)) return processUsers?.get(assignment.service);
+  return appAbilitiesOf(assignment)?.usesMachineUsers ? assignment.run?.user : undefined;
 }
 
 /** Whether a new process of the assignment sees only the machine's programs, and reaches only its own ports there. */
 export function isConfined({ confinedUids }: Pick<NodeSnapshot, 'confinedUids'>, assignment: Assignment): boolean {
-  return confinedUids !== undefined && appAbilitiesOf(assignment)?.usesMachineUsers === true && assignment.run?.user === undefined;
+  return confinedUids !== undefined && needsUser(assignment);
 }

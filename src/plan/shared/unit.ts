@@ -128,6 +128,8 @@ export interface UnitSpec {
   /** Only with `isModule`: of the file that `command` names. */
   digest?: string;
   args?: string[];
+  /** An existing unit of systemd, in place of a command. */
+  unit?: string;
   env: Record<string, string>;
   envFile?: string;
   secrets?: UnitSecrets;

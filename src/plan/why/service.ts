@@ -120,7 +120,7 @@ function describeDesired(service: Service | undefined, broken: boolean): string[
   if (!service) return [broken ? 'unknown: its record is invalid' : 'deleted: its instances end'];
   const run = runOf(service);
   if (!run) return ['registered only: its instances are started outside PhotonCloud'];
-  const what = run.image ?? (run.command ?? []).join(' ');
+  const what = run.image ?? run.unit ?? (run.command ?? []).join(' ');
   if (serviceKindOf(service) === 'job') {
     const when = service.schedule
       ? `on the schedule ${service.schedule.cron}${service.schedule.paused ? ', which is paused' : ''}`

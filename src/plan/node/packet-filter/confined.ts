@@ -31,9 +31,15 @@ export function confinedCgroupOf(table: string, service: string): string {
   return `${cgroupPrefixOf(table)}${sha256Hex(service).slice(0, 32)}${confinedEnding}`;
 }
 
+/** The slice of systemd for the units of that service. Its name lacks the table's prefix: version 1.0.0 would take it for containers. */
+export function sliceOf(confinedCgroup: string): string {
+  return confinedCgroup.replace('_', '_units_').replace(confinedEnding, '.slice');
+}
+
 /** The confined processes of one service. */
 interface ConfinedService {
-  cgroup: Cgroup;
+  /** That of its detached processes and shells, and its slice. */
+  cgroups: Cgroup[];
   uids: number[];
   appPorts: number[];
 }
@@ -61,7 +67,8 @@ export function confinedText(snapshot: NodeSnapshot, packetFilter: PacketFilterS
   const services = [...new Set(owners.map(({ service }) => service))].sort().flatMap((service): ConfinedService[] => {
     const cgroup = cgroups?.known ? cgroups.value.get(confinedCgroupOf(table, service)) : undefined;
     const appPorts = confined.flatMap((one) => (one.service === service ? appPortsOf(one) : [])).filter((port) => !ownPorts?.has(port));
-    return cgroup ? [{ cgroup, appPorts, uids: owners.flatMap((one) => (one.service === service ? [one.uid] : [])) }] : [];
+    const uids = owners.flatMap((one) => (one.service === service ? [one.uid] : []));
+    return cgroup ? [{ cgroups: [cgroup, ...(cgroup.slice ? [cgroup.slice] : [])], appPorts, uids }] : [];
   });
   const ports = confined.flatMap((one) => sidecarCallsOf(snapshot, one, uidsOf(one)));
   const accepts = `ct mark & ${confinedMark} != 0 tcp flags & (syn | ack) == syn | ack`;
@@ -77,7 +84,7 @@ export function confinedText(snapshot: NodeSnapshot, packetFilter: PacketFilterS
     const added = rules.map((rule) => `add rule ${chain} ${rule}`);
     return [`add chain ${chain} { type ${hook}; }`, `flush chain ${chain}`, ...added];
   };
-  const askers = services.map(({ cgroup }) => cgroup);
+  const askers = services.flatMap((one) => one.cgroups);
   const lines = [
     `add table inet ${table}`,
     // After `local_queries`: the first zone of a packet counts.
@@ -137,9 +144,11 @@ function receiveRules({ view }: PacketFilterSnapshot, services: readonly Confine
     'meta l4proto != { tcp, udp } accept',
     'tcp flags & (syn | ack) != syn accept',
     // The kernel keeps the cgroup's id, not its path: with the id in the text, a new cgroup of the same name gets new rules.
-    ...services.map(
-      ({ cgroup }, at) =>
-        `iifname "lo" meta mark & ${ownMark + 0xff_ffff} == ${ownMark + at} ${inCgroup(cgroup)} accept comment "cgroup ${cgroup.id}"`,
+    ...services.flatMap(({ cgroups }, at) =>
+      cgroups.map(
+        (cgroup) =>
+          `iifname "lo" meta mark & ${ownMark + 0xff_ffff} == ${ownMark + at} ${inCgroup(cgroup)} accept comment "cgroup ${cgroup.id}"`,
+      ),
     ),
     ...refuse(`iifname "lo" meta mark & ${ownMark} != 0`),
     misledAnswerRule,
@@ -148,10 +157,12 @@ function receiveRules({ view }: PacketFilterSnapshot, services: readonly Confine
     'iifname "lo" udp sport 53 udp dport != 53 ct state new drop',
     // A process can make any datagram look like an answer, by first sending one to each port of its sender.
     `udp dport >= ${firstClientPort} ct direction reply iifname != "lo" accept`,
-    ...services.flatMap(({ appPorts, cgroup }) => [
-      ...(appPorts.length === 0 ? [] : [`tcp dport ${setOf(appPorts)} ${inCgroup(cgroup)} accept`]),
-      ...refuse(inCgroup(cgroup)),
-    ]),
+    ...services.flatMap(({ appPorts, cgroups }) =>
+      cgroups.flatMap((cgroup) => [
+        ...(appPorts.length === 0 ? [] : [`tcp dport ${setOf(appPorts)} ${inCgroup(cgroup)} accept`]),
+        ...refuse(inCgroup(cgroup)),
+      ]),
+    ),
   ];
 }
 

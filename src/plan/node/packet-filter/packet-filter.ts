@@ -5,7 +5,7 @@
 // of local calls the containers that run.
 import { parseCalledName } from '#model/address.ts';
 import { hostPortsOf } from '#model/defaults.ts';
-import { appAbilitiesOf, driverOf } from '#model/drivers.ts';
+import { appAbilitiesOf, driverOf, driverOfRun } from '#model/drivers.ts';
 import { knownUnits } from '#plan/node/engines.ts';
 import type { Assignment } from '#model/generated.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
@@ -395,6 +395,8 @@ function endedPortsOf(snapshot: NodeSnapshot, { view }: PacketFilterSnapshot, ca
   // An app that has not started may never get its port.
   const hasPorts = (one: Assignment): boolean =>
     !one.managed ||
+    // Only its engine knows the user of an existing unit.
+    (one.run?.unit !== undefined && snapshot.engines[driverOfRun(one.run)]?.known === false) ||
     knownUnits(snapshot, driverOf(one)).some(({ labels, state }) => labels.instance === one.instance_id && state === 'running');
   const others = assignments.filter(hasPorts).flatMap((one) => [...appPortsOf(one, true), ...appPortsOf(one, false)]);
   const assigned = new Set([...called, ...others].map(addressOf));

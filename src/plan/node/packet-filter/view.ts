@@ -30,6 +30,8 @@ export interface Cgroup {
   path: string;
   /** Changes if the cgroup is created again. */
   id: string;
+  /** For that of confined processes, on a machine with systemd: the slice of their units. */
+  slice?: Cgroup;
 }
 
 /** Everything that `planPacketFilter` reads besides the instances. */

@@ -1,0 +1,141 @@
+// Reads the output of units from the journal of systemd.
+// Guarantees: selects entries only by fields that the journal sets itself, so that no other program can add lines. Reads no faster than its
+// caller. Its `journalctl` ends with the reader, and with the agent.
+import { spawn } from 'node:child_process';
+import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
+import { PhotonError } from '#model/errors.ts';
+import { timestamp } from '#model/time.ts';
+import { LineSplitter } from '#plan/logs/lines.ts';
+import type { Clock, Output } from '#platform/ports.ts';
+import { runTool } from '#platform/system/exec.ts';
+import { defaultPath } from './launch.ts';
+import { outputBytes, outputOf } from './output.ts';
+
+/** The entries of one unit. */
+export interface JournalSource {
+  unit: string;
+  /** Of the journal; `*` for all. */
+  namespace: string;
+  /** Earlier entries are not those of the instance. Ms since 1970. */
+  sinceMs?: number;
+  /** A reader that follows ends once this is true. */
+  isRemoved(): boolean;
+}
+
+interface Entry {
+  cursor: string;
+  /** Microseconds since 1970. All entries that the journal has read together have the same. */
+  us: number;
+  sequence: number;
+  /** With a newline, unless the journal has split a long line here. */
+  bytes: Buffer;
+}
+
+interface Fields {
+  __CURSOR: string;
+  __REALTIME_TIMESTAMP: string;
+  /** Numbers are bytes. */
+  MESSAGE?: unknown;
+  _LINE_BREAK?: unknown;
+}
+
+const lookEveryMs = 200;
+const mostErrorChars = 1000;
+
+/** Waits until the journal has stored all that it has received. Never rejects. */
+export async function syncJournal(namespace: string): Promise<void> {
+  await runTool('journalctl', [`--namespace=${namespace}`, '--sync']).catch(() => undefined);
+}
+
+/** The end of the output. Throws `engine_failed`. */
+export async function outputOfJournal(source: JournalSource): Promise<Output> {
+  const parts: Buffer[] = [];
+  let size = 0;
+  for await (const entries of entriesOf(source, ['--reverse']))
+    for (const { bytes, us } of entries) {
+      const isEarlier = us < 1000 * (source.sinceMs ?? 0);
+      if (isEarlier || size > outputBytes) return outputOf(Buffer.concat(parts.reverse()), false);
+      parts.push(bytes);
+      size += bytes.length;
+    }
+  return outputOf(Buffer.concat(parts.reverse()), false);
+}
+
+/** Ends after the current output, or with `follow` after the removal. Throws `engine_failed`. */
+export async function* readJournal(source: JournalSource, query: LogQuery, clock: Clock, signal: AbortSignal): AsyncGenerator<LogItem[]> {
+  const [, afterUs = 0, afterSequence = 0] = (/^(\d{1,16})-(\d+)$/.exec(query.after ?? '') ?? []).map(Number);
+  const sinceUs = Math.max(afterUs, 1000 * (query.sinceMs ?? 0), 1000 * (source.sinceMs ?? 0));
+  const tail = afterUs > 0 ? undefined : query.tail;
+  const splitter = new LineSplitter(0, false);
+  let cursor: string | undefined;
+  const since = `--since=@${Math.floor(sinceUs / 1e6)}`;
+  const onward = (): string[] => ['--no-tail', cursor === undefined ? since : `--after-cursor=${cursor}`];
+  const read = async function* (flags: readonly string[], until: AbortSignal): AsyncGenerator<LogItem[]> {
+    for await (const entries of entriesOf(source, flags, until)) {
+      cursor = entries.at(-1)?.cursor;
+      const items = entries
+        .filter(({ sequence, us }) => us >= sinceUs && (us > afterUs || sequence > afterSequence))
+        .flatMap(({ bytes, sequence, us }) =>
+          splitter
+            .push(bytes)
+            .map(({ end: _end, ...line }) => ({ time: timestamp(Math.floor(us / 1000)), ...line, at: `${us}-${sequence}` })),
+        );
+      if (items.length > 0) yield items;
+    }
+  };
+  // Even without lines to show, the last entry says where to follow.
+  for await (const items of read(tail === undefined ? onward() : [`--lines=${Math.max(1, tail)}`], signal)) if (tail !== 0) yield items;
+  if (!query.follow) return;
+  yield [{ live: true }];
+  const removed = new AbortController();
+  const until = AbortSignal.any([signal, removed.signal]);
+  const watch = async (): Promise<void> => {
+    while (!source.isRemoved()) await clock.sleep(lookEveryMs, until);
+    removed.abort();
+  };
+  watch().catch(() => undefined);
+  try {
+    yield* read(['--follow', ...onward()], until);
+    if (!signal.aborted) yield* read(onward(), signal);
+  } finally {
+    removed.abort();
+  }
+}
+
+async function* entriesOf({ namespace, unit }: JournalSource, flags: readonly string[], signal?: AbortSignal): AsyncGenerator<Entry[]> {
+  const format = ['--quiet', '--all', '--output=json', '--output-fields=MESSAGE,_LINE_BREAK'];
+  const command = ['journalctl', `--namespace=${namespace}`, ...format, ...flags, `_SYSTEMD_UNIT=${unit}`];
+  const child = spawn('setpriv', ['--pdeathsig', 'KILL', ...command], {
+    env: { PATH: defaultPath },
+    stdio: ['ignore', 'pipe', 'pipe'],
+    killSignal: 'SIGKILL',
+    signal,
+  });
+  let problem = '';
+  child.on('error', ({ message }) => (problem ||= message));
+  const ended = new Promise<number | null>((resolve) => child.once('close', resolve));
+  try {
+    child.stderr.setEncoding('utf8').on('data', (text: string) => (problem = (problem + text).slice(-mostErrorChars)));
+    let rest = '';
+    for await (const chunk of child.stdout.setEncoding('utf8')) {
+      const lines = (rest + (chunk as string)).split('\n');
+      rest = lines.pop() ?? '';
+      if (lines.length > 0) yield lines.map(entryOf);
+    }
+    if ((await ended) !== 0 && !signal?.aborted && problem !== '')
+      throw new PhotonError('engine_failed', `could not read the journal of ${unit}: ${problem.trim()}`);
+  } finally {
+    child.kill('SIGKILL');
+  }
+}
+
+function entryOf(line: string): Entry {
+  const { __CURSOR: cursor, __REALTIME_TIMESTAMP: us, _LINE_BREAK: lineBreak, MESSAGE: message } = JSON.parse(line) as Fields;
+  const bytes = Array.isArray(message) ? Buffer.from(message as number[]) : Buffer.from(typeof message === 'string' ? message : '');
+  return {
+    cursor,
+    us: Number(us),
+    sequence: Number.parseInt(/;i=([0-9a-f]+);/.exec(cursor)?.[1] ?? '0', 16),
+    bytes: lineBreak === 'line-max' ? bytes : Buffer.concat([bytes, Buffer.from('\n')]),
+  };
+}

@@ -1,0 +1,268 @@
+// Starts the processes of apps as transient units of systemd (ADR 25).
+// Guarantees: a unit runs the same command line as a detached process, so it is at least as confined. No text of a record reaches systemd,
+// which shows the settings of units to all users: the command and the variables are a credential. If a limit can't be set, the program does
+// not start. A unit removes itself after its end, and its exit code stays until the next boot. systemd never restarts it.
+import { existsSync, mkdirSync, readFileSync, rmSync, statSync, watch, writeFileSync } from 'node:fs';
+import { constants } from 'node:os';
+import { join } from 'node:path';
+import { commandLine } from '#agent/debug/command-line.ts';
+import { sha256Hex } from '#model/digest.ts';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { sliceOf } from '#plan/node/packet-filter/confined.ts';
+import type { Clock, Launch, ProcessSpec } from '#platform/ports.ts';
+import { runProgram } from '#platform/system/exec.ts';
+import { kernelProcess } from '#platform/system/procfs.ts';
+import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
+import { membersOf, oomKillsIn, textOf } from './cgroups.ts';
+import { confinementFailure, doneLine, setupTimeoutMs } from './confinement.ts';
+
+/** In a journal of their own, apps cannot displace the entries of the machine. */
+export const appJournal = 'photoncloud';
+
+const directory = '/run/photoncloud-units';
+const cgroupRoot = '/sys/fs/cgroup';
+/** The first is that of a machine with only version 2. */
+const hierarchies = ['', 'unified', 'systemd', 'cpu', 'cpuacct', 'memory', 'pids', 'blkio'];
+const pollMs = 10;
+const signalled = 128;
+/** Of all credentials of a unit. */
+const mostCredentialBytes = 2 ** 20;
+
+const ofEveryUnit = [
+  'Type=exec',
+  'CollectMode=inactive-or-failed',
+  // At a shutdown, the agent drains and stops its apps first.
+  'Before=photoncloud-agent.service',
+  // Otherwise their journal would end before them.
+  `After=network.target systemd-journald@${appJournal}.service`,
+  `SuccessExitStatus=${signalled + constants.signals.SIGTERM}`,
+  `LogNamespace=${appJournal}`,
+  'SyslogLevelPrefix=no',
+  // The journal would drop lines.
+  'LogRateLimitIntervalSec=1ms',
+  // As for detached processes.
+  'IgnoreSIGPIPE=no',
+  'OOMPolicy=continue',
+  'TasksMax=infinity',
+  'NoNewPrivileges=yes',
+  'LockPersonality=yes',
+  'RestrictRealtime=yes',
+];
+/** As in the agent's own unit. */
+const ofUnconfined = ['CapabilityBoundingSet=~CAP_SYS_MODULE CAP_SYS_BOOT CAP_SYS_TIME CAP_SYS_RAWIO CAP_WAKE_ALARM'];
+/** They also apply to the script that confines the process, so they leave what that needs. */
+const ofConfined = [
+  'CapabilityBoundingSet=CAP_SYS_ADMIN CAP_SYS_PTRACE CAP_DAC_OVERRIDE CAP_DAC_READ_SEARCH CAP_CHOWN CAP_SETUID CAP_SETGID',
+  'RestrictNamespaces=mnt pid ipc',
+  'SystemCallFilter=~@clock @cpu-emulation @module @obsolete @raw-io @reboot @swap bpf userfaultfd',
+  'SystemCallErrorNumber=EPERM',
+];
+
+/** Whether this process is the agent's own unit. Any other agent may have other namespaces than those in which systemd starts units. */
+export function isAgentUnit(): boolean {
+  const isUnit = /^0::(\/[^/]+\.slice)+\/photoncloud-agent\.service$/m.test(textOf('/proc/self/cgroup'));
+  return isUnit && process.getuid?.() === 0 && hasSystemd();
+}
+
+type Named = Pick<ProcessSpec, 'cgroup' | 'name'>;
+
+/** How one run of a unit has ended. */
+interface UnitEnd {
+  exitCode?: number;
+  endedAt: number;
+  oomKills: number;
+}
+
+/** One run of a process. `exitFile`: for `keepExit`. */
+interface UnitRun {
+  spec: ProcessSpec;
+  launch: Launch;
+  token: string;
+  exitFile: string;
+}
+
+/** The units of one state directory, by the names of their processes. */
+export class TransientUnits {
+  readonly #ending: string;
+  readonly #clock: Clock;
+
+  constructor(stateDirectory: string, clock: Clock) {
+    this.#ending = `-${sha256Hex(stateDirectory).slice(0, 8)}.service`;
+    this.#clock = clock;
+  }
+
+  unitOf(name: string): string {
+    return `photoncloud-${name}${this.#ending}`;
+  }
+
+  /** The directories of the unit's cgroup; empty once the unit has ended, and for a detached process. */
+  groups(spec: Named): string[] {
+    return hierarchies.map((one) => this.#group(one, spec)).filter((group) => existsSync(group));
+  }
+
+  oomKills(spec: Named): number {
+    return oomKillsIn(this.groups(spec));
+  }
+
+  /** The processes of the app, without the helpers that pass on its last output and save its exit code. `leader`: its first process. */
+  members(spec: Named, leader: number | undefined): number[] {
+    const isOfRoot = (pid: number): boolean => /^Uid:\s+0\s/m.test(textOf(`/proc/${pid}/status`));
+    return membersOf(this.groups(spec)).filter((pid) => {
+      const found = kernelProcess(pid);
+      return found !== undefined && (found.session === leader || !isOfRoot(pid));
+    });
+  }
+
+  /** Undefined unless the run with this token has ended in this boot. */
+  endOf(name: string, token: string): UnitEnd | undefined {
+    const path = this.#file(name, 'end');
+    const [, run, status = '', kills = '0'] = /^(\w+) (\w*) (\d*)\n$/.exec(textOf(path)) ?? [];
+    const saved = run === sha256Hex(token) ? statSync(path, { throwIfNoEntry: false }) : undefined;
+    if (!saved) return undefined;
+    const signal = (constants.signals as Partial<Record<string, number>>)[`SIG${status}`];
+    const exitCode = signal === undefined ? Number.parseInt(status, 10) : signalled + signal;
+    return { ...(!Number.isNaN(exitCode) && { exitCode }), endedAt: Math.round(saved.mtimeMs), oomKills: Number(kills) };
+  }
+
+  /** Resolves with the pid once the program starts. Throws `process_failed`. */
+  async start(run: UnitRun): Promise<number> {
+    const { name } = run.spec;
+    const script = this.#startScript(run);
+    if (script.includes('\0') || Buffer.byteLength(script) > mostCredentialBytes)
+      throw new PhotonError('process_failed', `could not start ${name}: its command and its variables exceed 1 MiB, or have a zero byte`, {
+        next: 'Pass such values as files',
+      });
+    try {
+      // An agent that was killed during the start may have left it.
+      if (this.groups(run.spec).length > 0) await systemctl('stop', this.unitOf(name));
+      this.forget(name);
+      mkdirSync(directory, { recursive: true, mode: 0o700 });
+      writeFileSync(this.#file(name, 'start'), script, { mode: 0o600 });
+      writeFileSync(this.#file(name, 'stop'), this.#stopScript(run), { mode: 0o600 });
+      const properties = this.#properties(run.spec).map((one) => `--property=${one}`);
+      const command = ['/bin/sh', '${CREDENTIALS_DIRECTORY}/start'];
+      await runProgram('systemd-run', ['--quiet', `--unit=${this.unitOf(name)}`, ...properties, '--', ...command]);
+    } catch (thrown) {
+      throw new PhotonError('process_failed', `could not start the unit ${this.unitOf(name)}: ${asPhotonError(thrown).message}`, {
+        next: "Read its journal. With process.systemd = false in the agent's configuration, processes start without systemd",
+      });
+    } finally {
+      rmSync(this.#file(name, 'start'), { force: true });
+    }
+    return this.#started(run);
+  }
+
+  /** Removes the files of a unit that has ended. */
+  forget(name: string): void {
+    if (!existsSync(directory)) return;
+    for (const ending of ['start', 'stop', 'setup', 'pipe', 'end']) rmSync(this.#file(name, ending), { force: true });
+  }
+
+  /** Calls `onEnd` with the name of each process whose unit ends. */
+  subscribe(onEnd: (name: string) => void): { cancel(): void } {
+    try {
+      mkdirSync(directory, { recursive: true, mode: 0o700 });
+      const ending = `${this.#ending}.end`;
+      const watcher = watch(directory, { persistent: false }, (_, file) => {
+        if (file?.endsWith(ending)) onEnd(file.slice('photoncloud-'.length, -ending.length));
+      });
+      watcher.on('error', () => undefined);
+      return { cancel: () => watcher.close() };
+    } catch {
+      // The machine has no watches left. The starter also checks its processes each second.
+      return { cancel: () => undefined };
+    }
+  }
+
+  #file(name: string, ending: string): string {
+    return join(directory, `${this.unitOf(name)}.${ending}`);
+  }
+
+  #group(hierarchy: string, spec: Named): string {
+    return join(cgroupRoot, hierarchy, sliceFor(spec), this.unitOf(spec.name));
+  }
+
+  #properties(spec: ProcessSpec): string[] {
+    const { confinement, cpuMillicores, memoryBytes, name } = spec;
+    // Node.js has raised this limit for the agent, and detached processes inherit it.
+    const openFiles = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1] ?? 'infinity';
+    return [
+      `Description=PhotonCloud ${name}`,
+      `SyslogIdentifier=${name}`,
+      `Slice=${sliceFor(spec)}`,
+      `LoadCredential=start:${this.#file(name, 'start')}`,
+      `ExecStopPost=-/bin/sh ${this.#file(name, 'stop')}`,
+      `LimitNOFILE=${openFiles}`,
+      ...ofEveryUnit,
+      ...(confinement ? ofConfined : ofUnconfined),
+      ...(cpuMillicores === undefined ? [] : [`CPUQuota=${cpuMillicores / 10}%`]),
+      ...(memoryBytes === undefined ? [] : [`MemoryMax=${memoryBytes}`, 'MemorySwapMax=0']),
+    ];
+  }
+
+  /** Its standard error is a file, with its pid and then `doneLine` or why it failed. */
+  #startScript({ exitFile, launch, spec }: UnitRun): string {
+    const { confinement, keepExit, name, uid = 0 } = spec;
+    const pipe = commandLine([this.#file(name, 'pipe')]);
+    const command = commandLine([launch.command, ...launch.args]);
+    return [
+      'set -e',
+      `exec 2>${commandLine([this.#file(name, 'setup')])}`,
+      'echo $$ >&2',
+      ...this.#limitSteps(spec),
+      // Programs that open /dev/stdout again need a pipe of their own user: the journal gives a socket.
+      `mkfifo -m 600 ${pipe}`,
+      `chown ${uid} ${pipe}`,
+      // No signal for the app ends its reader, so the last lines arrive.
+      `(trap '' HUP TERM; setsid cat <${pipe} 2>&1 &)`,
+      `exec >${pipe}`,
+      ...(keepExit ? ['umask 077', `exec 3>${commandLine([exitFile])}`, 'umask 022'] : []),
+      ...Object.entries(launch.env).map((variable) => commandLine(['export', variable.join('=')])),
+      // With a journal of its own, a unit has a mount namespace, which would hide the mounts of an app from the machine.
+      ...(confinement ? [`exec ${command}`] : [`echo ${doneLine} >&2`, `exec nsenter --target=1 --mount -- ${command} 2>&1`]),
+      '',
+    ].join('\n');
+  }
+
+  /** systemd ignores a limit whose controller is missing, and limits swap only with version 2. */
+  #limitSteps(spec: ProcessSpec): string[] {
+    const { cpuMillicores, memoryBytes } = spec;
+    const need = (controller: string, ofVersion1: string): string =>
+      `[ -e ${this.#group('', spec)}/${controller}.max ] || [ -e ${this.#group(controller, spec)}/${controller}.${ofVersion1} ] || ` +
+      `{ echo 'its resources need the cgroup controller ${controller}, which systemd lacks' >&2; exit 1; }`;
+    const swap = `${this.#group('memory', spec)}/memory.memsw.limit_in_bytes`;
+    return [
+      ...(cpuMillicores === undefined ? [] : [need('cpu', 'cfs_quota_us')]),
+      ...(memoryBytes === undefined ? [] : [need('memory', 'limit_in_bytes'), `[ ! -e ${swap} ] || echo ${memoryBytes} >${swap}`]),
+    ];
+  }
+
+  /** The cgroup, with its count of killed processes, ends with the unit. */
+  #stopScript({ spec, token }: UnitRun): string {
+    const counts = [`${this.#group('', spec)}/memory.events`, `${this.#group('memory', spec)}/memory.oom_control`];
+    return [
+      `for file in ${commandLine(counts)}; do`,
+      '  [ ! -e "$file" ] || while read -r key count; do [ "$key" != oom_kill ] || kills=$count; done <"$file"',
+      'done',
+      `echo "${sha256Hex(token)} $EXIT_STATUS $kills" >${commandLine([this.#file(spec.name, 'end')])}`,
+      '',
+    ].join('\n');
+  }
+
+  async #started({ spec, token }: UnitRun): Promise<number> {
+    const { name } = spec;
+    for (const until = this.#clock.monotonic() + setupTimeoutMs; ; await this.#clock.sleep(pollMs)) {
+      const hasEnded = this.endOf(name, token) !== undefined || this.groups(spec).length === 0;
+      const [pid, ...lines] = textOf(this.#file(name, 'setup')).split('\n');
+      if (lines.includes(doneLine)) return Number(pid);
+      if (!hasEnded && this.#clock.monotonic() < until) continue;
+      const problem = lines.join('\n').trim() || (hasEnded ? `its unit ${this.unitOf(name)} has ended at once` : 'timed out');
+      if (!hasEnded) await systemctl('kill', '--signal=KILL', this.unitOf(name));
+      throw spec.confinement ? confinementFailure(name, problem) : new PhotonError('process_failed', `could not start ${name}: ${problem}`);
+    }
+  }
+}
+
+function sliceFor({ cgroup }: Named): string {
+  return cgroup === undefined ? 'system.slice' : sliceOf(cgroup);
+}

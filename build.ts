@@ -74,7 +74,7 @@ async function buildProgram(name: ProgramName, outDir: string, plugins: readonly
     minifySyntax: true,
     lineLimit: 200,
     legalComments: 'none',
-    plugins: [...plugins, lazyBuiltins, ownVersion, embeddedProto, withoutReflection, withoutRemoteShell, lmdbBeside],
+    plugins: [...plugins, lazyBuiltins, ownVersion, embeddedProto, withoutReflection, withoutRemoteShell, withoutSourceMaps, lmdbBeside],
     logLevel: 'warning',
   });
   const [output] = result.outputFiles;
@@ -123,6 +123,14 @@ const lazyBuiltins: Plugin = {
     build.onLoad({ filter: /./, namespace: 'builtin' }, ({ path }) => ({
       contents: `module.exports=process.getBuiltinModule(${JSON.stringify(path)});`,
     }));
+  },
+};
+
+/** ciao would replace the stack traces of the whole agent, and read the bundle for each. */
+const withoutSourceMaps: Plugin = {
+  name: 'without-source-maps',
+  setup(build) {
+    build.onLoad({ filter: /\/source-map-support\/register\.js$/ }, () => ({ contents: '' }));
   },
 };
 

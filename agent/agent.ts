@@ -173,6 +173,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     named.actions,
     named.orders,
     named.reboots,
+    named.localNames,
     metrics,
     // After `actions`, so that no action waits for the engines' warnings or for the disk.
     named.reports,

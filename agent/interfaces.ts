@@ -25,6 +25,7 @@ import type { PushedImages } from './images/pushed-images.ts';
 import type { HostChecks } from './caddy/host-checks.ts';
 import type { Platform } from '#plan/node/report.ts';
 import type { OrderHandlers, OrderTools } from './orders/handler.ts';
+import type { LocalNetwork } from './local-names/responder.ts';
 import type { Part } from './part.ts';
 
 /** Facts about the machine. */
@@ -92,6 +93,8 @@ export interface AgentInterfaces {
   caddy?: CaddyAdmin;
   /** Absent if caddy.mode is off. */
   hosts?: HostChecks;
+  /** For the `.local` names of routes. */
+  localNetwork?: LocalNetwork;
   /** The uid of `caddy.user`; undefined if the machine has no such user. Absent if caddy.mode is off. */
   findCaddyUid?: () => Promise<number | undefined>;
   /** Prepares the next start of a managed Caddy as another user than the agent's; absent if the agent can't change users. */

@@ -58,6 +58,7 @@ import { Archives } from './state/archives.ts';
 import { DirectorySizes } from './usage/directory-sizes.ts';
 import { createMeasure, engineDiskOf, unusableDisksOf } from './usage/measure.ts';
 import { UsageMeter } from './usage/meter.ts';
+import { localNetwork } from './local-names/network.ts';
 import { createUsageMetrics } from './usage/metrics.ts';
 import { NodeVolumes } from './usage/volumes.ts';
 
@@ -127,6 +128,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     processes: starter,
     prober: createProber(),
     reboot: rebootMachine,
+    localNetwork,
     ...(asking && { signer: createSigner(asking), controllers }),
     ...(asking && { askLogin: (request) => askLogin(asking, request) }),
     ...(process.getuid?.() === 0 && { prepareCaddyUser: () => prepareCaddyUser(config, log) }),

@@ -14,6 +14,7 @@ import { Revocations } from './identity/revocations.ts';
 import { TrustBundle } from './identity/trust-bundle.ts';
 import { ImageCleaner } from './images/image-cleaner.ts';
 import type { AgentInterfaces } from './interfaces.ts';
+import { LocalNames } from './local-names/local-names.ts';
 import { Reboots } from './machine/reboots.ts';
 import type { AgentMetrics } from './metrics.ts';
 import { Marks } from './orders/marks.ts';
@@ -80,6 +81,7 @@ export function createNamedParts(wiring: Wiring) {
   const revocations = new Revocations({ ...common, onChange: () => mark('revoked') });
   const saved = createSavedState(wiring, context.identity, revocations);
   const reboots = new Reboots({ ...common, onRefused: () => mark('report') });
+  const localNames = new LocalNames({ ...common, onChange: () => mark('report') });
   const reports: NodeReports = new NodeReports({
     context,
     observer,
@@ -87,6 +89,7 @@ export function createNamedParts(wiring: Wiring) {
     storeEndpoints: common.storeEndpoints,
     session: () => session.current,
     conditions: () => [...saved.conditions(), ...reboots.conditions()],
+    localNames: (before) => localNames.report(before),
     onDue: () => mark('report'),
   });
   const session = new NodeSession({
@@ -121,6 +124,7 @@ export function createNamedParts(wiring: Wiring) {
     events,
     identity,
     listening,
+    localNames,
     orders,
     probes,
     reboots,

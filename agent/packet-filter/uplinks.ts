@@ -19,7 +19,7 @@ export async function uplinkBridges(): Promise<string[]> {
   return found;
 }
 
-async function hasDefaultRoute(name: string): Promise<boolean> {
+export async function hasDefaultRoute(name: string): Promise<boolean> {
   for (const [file, pattern] of Object.entries(defaultRoutes)) {
     const routes = await readFile(`/proc/net/${file}`, 'utf8').catch(() => '');
     if ([...routes.matchAll(pattern)].some(([, device]) => device === name)) return true;
@@ -28,6 +28,6 @@ async function hasDefaultRoute(name: string): Promise<boolean> {
 }
 
 /** Also a VLAN or a bond, which have lower interfaces. */
-async function isCard(port: string): Promise<boolean> {
+export async function isCard(port: string): Promise<boolean> {
   return (await entriesOf(port)).some((entry) => entry === 'device' || entry.startsWith('lower_'));
 }

@@ -29,6 +29,7 @@ interface NodeReportsOptions {
   session: () => Session | undefined;
   /** Conditions that other parts have found. */
   conditions: () => ConditionView[];
+  localNames: (before: Node['local_names']) => NodeReport['local_names'];
   /** Called if a report is due without any change: start a pass. */
   onDue: () => void;
 }
@@ -124,6 +125,7 @@ export class NodeReports implements Part {
         images,
         volumes,
         pools,
+        localNames: this.#options.localNames(node.local_names),
         ...(apiPort !== undefined && { apiPort }),
       },
       heartbeatS: reading.heartbeatS,

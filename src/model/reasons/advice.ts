@@ -257,6 +257,9 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   ingress_unreachable: ({ node }) => `check the firewalls between this machine and the node, then run photoncloud-ctl why node/${node}`,
   route_failed: ({ node }, { service }) => `run photoncloud-ctl why ${service}, then photoncloud-ctl why node/${node}`,
   caddy_refused: "read Caddy's log on the node",
+  local_name_pending: 'wait a minute; if it stays, check that an ingress node has a later version than 1.0.0, and that routes have at most 64 such names',
+  local_name_taken: 'rename the route or the device; the node retries by itself. Ingress nodes on one network need the same label site',
+  local_name_failed: 'fix that, or use a name of your DNS server; the node retries by itself',
   https_pending: (about) => `wait a minute; if it stays, read Caddy's log: ${nodeLogs(about)}`,
   https_failed:
     'fix that; the node retries by itself. An ACME server must reach port 80 of an ingress node, and the ingress nodes must reach that port of each other',

@@ -149,11 +149,12 @@ function isOwn(scope: StackScope): (one: { service: string }) => boolean {
 
 /** The id of a pushed image is enough to run it. */
 function redactNode(scope: StackScope, node: t.Node): t.Node {
-  const { images, reboot, streams, unrecorded_volumes: unrecorded, volumes } = node;
+  const { images, local_names: names, reboot, streams, unrecorded_volumes: unrecorded, volumes } = node;
   const used = new Set(scope.services().map(({ run }) => run?.image));
   return {
     ...node,
     ...(images && { images: images.filter((id) => used.has(id)) }),
+    ...(names?.hosts && { local_names: { ...names, hosts: Object.fromEntries(Object.entries(names.hosts).filter(([host]) => hasHost(scope)({ host }))) } }),
     ...(reboot && { reboot: { ...reboot, ready: {} } }),
     ...(streams && { streams: Object.fromEntries(Object.entries(streams).filter(([, service]) => scope.hasService(service))) }),
     ...(volumes && { volumes: volumes.filter((name) => scope.hasVolume(name)) }),

@@ -16,6 +16,7 @@ import { planAction, type PlanContext, remove } from './context.ts';
 import { dashboardHostOf, settleDashboard } from './dashboard.ts';
 import { settleSecrets } from './route-secrets.ts';
 import { httpsOf, settleHttps } from './https.ts';
+import { settleAnnouncers } from './local-names.ts';
 import { sameJson } from '#model/json.ts';
 import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/route-options.ts';
 import { authPortOf, authRefusal } from './forward-auth.ts';
@@ -73,11 +74,13 @@ export function planIngress(context: PlanContext): IngressPlan {
   const serving = nodes.map(({ id }) => id);
   const unreported = brokenWithoutRoutes(context);
   const dashboards = settleDashboard(context.snapshot.tables, serving);
+  const announcers = settleAnnouncers(context, nodes);
   for (const node of nodes) {
     if (!node.entry || node.health !== 'alive') continue;
     const dashboard = dashboards.get(node.id);
     const https = httpsOf(context, node.id, dashboard ? [...hosts, { host: dashboard.host, tls: 'acme' }] : hosts, serving);
-    for (const called of publish(context, node, node.entry.record, { claims, dashboard, https, secrets, streamsOf }, unreported))
+    const served = { announces: announcers.has(node.id) || undefined, claims, dashboard, https, secrets, streamsOf };
+    for (const called of publish(context, node, node.entry.record, served, unreported))
       routed.add(parseCalledName(called).service);
   }
   withdraw(context, new Set(serving));
@@ -238,6 +241,7 @@ function isBehind(context: PlanContext, node: NodeView): boolean {
 
 /** What an ingress node serves. */
 interface Served {
+  announces: true | undefined;
   claims: readonly Claim[];
   dashboard: IngressTable['dashboard'];
   https: IngressTable['https'];
@@ -253,7 +257,7 @@ function publish(
   context: PlanContext,
   node: NodeView,
   record: Node,
-  { claims, dashboard, https, secrets, streamsOf }: Served,
+  { announces, claims, dashboard, https, secrets, streamsOf }: Served,
   unreported: readonly string[],
 ): ReadonlySet<string> {
   const { tables } = context.snapshot;
@@ -296,19 +300,21 @@ function publish(
   const writes: RecordWrite[] = [];
   if (
     !table ||
+    table.record.announces !== announces ||
     !sameJson(table.record.routes, routes) ||
     !sameJson(table.record.dashboard, dashboard) ||
     !sameJson(table.record.https, https) ||
     !sameJson(table.record.secrets, secrets) ||
     !sameJson(table.record.proxies, proxies)
   ) {
-    const { dashboard: _dashboard, https: _previous, proxies: _proxies, secrets: _secrets, ...kept } = table?.record ?? {};
+    const { announces: _announces, dashboard: _dashboard, https: _previous, proxies: _proxies, secrets: _secrets, ...kept } = table?.record ?? {};
     const next: IngressTable = {
       ...kept,
       ...(proxies && { proxies }),
       // The replacement of an unreadable table needs a higher revision than the agent has applied.
       revision: (table?.record.revision ?? record.ingress_revision ?? 0) + 1,
       listen: table?.record.listen ?? [],
+      ...(announces && { announces }),
       ...(dashboard && { dashboard }),
       ...(https && { https }),
       ...(secrets && { secrets }),

@@ -261,6 +261,7 @@ export interface NodeFacts {
   /** Ids of the images that people have pushed. */
   images?: readonly string[];
   pools?: NodeReport['pools'];
+  localNames?: NodeReport['local_names'] | undefined;
   /** Conditions that the agent reports. */
   conditions: ConditionView[];
   volumes?: Pick<NodeReport, 'volumes' | 'volumes_epoch'>;
@@ -402,6 +403,7 @@ export function nodeReport(
     ...(applied !== undefined && { ingress_revision: applied }),
     ...(caddy && { caddy }),
     ...(streams && { streams }),
+    ...(facts.localNames && { local_names: facts.localNames }),
     ...facts.volumes,
     ...reportedMarks(snapshot),
     ...(facts.pools?.length && { pools: facts.pools }),

@@ -13,6 +13,7 @@ import { explainMove, failedMoves } from '#plan/volumes/moves/move.ts';
 import { deniedCalls } from '#plan/why/denied-calls.ts';
 import { byId, recordsOf } from '#plan/why/entries.ts';
 import { reasonIn } from '#plan/why/explained-reason.ts';
+import { localNameStates } from '#plan/why/local-names.ts';
 import { runFailure } from '#plan/why/run.ts';
 import { type ClusterProblem, type ProblemFacts, problemOf } from './problem.ts';
 
@@ -133,6 +134,16 @@ export function dataProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
       ...problemOf(`backup/${backup.service}/${backup.slot}`, one),
       ...(backup.stack !== undefined && { stack: backup.stack }),
     })),
+  );
+}
+
+/** The `.local` names of routes that are not announced. */
+export function localNameProblems({ all }: ProblemFacts): ClusterProblem[] {
+  const liveness = byId(all, 'liveness');
+  const alive = recordsOf(all, 'node').filter(({ local_names: names, node_id: id }) => names && liveness.has(id));
+  if (alive.length === 0) return [];
+  return [...byId(all, 'service-status')].flatMap(([service, status]) =>
+    localNameStates(status?.hosts?.names ?? [], alive).problems.map((one) => problemOf(`service/${service}`, one, { service })),
   );
 }
 

@@ -13,6 +13,7 @@ import { capabilityRemedy } from './capabilities.ts';
 import { followInstance } from './follow.ts';
 import { grantLines } from './grant.ts';
 import { blockInstance, instanceLine, lastCrash, outputOf } from './instance.ts';
+import { localNameStates } from './local-names.ts';
 import { explainMoves, explainRebalance } from './moves.ts';
 import { blockStart, blockWaiting } from './placement.ts';
 import { blockRun, followRun, runLine } from './run.ts';
@@ -79,7 +80,7 @@ export function explainService(why: Why, name: string): boolean {
   explainRebalance(why, (step) => servicesOf(step).includes(name));
   blockBarred(why, name, instances);
   blockCertificates(why, ({ host }) => entry?.record.routes?.some((route) => route.host === host) ?? false);
-  if (entry) explainStreams(why, entry.record, status);
+  if (entry) explainRoutes(why, entry.record, status);
   for (const call of why.denied ?? [])
     if (call.source === name || call.target === name) why.block(`calls of ${call.source}`, explain('call_denied', call));
   if (runs[0]) blockRun(why, runs[0]);
@@ -90,14 +91,17 @@ export function explainService(why: Why, name: string): boolean {
   return true;
 }
 
-/** Adds where TCP and UDP routes listen, and what closes them on a node. */
-function explainStreams(why: Why, service: Service, status: ServiceStatus | undefined): void {
+/** Adds where TCP and UDP routes listen and `.local` names are announced, and what prevents that on a node. */
+function explainRoutes(why: Why, service: Service, status: ServiceStatus | undefined): void {
   const { liveness, nodes } = why.tables;
   const alive = [...nodes].flatMap(([id, { record }]) => (liveness.has(id) ? [record] : []));
   const { missing, served } = streamStates(service, alive, status?.conditions);
   if (served.length > 0) why.answer.actual.push(`listens at ${served.join(', ')}`);
   for (const { node = 'NODE', reason } of missing)
     why.block(`routes of ${service.name}`, reason, { about: { node, edit: editCommand('node', node) } });
+  const { announced, problems } = localNameStates(status?.hosts?.names ?? [], alive);
+  why.answer.actual.push(...announced);
+  for (const problem of problems) why.block(`routes of ${service.name}`, problem);
 }
 
 /** Adds nodes that may not have a certificate of the service: it runs there, but all its calls fail. */

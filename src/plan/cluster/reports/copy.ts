@@ -54,6 +54,7 @@ export function withNodeReport(record: Node, report: NodeReport, isTaken: (machi
     marked_volumes: _marked,
     ingress_revision: _revision,
     streams: _streams,
+    local_names: _names,
     trusted_cas: _cas,
     conditions: existing = [],
     ...rest
@@ -83,6 +84,7 @@ export function withNodeReport(record: Node, report: NodeReport, isTaken: (machi
     ...(ingress_revision !== undefined && { ingress_revision }),
     ...(caddy && { caddy: { listen: caddy.listen, features: caddy.features } }),
     ...(report.streams && { streams: report.streams }),
+    ...(report.local_names && { local_names: report.local_names }),
     ...(trusted_cas && { trusted_cas }),
     ...(merged.length > 0 && { conditions: merged }),
   };

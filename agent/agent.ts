@@ -161,6 +161,8 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
   const parts: (Part | undefined)[] = [
     // First, as it refuses the data_dir of another node before other parts read it.
     named.identity,
+    // Before the parts that need the store, which is in the mesh.
+    interfaces.wireguard,
     // Before `actions`: they follow without a wait, and their timers end before the grace time begins.
     new PassEvents(interfaces, named.events),
     named.probes,

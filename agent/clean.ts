@@ -1,5 +1,6 @@
 // photoncloud-agent clean, for `photoncloud-ctl uninstall`: removes what a stopped agent has left on its machine.
 // Guarantees: touches only what belongs to this node. The packet filter protects apps until they have ended. Volumes stay unless named.
+import { existsSync } from 'node:fs';
 import { defaultServiceRange } from '#model/service-range.ts';
 import { hostsAfter } from '#plan/node/packet-filter/hosts-file.ts';
 import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
@@ -18,6 +19,7 @@ import { createPacketFilter } from './packet-filter/nft.ts';
 import { LogFiles } from './processes/log-file.ts';
 import { createProcessStarter } from './processes/supervisor.ts';
 import { openMemoryFiles } from './secrets/memory.ts';
+import { removeWireguard } from '#platform/system/wireguard.ts';
 
 /** Time for a database to save its data. */
 const appStopS = 60;
@@ -41,6 +43,7 @@ export async function clean(config: AgentConfig, { volumes }: { volumes: boolean
   const [memory, { secrets, secretsKey }] = [openMemoryFiles(config.data_dir), pathsOf(config.data_dir)];
   await Promise.all([memory.remove(memory.root), files.remove(secrets), files.remove(secretsKey)]);
   if (config.mesh.enabled && config.mesh.packet_filter) await removeRules(tableOf(config.cluster.cluster_id, config.node.node_id));
+  if (existsSync(pathsOf(config.data_dir).wireguard)) await removeWireguard();
 }
 
 async function empty(engine: Engine, withVolumes: boolean): Promise<void> {

@@ -17,6 +17,8 @@ export interface Flags {
   tryNetwork?: boolean;
   /** Absent if the machine does not join. */
   join?: JoinOptions & { start: boolean };
+  /** Only for `wireguard`. */
+  wireguard?: boolean;
   /** Only for `clean`. */
   clean?: { volumes: boolean };
 }
@@ -45,6 +47,7 @@ const next = 'See --help';
 /** Returns undefined if the operator only asked for help. `args`: without the program's name. */
 export async function readFlags(args: readonly string[]): Promise<Flags | undefined> {
   if (args[0] === 'join') return readJoin(args.slice(1));
+  if (args[0] === 'wireguard') return { config: defaultConfigFile, wireguard: true };
   if (args[0] === 'clean') return { config: defaultConfigFile, clean: { volumes: args[1] === '--volumes' } };
   const agent = command('photoncloud-agent', 'run the PhotonCloud agent of this node')
     .version(version)

@@ -27,6 +27,7 @@ import type { Platform } from '#plan/node/report.ts';
 import type { OrderHandlers, OrderTools } from './orders/handler.ts';
 import type { LocalNetwork } from './local-names/responder.ts';
 import type { Part } from './part.ts';
+import type { ConditionView } from '#plan/shared/conditions.ts';
 
 /** Facts about the machine. */
 export interface MachineFacts {
@@ -85,6 +86,8 @@ export interface AgentInterfaces {
   prober: Prober;
   /** Reboots the machine, or rejects with the reason. Absent if the agent has no machine of its own. */
   reboot?: () => Promise<void>;
+  /** Absent if the node is in no WireGuard mesh. */
+  wireguard?: (Part & { conditions(): ConditionView[] }) | undefined;
   /** Absent if no controller is configured. */
   signer?: Signer;
   /** The same. Never rejects. */

@@ -1,5 +1,6 @@
 #!/usr/bin/env node
 // photoncloud-agent --config FILE: runs the agent of one node. `join` first gives the machine an identity.
+import { existsSync } from 'node:fs';
 import { systemClock } from '#platform/time/clock.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { runTool } from '#platform/system/exec.ts';
@@ -28,7 +29,7 @@ import { type Engines, enginesOf, storeOf } from './drivers/engines.ts';
 import { openDrivers, tryNetwork } from './drivers/index.ts';
 import { agentLog, NodeLogs } from './api/sources.ts';
 import { type AgentApi, type AgentApiOptions, openAgentApi } from './api/server.ts';
-import { machineAddresses, machineFacts, outwardAddress } from './join/machine-info.ts';
+import { checkWireguard, machineAddresses, machineFacts, outwardAddress } from './join/machine-info.ts';
 import { type DebugParts, openDebug } from './debug/index.ts';
 import { findParts } from './join/initial-config.ts';
 import { type Flags, readFlags } from './flags.ts';
@@ -61,6 +62,9 @@ import { UsageMeter } from './usage/meter.ts';
 import { localNetwork } from './local-names/network.ts';
 import { createUsageMetrics } from './usage/metrics.ts';
 import { NodeVolumes } from './usage/volumes.ts';
+import { restoreWireguard, Wireguard } from './wireguard/wireguard.ts';
+import { wireguardUnit } from '#model/installation.ts';
+import { defaultDataDir } from '#model/node-files.ts';
 
 const stopGraceMs = 15_000;
 /** Environment variables that the agent passes to the sidecar and Caddy. */
@@ -129,6 +133,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     prober: createProber(),
     reboot: rebootMachine,
     localNetwork,
+    wireguard: isInMesh(config) ? new Wireguard({ ...own, clock: systemClock, config, log, random: systemRandom, controllers }) : undefined,
     ...(asking && { signer: createSigner(asking), controllers }),
     ...(asking && { askLogin: (request) => askLogin(asking, request) }),
     ...(process.getuid?.() === 0 && { prepareCaddyUser: () => prepareCaddyUser(config, log) }),
@@ -144,6 +149,8 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     environment: Object.fromEntries(passedOn.flatMap((name) => (process.env[name] === undefined ? [] : [[name, process.env[name]]]))),
   };
 }
+
+const isInMesh = ({ data_dir }: AgentConfig): boolean => existsSync(pathsOf(data_dir).wireguard);
 
 function handlerPartsOf(config: AgentConfig, drivers: readonly Driver[], asking: SignerOptions | undefined) {
   const noController = new PhotonError('invalid_config', 'backups need controller.api in the configuration of the agent');
@@ -225,6 +232,7 @@ async function configOf({ config: file, join }: Flags, signal: AbortSignal): Pro
     facts: await machineFacts(),
     findParts,
     outwardAddress,
+    checkWireguard,
     say,
   };
   const release = process.getuid?.() === 0 ? await ownRelease() : undefined;
@@ -232,6 +240,7 @@ async function configOf({ config: file, join }: Flags, signal: AbortSignal): Pro
   const config = await joinCluster(interfaces, join, signal).catch((thrown: unknown) => goOn(thrown, join));
   const runs = await runsAlready(config);
   const isUnit = release !== undefined && join.start && file === defaultConfigFile && hasSystemd();
+  if (isUnit && isInMesh(config)) await startUnit(wireguardUnit);
   if (runs) say('its agent is already running, and loads the new identity by itself');
   else if (isUnit) await startUnit('photoncloud-agent').then(() => say('its agent runs as photoncloud-agent.service'));
   else say(`${join.start ? 'starting its agent; from now on, start it with' : 'start its agent with'}: photoncloud-agent --config ${file}`);
@@ -251,6 +260,7 @@ async function goOn(thrown: unknown, { configFile, start }: NonNullable<Flags['j
 
 async function run(signal: AbortSignal, takeTime: () => void): Promise<number> {
   const flags = await readFlags(process.argv.slice(2));
+  if (flags?.wireguard) return restoreMesh(flags.config, signal);
   const stopped = new Promise<undefined>((resolve) => {
     signal.addEventListener('abort', () => resolve(undefined), { once: true });
     if (signal.aborted) resolve(undefined);
@@ -262,8 +272,15 @@ async function run(signal: AbortSignal, takeTime: () => void): Promise<number> {
   return exitCodes.done;
 }
 
+/** The first machine has no configuration until its store runs. */
+async function restoreMesh(file: string, signal: AbortSignal): Promise<number> {
+  const config = existsSync(file) ? await readAgentConfig(file) : { data_dir: defaultDataDir };
+  if (await awaitDataDir(config, signal)) await restoreWireguard(config.data_dir, systemClock.now());
+  return exitCodes.done;
+}
+
 /** Without its mount, the directory would look like that of a new node. Returns false after a signal. */
-async function awaitDataDir({ data_dir: path }: AgentConfig, signal: AbortSignal): Promise<boolean> {
+async function awaitDataDir({ data_dir: path }: Pick<AgentConfig, 'data_dir'>, signal: AbortSignal): Promise<boolean> {
   for (let isFirst = true; !signal.aborted; isFirst = false) {
     const point = await missingMountOf(path);
     if (point === undefined) return true;

@@ -88,8 +88,8 @@ export function createNamedParts(wiring: Wiring) {
     events,
     storeEndpoints: common.storeEndpoints,
     session: () => session.current,
-    conditions: () => [...saved.conditions(), ...reboots.conditions()],
     localNames: (before) => localNames.report(before),
+    conditions: () => [...saved.conditions(), ...reboots.conditions(), ...(common.wireguard?.conditions() ?? [])],
     onDue: () => mark('report'),
   });
   const session = new NodeSession({

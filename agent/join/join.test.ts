@@ -95,6 +95,7 @@ async function run(name: string, options: Partial<JoinOptions> = {}, found: Part
       facts,
       findParts: () => Promise.resolve({ dockerSocket: undefined, caddy: undefined, meshAgent: undefined, ...found }),
       outwardAddress: (address) => Promise.resolve(address),
+      checkWireguard: () => Promise.resolve(),
       say: (text) => said.push(text),
     },
     {

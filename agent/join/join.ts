@@ -17,6 +17,9 @@ import { hasJoined, nodeCertificates, readCredentials } from '#agent/identity/no
 import { TrustBundle } from '#agent/identity/trust-bundle.ts';
 import { readAgent, refuseForeign } from '#agent/state/persisted-state.ts';
 import type { MachineFacts } from '#agent/interfaces.ts';
+import { hostsOf } from '#plan/wireguard/addresses.ts';
+import { firstState } from '#plan/wireguard/interface.ts';
+import { ensureOwnKey, writeWireguardState } from '#platform/system/wireguard.ts';
 
 export interface JoinOptions {
   /** `https://HOST:PORT` of one or more controllers, asked in order. */
@@ -39,6 +42,8 @@ export interface JoinInterfaces {
   findParts: () => Promise<FoundParts>;
   /** The address at which other machines reach this one. `towardsController`: the local address of the connection to the controller. */
   outwardAddress: (towardsController: string | undefined) => Promise<string | undefined>;
+  /** Throws `unsupported` if this machine cannot be part of a WireGuard mesh in this range. */
+  checkWireguard: (range: string) => Promise<void>;
   say: (text: string) => void;
 }
 
@@ -64,7 +69,8 @@ export async function joinCluster(interfaces: JoinInterfaces, options: JoinOptio
   const dataDir = config?.data_dir ?? options.dataDir ?? defaultDataDir;
   const nodeId = await requestedNodeId(interfaces, options, { config, dataDir, clusterId: root.clusterId ?? '' });
   const key = await joiningKey(files, dataDir);
-  const joined = await ask(interfaces, options, { key, root, nodeId }, signal);
+  const joined = await ask(interfaces, options, { key, root, nodeId, dataDir }, signal);
+  await saveMesh(files, dataDir, joined);
   const made = config ?? (await makeConfig(interfaces, options, { dataDir, joined }));
   await new TrustBundle(files, pathsOf(made.data_dir).bundle).replace(joined.certificate.bundlePem);
   const certificates = nodeCertificates(made, files, clock);
@@ -74,6 +80,12 @@ export async function joinCluster(interfaces: JoinInterfaces, options: JoinOptio
   await files.remove(joiningKeyFile(dataDir));
   say(`this machine has joined, as ${nameOf(made)}`);
   return made;
+}
+
+async function saveMesh(files: Files, dataDir: string, { cluster, wireguard }: Joined): Promise<void> {
+  const paths = pathsOf(dataDir);
+  if (!wireguard) return files.remove(paths.wireguard);
+  await writeWireguardState(files, paths, firstState(wireguard.range, wireguard.address, wireguard.peers, hostsOf(cluster.endpoints)));
 }
 
 function nameOf({ cluster, node }: AgentConfig): string {
@@ -164,12 +176,13 @@ interface Candidate {
   key: KeyPair;
   root: FoundRoot;
   nodeId: string | undefined;
+  dataDir: string;
 }
 
 async function ask(
   interfaces: JoinInterfaces,
   options: JoinOptions,
-  { key, root, nodeId }: Candidate,
+  { key, root, nodeId, dataDir }: Candidate,
   signal: AbortSignal,
 ): Promise<Joined> {
   const { clock, facts, say } = interfaces;
@@ -185,12 +198,18 @@ async function ask(
   };
   const next = options.token === undefined ? adviceForWaiting : adviceForToken;
   let isAnnounced = false;
+  let ofMesh: { wireguard_key?: string } = {};
   for (;;) {
     // After a lost answer, the same request with the same key is accepted again.
     const outcome = await insist(interfaces, options.apis, signal, (api) =>
-      askToJoin(api, { ...who, csr_pem: createCsr(key.privateKey) }, { rootPem: root.rootPem, clock, next }),
+      askToJoin(api, { ...who, ...ofMesh, csr_pem: createCsr(key.privateKey) }, { rootPem: root.rootPem, clock, next }),
     );
     if (outcome.joined) return outcome;
+    if ('wireguardRange' in outcome) {
+      await interfaces.checkWireguard(outcome.wireguardRange);
+      ofMesh = { wireguard_key: await ensureOwnKey(interfaces.files, pathsOf(dataDir)) };
+      continue;
+    }
     if (!isAnnounced) say(waitingText(machineId, outcome.keySha256));
     isAnnounced = true;
     await clock.sleep(outcome.retryAfterMs, signal);
@@ -249,7 +268,11 @@ async function makeConfig(
   { dataDir, joined }: Answered,
 ): Promise<AgentConfig> {
   const { nodeId, cluster } = joined;
-  const text = firstConfig({ dataDir, nodeId, cluster, apis }, await interfaces.findParts());
+  // Controllers name their address in the mesh first.
+  const text = firstConfig(
+    { dataDir, nodeId, cluster, apis: joined.wireguard ? [...cluster.controllers, ...apis] : apis },
+    await interfaces.findParts(),
+  );
   const config = parseAgentConfig(text, configFile);
   await interfaces.files.write(configFile, text, 0o600);
   interfaces.say(`wrote ${configFile}`);

@@ -5,10 +5,13 @@ import { createSocket } from 'node:dgram';
 import { isIP } from 'node:net';
 import { availableParallelism, hostname, totalmem } from 'node:os';
 import { readBootId, readMachineId } from '#platform/system/machine-id.ts';
-import { addressTowards, anywhere } from '#platform/net/host-subnets.ts';
+import { addressTowards, anywhere, hostSubnets } from '#platform/net/host-subnets.ts';
 import type { MachineAddresses, MachineFacts } from '#agent/interfaces.ts';
 import { readPlatform } from '#agent/state/platform.ts';
 import { isLoopback } from '#model/address.ts';
+import { PhotonError } from '#model/errors.ts';
+import { wireguardTroubles } from '#plan/install/wireguard.ts';
+import { readWireguardFacts } from '#platform/system/wireguard.ts';
 
 export async function machineFacts(): Promise<MachineFacts> {
   return {
@@ -25,6 +28,12 @@ export async function machineFacts(): Promise<MachineFacts> {
 export async function outwardAddress(towardsController: string | undefined): Promise<string | undefined> {
   const isOutward = towardsController !== undefined && isIP(towardsController) !== 0 && !isLoopback(towardsController);
   return isOutward ? towardsController : addressTowards(anywhere);
+}
+
+/** As `JoinInterfaces.checkWireguard`. */
+export async function checkWireguard(range: string): Promise<void> {
+  const [trouble] = wireguardTroubles(await readWireguardFacts(), await hostSubnets(), range);
+  if (trouble) throw new PhotonError('unsupported', trouble.message, { next: `To join, ${trouble.advice}` });
 }
 
 export const machineAddresses: MachineAddresses = {

@@ -36,5 +36,7 @@ export const localNetwork: LocalNetwork = {
     return pid > 0 && (await exists(`/proc/${pid}`));
   },
   open: async (lan, withAvahi) =>
-    withAvahi ? (await import('./avahi.ts')).openAvahi(lan, await numberIn(lan.name, 'ifindex')) : (await import('./ciao.ts')).openCiao(lan),
+    withAvahi
+      ? (await import('./avahi.ts')).openAvahi(lan, await numberIn(lan.name, 'ifindex'))
+      : (await import('./ciao.ts')).openCiao(lan),
 };

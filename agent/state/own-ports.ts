@@ -7,6 +7,7 @@ import { addressesOf } from '#plan/node/caddy.ts';
 import type { AgentConfig } from '#agent/config.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
 import { namesPortRange } from '#agent/packet-filter/names-ports.ts';
+import { wireguardPort } from '#model/wireguard.ts';
 
 /** The default: the agent does not know the settings of a controller. */
 const controllerHealth = ':9100';
@@ -15,7 +16,7 @@ const namesPorts = Array.from({ length: namesPortRange.count }, (_, at) => [name
 /** `table`: the routes of this node, if it serves any. */
 export function ownPortsOf(
   { agent_api: api, caddy, cluster, health, mesh }: AgentConfig,
-  { controllers, storeEndpoints }: Pick<AgentInterfaces, 'controllers' | 'storeEndpoints'>,
+  { controllers, storeEndpoints, wireguard }: Pick<AgentInterfaces, 'controllers' | 'storeEndpoints' | 'wireguard'>,
   table: IngressTable | undefined,
 ): Map<number, string> {
   const apis = (controllers?.apis() ?? []).filter(isHere);
@@ -25,6 +26,7 @@ export function ownPortsOf(
     'the controller': apis.flatMap((one) => [one, controllerHealth]),
     'the agent': [...(api.enabled ? [api.listen] : []), health.listen],
     'the sidecar': [mesh.health_listen],
+    WireGuard: wireguard ? [`:${wireguardPort}`] : [],
     Caddy: table && caddy.mode !== 'off' ? [caddy.admin, ...addressesOf(table, caddy)] : [],
   };
   const portsIn = (address: string): number[] => /:(\d+)\/?$/.exec(address)?.slice(1).map(Number) ?? [];

@@ -35,14 +35,18 @@ import { machineToReplace } from '#plan/security/waiting-machines.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import { denied, isDone, refuseForeignNames, revocationWrite, type Signed, type Signing, type SigningOptions } from './sign.ts';
 import { KeyedMutex } from '#platform/keyed-mutex.ts';
+import { wireguardRangeOf } from '#model/wireguard.ts';
+import { type Place, placeInMesh } from './join-wireguard.ts';
+import { atAddress } from '#plan/recovery/restore.ts';
 
 const maxAttempts = 16;
 
 export interface Joined extends Signed {
   nodeId: string;
+  wireguard?: Place['answer'];
 }
 
-export type JoinOutcome = { joined: Joined } | { waitingKeySha256: string };
+export type JoinOutcome = { joined: Joined } | { waitingKeySha256: string } | { keyNeededFor: string };
 
 /** Thrown for a wrong secret: the caller learns nothing, not even whether the token exists. */
 export class WrongToken extends Error {}
@@ -60,6 +64,8 @@ interface JoinFacts {
   remote: string;
   /** Address of the machine for other nodes. */
   ip: string;
+  /** Undefined without a WireGuard mesh. */
+  range: string | undefined;
 }
 
 /** An admission, and how to record its use. */
@@ -104,8 +110,24 @@ export class Joining {
       requestSha256: sha256Hex(readPem(request.csr_pem, 'CERTIFICATE REQUEST')[0] ?? ''),
       remote,
       ip,
+      range: await this.#readRange(),
     };
-    return this.#mutex.take(request.token ?? request.machine_id, () => this.#retryJoin(facts));
+    // Machines that join a mesh at once would all try the same address.
+    const turn = facts.range ?? request.token ?? request.machine_id;
+    return this.#mutex.take(turn, () => this.#retryJoin(facts));
+  }
+
+  async #readRange(): Promise<string | undefined> {
+    const { clusterId, store } = this.#options;
+    const { kv } = await store.get(keyOf(clusterId, 'cluster'));
+    const parsed = kv && parseEntry(clusterId, kv);
+    if (parsed?.ok === false) throw new PhotonError('invalid_record', 'the record of the cluster is invalid, so its network is unknown');
+    return parsed?.kind === 'cluster' ? wireguardRangeOf(parsed.entry.record) : undefined;
+  }
+
+  async #place(nodeId: string, { ip, range, request }: JoinFacts): Promise<Place | undefined> {
+    if (range === undefined || request.wireguard_key === undefined) return undefined;
+    return placeInMesh(this.#options, range, { nodeId, endpoint: ip, key: request.wireguard_key });
   }
 
   async #retryJoin(facts: JoinFacts): Promise<JoinOutcome> {
@@ -113,6 +135,7 @@ export class Joining {
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
       const record = token === undefined ? await this.#admissionByOperator(facts) : await this.#admissionByToken(token);
       if (record === 'written') return { waitingKeySha256: facts.keySha256 };
+      if (facts.range !== undefined && facts.request.wireguard_key === undefined) return { keyNeededFor: facts.range };
       const joined = record && (await this.#admit(record, facts));
       if (joined) return { joined };
     }
@@ -228,6 +251,7 @@ export class Joining {
       if (request.token !== undefined && verdict.reason.startsWith('token_')) throw new SpentToken('api_denied', verdict.reason);
       throw refusalOf(verdict.reason, nodeId);
     }
+    const place = await this.#place(nodeId, facts);
     const signed = this.#signing.issue(identity, csr.publicKey);
     const revoked = verdict.used.length > record.admission.used.length ? this.#replaced(certificate.kv, record.actor) : [];
     const act = { actor: record.actor, subject, result: 'done' as const };
@@ -238,6 +262,7 @@ export class Joining {
         clusterId,
         node.kv,
         nodeOfMachine(nodeId, { ...request, ip: facts.ip, remote_ip: facts.remote }, record.admission, 'provisioning'),
+        place,
       ),
       ...this.#signing.recordsOf(identity, { nodeId }, signed.leaf, certificate.kv),
       ...revoked,
@@ -247,7 +272,7 @@ export class Joining {
       ...(revoked.length > 0 ? [{ ...act, action: 'certificate_revoked', reason: 'replaced', count: revoked.length }] : []),
       { ...act, action: 'node_joined' },
     ]);
-    return isDone(outcome) ? { ...signed, nodeId } : undefined;
+    return isDone(outcome) ? { ...signed, nodeId, ...(place && { wireguard: place.answer }) } : undefined;
   }
 
   /** Revokes the certificates of the machine that had the node id before. */
@@ -275,15 +300,17 @@ function waitingRefusal(reason: 'other_key_waits' | 'rejected', machineId: strin
   return denied(`the machine ${machineId} is waiting with another key. To make room for this one: photoncloud-ctl node reject`);
 }
 
-/** Keeps the record of a node that an operator has declared, and only changes its state to `provisioning`. */
-function nodeWrites(clusterId: string, kv: KeyValue | undefined, node: Node): Write[] {
-  const key = keyOf(clusterId, 'node', node.node_id);
-  if (!kv) return [{ key, value: encodeRecord(node), expect: 0 }];
-  const parsed = parseEntry(clusterId, kv);
-  if (!parsed?.ok || parsed.kind !== 'node') return [];
-  const { record } = parsed.entry;
-  if ((record.state ?? 'pending') !== 'pending') return [];
-  return [{ key, value: encodeRecord({ ...record, state: 'provisioning' }), expect: kv.modRevision }];
+/** Keeps the record of a node that an operator has declared, and only changes its state to `provisioning`, and its address in a mesh. */
+function nodeWrites(clusterId: string, kv: KeyValue | undefined, node: Node, place: Place | undefined): Write[] {
+  const ofPeer = place ? [place.write] : [];
+  const parsed = kv && parseEntry(clusterId, kv);
+  const declared = parsed?.ok && parsed.kind === 'node' ? parsed.entry.record : undefined;
+  const isPending = (declared?.state ?? 'pending') === 'pending';
+  if (kv && (!declared || (!isPending && !place))) return ofPeer;
+  const record: Node = { ...(declared ?? node), ...(isPending && { state: 'provisioning' }) };
+  const { joined_from: _caller, ...verified } = record;
+  const value = encodeRecord(place ? atAddress(verified, place.answer.address) : record);
+  return [...ofPeer, { key: keyOf(clusterId, 'node', node.node_id), value, expect: kv?.modRevision ?? 0 }];
 }
 
 /** The caller of a valid token gets advice, except that it does not learn that the token is used up. */

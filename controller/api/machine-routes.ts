@@ -4,7 +4,7 @@
 import type { TLSSocket } from 'node:tls';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import PQueue from 'p-queue';
-import { type CertificateAnswer, type ClusterFacts, type ImagesAnswer, paths } from '#api/protocol.ts';
+import { type CertificateAnswer, type ClusterFacts, type ImagesAnswer, type KeyNeededAnswer, paths } from '#api/protocol.ts';
 import { isLocalHost } from '#model/address.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { keyOf } from '#model/keys.ts';
@@ -150,12 +150,16 @@ export class MachineRoutes {
       onOutcome?.('waiting');
       return { status: 202, body: { retry_after_s: waitingRetryS, key_sha256: outcome.waitingKeySha256 } };
     }
-    const { leaf, chainPem, nodeId } = outcome.joined;
+    if ('keyNeededFor' in outcome) {
+      const message = 'this cluster has a WireGuard mesh, which needs PhotonCloud 1.1 or newer';
+      return { status: 428, body: { wireguard_range: outcome.keyNeededFor, message } satisfies KeyNeededAnswer };
+    }
+    const { leaf, chainPem, nodeId, wireguard } = outcome.joined;
     onOutcome?.('issued');
     const log = this.callers.logOf(request);
     log.info({ node_id: nodeId, machine_id: asked.machine_id, fingerprint_sha256: leaf.fingerprintSha256 }, 'a machine joined');
     const identity = { node_id: nodeId, cert_pem: leaf.certPem, chain_pem: chainPem, bundle_pem: authorities.bundlePem() };
-    return { status: 200, body: { ...identity, ...this.#facts() } };
+    return { status: 200, body: { ...identity, ...this.#facts(), ...(wireguard && { wireguard }) } };
   }
 
   async #certificate(caller: NodeCaller, body: unknown, log: Log): Promise<Answer> {

@@ -23,6 +23,7 @@ import { arePeers } from '#api/agent-protocol.ts';
 import { isObject } from '#model/json.ts';
 import { largestSecretBytes } from '#model/secrets.ts';
 import type { KeyRequest } from '#plan/secrets/master-keys.ts';
+import { isWireguardKey } from '#model/wireguard.ts';
 
 const longestImage = 512;
 /** For names of images. */
@@ -50,6 +51,7 @@ const joinFields: Record<keyof JoinRequest, Check> = {
   ip: (value) => typeof value === 'string' && isIp(value),
   capacity: (value) =>
     isObject(value) && Object.entries(value).every(([field, found]) => capacityFields.has(field) && amount(2 ** 53 - 1)(found)),
+  wireguard_key: isWireguardKey,
   csr_pem: pem,
 };
 const capacityFields = new Set(['cpu_millicores', 'memory_bytes']);

@@ -43,8 +43,9 @@ mount --bind "$disk/containerd" var/lib/containerd
 mount --bind "$disk/containers" var/lib/containers
 
 mount -t tmpfs -o mode=755 tmpfs dev
-mkdir dev/{pts,shm}
+mkdir dev/{net,pts,shm}
 cp -a /dev/{null,zero,full,random,urandom,tty} dev/
+mknod -m 600 dev/net/tun c 10 200
 mount -t devpts -o newinstance,ptmxmode=666,mode=620,gid=5 devpts dev/pts
 ln -s pts/ptmx dev/ptmx
 

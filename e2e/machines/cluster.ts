@@ -42,6 +42,8 @@ export interface InstallOptions {
   machines?: readonly [MachineSetup, ...MachineSetup[]];
   /** More flags for the store, such as `--quota 128MiB`. */
   storeFlags?: string;
+  /** More flags for `install`, such as `--network wireguard`. */
+  flags?: string;
   /** The package to install; by default that of this checkout. */
   deb?: string;
 }
@@ -91,7 +93,13 @@ export async function startAgent(machine: Machine): Promise<void> {
 }
 
 /** Boots the machines, installs the cluster, and waits until all nodes are active. Every machine has `busyboxImage`. */
-export async function installCluster({ name, machines: setups = [{}], storeFlags, deb }: InstallOptions): Promise<InstalledCluster> {
+export async function installCluster({
+  name,
+  machines: setups = [{}],
+  storeFlags,
+  flags = '',
+  deb,
+}: InstallOptions): Promise<InstalledCluster> {
   const hostnames = setups.map((setup, at) => setup.name ?? `node-${at + 1}`);
   const site = await bootMachines(name, hostnames);
   const machine = (number: number): Machine => site.machines[number - 1] ?? assert.fail(`the cluster has no machine ${number}`);
@@ -102,7 +110,7 @@ export async function installCluster({ name, machines: setups = [{}], storeFlags
     // `install` keeps these settings.
     if (storeFlags !== undefined)
       await first.write('/etc/photoncloud/store.env', `FLAGS=--listen-client-url https://${first.ip}:2379 ${storeFlags}\n`);
-    await first.must(`photoncloud-ctl install --cluster prod ${own.roles === 'ingress' ? '' : '--no-ingress'}`);
+    await first.must(`photoncloud-ctl install --cluster prod ${flags} ${own.roles === 'ingress' ? '' : '--no-ingress'}`);
     const admin = await personOf(first, 'root', '/etc/photoncloud/config.toml');
     await setTimings(admin.ctl, { lease_s: longLeaseS, unfit_after_s: longLeaseS });
     if (own.labels !== undefined) await first.must(`photoncloud-ctl node label ${first.name} ${own.labels.replaceAll(',', ' ')}`);

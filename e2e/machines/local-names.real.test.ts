@@ -38,7 +38,10 @@ async function answersContainer(machine: Machine): Promise<boolean> {
 }
 
 before(async () => {
-  cluster = await installCluster({ name: 'local-names', machines: [{ roles: 'ingress' }, { roles: 'ingress' }, { name: 'laptop', joins: false }] });
+  cluster = await installCluster({
+    name: 'local-names',
+    machines: [{ roles: 'ingress' }, { roles: 'ingress' }, { name: 'laptop', joins: false }],
+  });
   laptop = cluster.machine(3);
   for (const machine of [cluster.machine(2), laptop]) await machine.must('systemctl start avahi-daemon');
 });

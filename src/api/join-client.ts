@@ -4,13 +4,18 @@
 import type { Clock, SignedCertificate } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import { type ApiAnswer, callApi, refusalOf } from './client.ts';
-import { type ClusterFacts, type JoinRequest, paths } from './protocol.ts';
+import { type ClusterFacts, type JoinAnswer, type JoinRequest, paths } from './protocol.ts';
 import { readCertificateAnswer } from './signer-client.ts';
 
 export type JoinOutcome =
-  | { joined: true; nodeId: string; cluster: ClusterFacts; certificate: SignedCertificate }
+  | { joined: true; nodeId: string; cluster: ClusterFacts; certificate: SignedCertificate; wireguard: JoinAnswer['wireguard'] }
+  /** The machine must ask again with its key for the mesh in this range. */
+  | { joined: false; wireguardRange: string }
   /** An operator must approve the machine first. */
   | { joined: false; retryAfterMs: number; keySha256: string };
+
+/** The answer lists all peers. */
+const largestMeshBytes = 2 ** 24;
 
 /** Asks once. `next`: advice for the operator if the controller refuses. */
 export async function askToJoin(
@@ -18,14 +23,17 @@ export async function askToJoin(
   request: JoinRequest,
   { rootPem, clock, next, timeoutMs }: { rootPem: string; clock: Clock; next: string; timeoutMs?: number },
 ): Promise<JoinOutcome> {
-  const answer = await callApi(api, { method: 'POST', path: paths.join, roots: rootPem, body: request, ...(timeoutMs && { timeoutMs }) });
+  const limits = { ...(timeoutMs && { timeoutMs }), ...(request.wireguard_key !== undefined && { largestAnswer: largestMeshBytes }) };
+  const answer = await callApi(api, { method: 'POST', path: paths.join, roots: rootPem, body: request, ...limits });
+  if (answer.status === 428 && request.wireguard_key === undefined)
+    return { joined: false, wireguardRange: String(answer.fields['wireguard_range']) };
   if (answer.status === 202) return readWaiting(answer);
   // Only for refused credentials: a new token does not fix an invalid request.
   if (answer.status !== 200) throw refusalOf(api, answer, answer.status === 401 || answer.status === 403 ? next : undefined);
   const { nodeId, cluster } = readFacts(api, answer);
   const identity = { clusterId: cluster.cluster_id, kind: 'node', name: nodeId } as const;
   const certificate = readCertificateAnswer(api, answer, { identity, csrPem: request.csr_pem, now: clock.now() });
-  return { joined: true, nodeId, cluster, certificate };
+  return { joined: true, nodeId, cluster, certificate, wireguard: answer.fields['wireguard'] as JoinAnswer['wireguard'] };
 }
 
 function readWaiting({ fields }: ApiAnswer): JoinOutcome {

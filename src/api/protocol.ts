@@ -1,7 +1,7 @@
 // The protocol between agents and the controller's API: JSON over HTTPS. Both sides import this.
 //   GET  /v1/health         anyone                               → 200 {status: 'ok'}
 //   GET  /v1/ca             anyone                               → 200 TrustAnswer
-//   POST /v1/join           JoinRequest; a token, or none        → 200 JoinAnswer, 202 WaitingAnswer
+//   POST /v1/join           JoinRequest; a token, or none        → 200 JoinAnswer, 202 WaitingAnswer, 428 KeyNeededAnswer
 //   GET  /v1/cluster        with a node's certificate            → 200 ClusterFacts
 //   POST /v1/certificates   CertificateRequest; with a node's certificate → 200 CertificateAnswer
 //   POST /v1/refusals       RefusalsReport; with a node's certificate → 204
@@ -20,6 +20,7 @@
 // An error is {code, message, request_id}. 400 and 413 explain the fault; 401 and 403 do not, except `identity_revoked`, for a node with a
 // revoked certificate.
 import type { TargetKeys } from '#model/backups.ts';
+import type { Peer } from '#model/generated.ts';
 
 export const paths = {
   health: '/v1/health',
@@ -68,6 +69,8 @@ export interface JoinRequest {
   /** Address for other nodes; by default the address that the controller sees. */
   ip?: string;
   capacity?: { cpu_millicores?: number; memory_bytes?: number };
+  /** Its public key. Only after a `KeyNeededAnswer`: controllers of 1.0.0 refuse the field. */
+  wireguard_key?: string;
   csr_pem: string;
 }
 
@@ -81,6 +84,15 @@ export interface CertificateAnswer extends TrustAnswer, Pick<ClusterFacts, 'cont
 /** The machine is admitted: its node id, its first certificate, and how to reach the cluster. */
 export interface JoinAnswer extends CertificateAnswer, ClusterFacts {
   node_id: string;
+  /** The node's address in the mesh, and all peers with itself. */
+  wireguard?: { range: string; address: string; peers: Peer[] };
+}
+
+/** Sent with the status 428: the cluster has a WireGuard mesh, so the machine must ask again with a key. */
+export interface KeyNeededAnswer {
+  wireguard_range: string;
+  /** For agents of 1.0.0, which print it. */
+  message: string;
 }
 
 /** Sent with the status 202: the machine waits for an operator's approval. */

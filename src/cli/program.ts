@@ -56,6 +56,7 @@ import { addRolloutCommands } from './commands/rollout.ts';
 import { addCopyCommand } from './commands/cp/index.ts';
 import { addExecCommand, separateCommand } from './commands/exec.ts';
 import { addRunCommand } from './commands/run.ts';
+import { addPeerCommands } from './commands/peer.ts';
 import { addRebalanceCommand } from './commands/rebalance.ts';
 import { addScaleCommand } from './commands/scale.ts';
 import { addSecretCommands } from './commands/secret.ts';
@@ -291,6 +292,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   // All arguments after `join` are for the agent, even if they look like global flags.
   const { args, become } = host;
   addNodeCommands(program, action, host.env, () => become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))));
+  addPeerCommands(program, action);
   addCredentialCommands(program, action, host.env);
   addAuditCommands(program, action);
   addAuthCommands(program, action);

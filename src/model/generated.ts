@@ -120,7 +120,7 @@ export type BackupCommand4 = string[];
  */
 export type MasterKeyId = string;
 /**
- * Access to a machine: `read:PATH`, `write:PATH`, `volume:NAME`, `device:PATH`, `gpu:ID`, `capability:NAME`, `user:USER`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid` or `ipc`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`.
+ * Access to a machine: `read:PATH`, `write:PATH`, `volume:NAME`, `device:PATH`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid` or `ipc`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`.
  *
  * @maxItems 512
  *
@@ -397,6 +397,7 @@ export interface Records {
   Node?: Node;
   OidcSettings?: OidcSettings;
   OrderReport?: OrderReport;
+  Peer?: Peer;
   Quota?: Quota;
   Rebalance?: Rebalance;
   RevokedCertificate?: RevokedCertificate;
@@ -783,6 +784,10 @@ export interface Run {
    * `sha256:` and the digest of the module's file; driver wasi only. A file with another digest does not run.
    */
   digest?: string;
+  /**
+   * An existing unit of systemd that the agent starts, stops and probes, in place of `command`; driver process only. Needs a grant.
+   */
+  unit?: string;
   /**
    * Arguments after the command.
    *
@@ -2056,6 +2061,14 @@ export interface ClusterMeta {
    */
   service_range?: string;
   /**
+   * How nodes reach each other: at their own addresses, or in a WireGuard mesh. `install --network` sets it; `apply` and `edit` do not change it.
+   */
+  network?: 'direct' | 'wireguard';
+  /**
+   * IPv4 network of the WireGuard mesh, with a prefix of 8 to 28 bits. No machine may use it otherwise. `install` sets it; `apply` and `edit` do not change it.
+   */
+  wireguard_range?: string;
+  /**
    * Whether a service may call another one if no policy with `access` applies. `init` sets `deny` if the store has TLS.
    */
   mesh_access?: 'allow' | 'deny';
@@ -2529,6 +2542,10 @@ export interface IngressTable {
    * Items: host:port or :port.
    */
   listen: string[];
+  /**
+   * This node announces the `.local` names of the routes on its local network.
+   */
+  announces?: boolean;
   /**
    * Absent if no host has HTTPS.
    */
@@ -3430,6 +3447,7 @@ export interface NodeReport {
    */
   ingress_revision?: number;
   caddy?: NodeCaddy;
+  local_names?: LocalNames;
   streams?: ServedStreams;
   /**
    * Ids of the root CAs that the node's programs trust; empty if the node is not part of the mesh.
@@ -3575,6 +3593,37 @@ export interface NodeCaddy {
    * @maxItems 16
    */
   features: CaddyFeature[];
+}
+/**
+ * What an ingress node reports while routes have `.local` names.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "local_names".
+ */
+export interface LocalNames {
+  /**
+   * Its local network; absent if it serves routes on none.
+   */
+  lan?: {
+    /**
+     * An IPv4 or IPv6 address, without port or zone.
+     */
+    address: string;
+    /**
+     * Such as `192.168.1.0/24`.
+     */
+    subnet: string;
+  };
+  /**
+   * The result for each name, if this node announces them.
+   */
+  hosts?: {
+    [k: string]: 'announced' | 'conflict';
+  };
+  /**
+   * Why it could not announce them.
+   */
+  problem?: string;
 }
 /**
  * The TCP and UDP routes at which the sidecar of the node listens: the service by port, such as `5432/tcp`.
@@ -3724,6 +3773,7 @@ export interface Node {
    */
   ingress_revision?: number;
   caddy?: NodeCaddy;
+  local_names?: LocalNames;
   streams?: ServedStreams;
   /**
    * Ids of the root CAs that this node's programs trust, as its agent reports; empty if the node is not part of the mesh.
@@ -3998,6 +4048,38 @@ export interface SavedSnapshot2 {
    * Whether it has a dump.
    */
   content: 'files' | 'dump';
+}
+/**
+ * A node or a person's device in the WireGuard mesh: key `peers/{address}`. A controller writes it when a machine joins, and deletes it with the node. `peer add` writes that of a device.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "Peer".
+ */
+export interface Peer {
+  /**
+   * IPv4 address in the `wireguard_range` of the cluster.
+   */
+  address: string;
+  /**
+   * A device reaches only routes and the API.
+   */
+  type: 'node' | 'device';
+  /**
+   * A node id: DNS labels joined by dots, 63 characters at most.
+   */
+  name: string;
+  /**
+   * As `wg pubkey` prints it.
+   */
+  public_key: string;
+  /**
+   * An IPv4 or IPv6 address, without port or zone.
+   */
+  endpoint?: string;
+  /**
+   * An IPv4 or IPv6 address, without port or zone.
+   */
+  via?: string;
 }
 /**
  * The most CPU and memory that the instances of a stack may reserve together: key `quotas/{stack}`. Only operators of the cluster can write it. Each service of the stack then needs these `resources`. No instance starts beyond it, and running instances stay.

@@ -39,6 +39,10 @@ export type UnitProgram = keyof typeof unitPrograms;
 export const unitProgramNames = Object.keys(unitPrograms) as UnitProgram[];
 export const unitUsers = Object.values(unitPrograms).flatMap((program) => ('user' in program ? [program.user] : []));
 
+/** Restores the WireGuard interface before those programs start. It has no process that an upgrade must restart. */
+export const wireguardUnit = 'photoncloud-wireguard';
+export type Unit = UnitProgram | typeof wireguardUnit;
+
 /** The programs that people start: each has a link in /usr/bin. */
 export const linkedPrograms = ['photoncloud-ctl', 'photoncloud-agent'] as const;
 

@@ -6,6 +6,7 @@ export interface RecordByKind {
   cluster: t.ClusterMeta;
   history: t.StoreHistory;
   node: t.Node;
+  peer: t.Peer;
   liveness: t.Liveness;
   service: t.Service;
   grant: t.Grant;
@@ -74,6 +75,7 @@ export const kinds = {
   cluster: { title: 'ClusterMeta', schema: 'cluster-meta', path: 'meta', aliases: ['clustermeta', 'meta'], operator: true },
   history: { title: 'StoreHistory', schema: 'store-history', path: 'history', aliases: ['storehistory'], operator: false },
   node: { title: 'Node', schema: 'node', path: 'nodes/{node_id}', aliases: ['nodes'], operator: true },
+  peer: { title: 'Peer', schema: 'peer', path: 'peers/{address}', aliases: ['peers'], operator: true },
   liveness: { title: 'Liveness', schema: 'liveness', path: 'liveness/{node_id}', aliases: [], operator: false },
   service: { title: 'Service', schema: 'service', path: 'services/{name}', aliases: ['services', 'svc', 'job', 'jobs'], operator: true },
   grant: { title: 'Grant', schema: 'grant', path: 'grants/{service}', aliases: ['grants'], operator: true },

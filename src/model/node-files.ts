@@ -25,6 +25,9 @@ export function pathsOf(dataDir: string) {
     namesPorts: `${dataDir}/state/names-ports.json`,
     networks: `${dataDir}/state/networks.json`,
     addresses: `${dataDir}/state/addresses.json`,
+    /** The peers of the WireGuard mesh, and the node's private key there. */
+    wireguard: `${dataDir}/state/wireguard.json`,
+    wireguardKey: `${dataDir}/state/wireguard.key`,
     /** Of copies of volumes on which no app may start. */
     marks: `${dataDir}/marks`,
     /** What the handlers of orders keep. */

@@ -90,6 +90,7 @@ export { deleteNode, leaveNode } from './nodes/delete.ts';
 export { cordonNode, drainNode, resumeNode, uncordonNode, waitDrained } from './nodes/intent.ts';
 export { cancelRebalance, previewRebalance, startRebalance, waitRebalanced } from './nodes/rebalance.ts';
 export { previewReboot, rebootNodes } from './nodes/reboot.ts';
+export { addDevice, deleteDevice } from './nodes/devices.ts';
 export { labelNode } from './nodes/labels.ts';
 export { createToken, revokeToken } from './nodes/tokens.ts';
 export { approveMachine, listPendingMachines, rejectMachine } from './nodes/waiting-machines.ts';

@@ -46,7 +46,7 @@ Section: admin
 Priority: optional
 Installed-Size: ${Number.parseInt(await runProgram('du', ['-sk', tree]))}
 Depends: libc6 (>= 2.34), libstdc++6, nftables, iproute2
-Recommends: docker.io | docker-ce | moby-engine | podman, caddy, openssh-client, rsync, restic, iputils-ping
+Recommends: docker.io | docker-ce | moby-engine | podman, caddy, openssh-client, rsync, restic, iputils-ping, wireguard-tools
 Description: ${summary}
  ${description}
 `;
@@ -82,7 +82,7 @@ Summary: ${summary}
 License: Apache-2.0
 AutoReqProv: no
 Requires: glibc >= 2.34, libstdc++, nftables, iproute, util-linux, perl-interpreter, tar
-Recommends: (moby-engine or docker-ce or podman), caddy, openssh-clients, rsync, restic, iputils
+Recommends: (moby-engine or docker-ce or podman), caddy, openssh-clients, rsync, restic, iputils, wireguard-tools
 %description
 ${description}
 %posttrans

@@ -4,7 +4,7 @@
 import { randomUUID } from 'node:crypto';
 import { access, constants, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import type { Command } from '@commander-js/extra-typings';
+import { type Command, Option } from '@commander-js/extra-typings';
 import { stringify } from 'smol-toml';
 import { fileError, makeDirectory } from '#platform/system/files.ts';
 import { encodeRecord } from '#model/entry.ts';
@@ -33,6 +33,8 @@ export interface InitOptions extends CaOptions {
   environment: string;
   /** Network of the services' virtual addresses. */
   serviceRange?: string;
+  /** Network of the WireGuard mesh; absent: the cluster has none. */
+  wireguardRange?: string;
   /** Path of a new configuration file for ctl. */
   writeConfig?: string;
   /** Directory for a new embedded store on this machine. */
@@ -50,6 +52,7 @@ export function addInitCommand(program: Command, action: DirectAction, env: Envi
   )
     .requiredOption('--environment <name>', 'dev, stg, prod or test; determines the defaults of the mesh')
     .option('--service-range <cidr>', `IPv4 network of the services' virtual addresses (default: ${defaultServiceRange})`)
+    .addOption(new Option('--wireguard-range <cidr>', 'for install, which has created the interface').hideHelp())
     .option('--write-config <file>', 'new configuration file for photoncloud-ctl')
     .option('--store-dir <dir>', 'also create an embedded store in this directory, for the address in --endpoints')
     .option('--out <dir>', 'directory for the files of etcd members, if they lack certificates', './etcd-tls')
@@ -91,7 +94,10 @@ function checkEndpoints(endpoints: readonly string[], { insecure, storeDir }: In
 
 const isSecure = (endpoints: readonly string[]): boolean => endpoints.every((endpoint) => endpoint.startsWith('https:'));
 
-function newCluster({ clusterId, clock, endpoints }: DirectContext, { environment, serviceRange }: InitOptions): ClusterMeta {
+function newCluster(
+  { clusterId, clock, endpoints }: DirectContext,
+  { environment, serviceRange, wireguardRange }: InitOptions,
+): ClusterMeta {
   const meta = {
     cluster_id: clusterId,
     environment,
@@ -102,6 +108,7 @@ function newCluster({ clusterId, clock, endpoints }: DirectContext, { environmen
     // Without TLS, anyone can change this record and all policies.
     ...(isSecure(endpoints) && { mesh_access: 'deny' }),
     ...(serviceRange !== undefined && { service_range: serviceRange }),
+    ...(wireguardRange !== undefined && { network: 'wireguard', wireguard_range: wireguardRange }),
   };
   const checked = validateRecord('cluster', meta, { unknownFields: 'refuse' });
   if (checked.ok) return checked.record;

@@ -404,6 +404,14 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
     { name: 'NODE', cell: (r) => r.node_id },
     { name: 'HOSTS', cell: (r) => r.hosts.map(({ host }) => host).join(',') },
   ],
+  peer: [
+    { name: 'ADDRESS', cell: (r) => r.address },
+    { name: 'TYPE', cell: (r) => r.type },
+    { name: 'NAME', cell: (r) => r.name },
+    { name: 'ENDPOINT', cell: (r) => r.endpoint ?? '' },
+    { name: 'VIA', cell: (r) => r.via ?? '' },
+    { name: 'PUBLIC_KEY', cell: (r) => r.public_key, wide: true },
+  ],
   'service-address': [
     { name: 'ADDRESS', cell: (r) => r.address },
     { name: 'SERVICE', cell: (r) => calledName(r) },

@@ -7,6 +7,7 @@ import { Empty, Facts, Failure, Loaded, Notice, Page, Section } from '#dashboard
 import { Table } from '#dashboard/ui/table.tsx';
 import { Command, ctl, Sentence, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { Amount, Meter, unknown } from '#dashboard/ui/usage.tsx';
+import { Peers } from './peers.tsx';
 import { RebalanceProgress, StartRebalance } from './rebalance.tsx';
 import { RebootNode, SystemState } from './reboot.tsx';
 import { Events, InstanceStatus, NodeStatus } from './subjects.tsx';
@@ -66,6 +67,7 @@ function NodeList() {
           />
         )}
       </Loaded>
+      <Peers />
     </Page>
   );
 }

@@ -231,6 +231,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   pool_unmounted: 'mount its disk on the node, or remove the pool from [pools] in node-agent.toml',
   disk_low:
     'free disk space on the node: docker system df shows what Docker uses. The agent removes unused images by itself, but only those that it has pulled',
+  wireguard_failed: 'check on the machine that wireguard-tools and nftables are installed, and that its agent runs as root',
   address_gone: ({ edit }) =>
     `give the machine its address again, or set ip to the new one: ${edit}. With node.follow_address = true the agent does that itself`,
   address_refused: ({ edit }, { cause }) => {
@@ -257,7 +258,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   ingress_unreachable: ({ node }) => `check the firewalls between this machine and the node, then run photoncloud-ctl why node/${node}`,
   route_failed: ({ node }, { service }) => `run photoncloud-ctl why ${service}, then photoncloud-ctl why node/${node}`,
   caddy_refused: "read Caddy's log on the node",
-  local_name_pending: 'wait a minute; if it stays, check that an ingress node has a later version than 1.0.0, and that routes have at most 64 such names',
+  local_name_pending:
+    'wait a minute; if it stays, check that an ingress node has a later version than 1.0.0, and that routes have at most 64 such names',
   local_name_taken: 'rename the route or the device; the node retries by itself. Ingress nodes on one network need the same label site',
   local_name_failed: 'fix that, or use a name of your DNS server; the node retries by itself',
   https_pending: (about) => `wait a minute; if it stays, read Caddy's log: ${nodeLogs(about)}`,

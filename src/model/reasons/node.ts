@@ -5,6 +5,7 @@ const addressRefusals = {
   not_unicast: 'it is a loopback, link-local, multicast or reserved address',
   service_range: 'it is in service_range',
   container_range: 'it is in a network of containers',
+  assigned: 'in a WireGuard mesh, the controller assigns all addresses',
   other_node: 'another node has it',
   server: 'a controller or the store has it',
   no_api: 'its agent serves no API, at which the controller could verify it',
@@ -40,6 +41,7 @@ export const nodeReasons = {
     const text = Object.hasOwn(addressRefusals, cause) ? addressRefusals[cause as AddressRefusal] : cause;
     return `the controller refuses the address ${address} that the node states: ${text}`;
   }),
+  wireguard_failed: row({ problem: 'text' }, ({ problem }) => `the agent can't keep its WireGuard interface up to date: ${problem}`),
   liveness_absent: row({ node: 'text' }, ({ node }) => `the agent of node ${node} lost its lease`),
   suspended: row(
     { part: 'text' },
@@ -98,7 +100,10 @@ export const nodeReasons = {
   ),
   caddy_too_old: row({}, () => 'its Caddy lacks the PROXY protocol, and refuses connections that use it'),
   local_name_pending: row({ host: 'text' }, ({ host }) => `${host} is not announced on the local network yet`),
-  local_name_taken: row({ host: 'text', node: 'text' }, ({ host, node }) => `${node} could not announce ${host}: another device on its network has this name`),
+  local_name_taken: row(
+    { host: 'text', node: 'text' },
+    ({ host, node }) => `${node} could not announce ${host}: another device on its network has this name`,
+  ),
   local_name_failed: row({ host: 'text', problem: 'text' }, ({ host, problem }) => `could not announce ${host}: ${problem}`),
   https_pending: row({ host: 'text' }, ({ host }) => `${host} has no certificate yet`),
   https_failed: row({ host: 'text', problem: 'text' }, ({ host, problem }) => `could not get a certificate for ${host}: ${problem}`),

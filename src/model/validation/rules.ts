@@ -15,7 +15,8 @@ import {
 } from '#model/defaults.ts';
 import type { Assignment, ClusterMeta, Grant, IngressTable, MTLSPolicy, Node, Run, Service } from '#model/generated.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
-import { parseServiceRange } from '#model/service-range.ts';
+import { parseServiceRange, serviceRangeOf } from '#model/service-range.ts';
+import { wireguardRangeOf } from '#model/wireguard.ts';
 import { checkBackup } from './backups.ts';
 import { childPath, type Problem, type Refuse, show } from './problem.ts';
 import { checkRouteOptions } from './route-options.ts';
@@ -530,14 +531,15 @@ function checkIngress(table: IngressTable, refuse: Refuse): void {
   );
 }
 
-function checkCluster({ service_range: range }: ClusterMeta, refuse: Refuse): void {
-  if (range === undefined || parseServiceRange(range)) return;
-  refuse(
-    '$.service_range',
-    range,
-    'network',
-    `must be an IPv4 network with a prefix of 8 to 28 bits, such as 10.211.0.0/16; found ${show(range)}`,
-  );
+function checkCluster(meta: ClusterMeta, refuse: Refuse): void {
+  const form = 'must be an IPv4 network with a prefix of 8 to 28 bits, such as 10.211.0.0/16';
+  for (const field of ['service_range', 'wireguard_range'] as const) {
+    const range = meta[field];
+    if (range !== undefined && !parseServiceRange(range)) refuse(`$.${field}`, range, 'network', `${form}; found ${show(range)}`);
+  }
+  const [services, mesh] = [serviceRangeOf(meta), parseServiceRange(wireguardRangeOf(meta) ?? '')];
+  if (mesh && mesh.first < services.first + services.size && services.first < mesh.first + mesh.size)
+    refuse('$.service_range', meta.service_range, 'network', `must not overlap the WireGuard mesh, ${wireguardRangeOf(meta)}`);
 }
 
 /** A policy says how calls are secured, for which it needs two fields, or whether they are allowed, or both. */

@@ -43,6 +43,7 @@ import serviceInstance from '#schemas/service-instance.json' with { type: 'json'
 import serviceRevision from '#schemas/service-revision.json' with { type: 'json' };
 import serviceStatus from '#schemas/service-status.json' with { type: 'json' };
 import service from '#schemas/service.json' with { type: 'json' };
+import peer from '#schemas/peer.json' with { type: 'json' };
 import rebalance from '#schemas/rebalance.json' with { type: 'json' };
 import storeHistory from '#schemas/store-history.json' with { type: 'json' };
 import tlsReport from '#schemas/tls-report.json' with { type: 'json' };
@@ -124,6 +125,7 @@ const files: Record<SchemaFile, unknown> = {
   'service-revision': serviceRevision,
   'service-status': serviceStatus,
   service,
+  peer,
   rebalance,
   'store-history': storeHistory,
   volume,

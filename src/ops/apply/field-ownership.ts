@@ -7,9 +7,9 @@ import { sameJson } from '#model/json.ts';
 
 /**
  * `operator`: a document that omits the field removes it. `kept`: a document that omits the field keeps it. `first`: the controller's, but
- * a document may restore it if it is missing. `controller`, `agent`: a document can't change it. `upgrade`: the same.
+ * a document may restore it if it is missing. `controller`, `agent`: a document can't change it. `upgrade`, `install`: the same.
  */
-type Owner = 'operator' | 'kept' | 'first' | 'controller' | 'agent' | 'upgrade';
+type Owner = 'operator' | 'kept' | 'first' | 'controller' | 'agent' | 'upgrade' | 'install';
 
 /** The owner of each field; a missing field does not compile. In all other kinds, every field is the operator's. */
 const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Record<keyof RecordByKind[K], Owner>> } = {
@@ -22,6 +22,8 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     restore: 'kept',
     format: 'upgrade',
     service_range: 'kept',
+    network: 'install',
+    wireguard_range: 'install',
     mesh_access: 'kept',
     acme: 'kept',
     ingress: 'kept',
@@ -53,6 +55,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     ingress_revision: 'agent',
     caddy: 'agent',
     streams: 'agent',
+    local_names: 'agent',
     drivers: 'agent',
     policy: 'agent',
     trusted_cas: 'agent',
@@ -158,6 +161,7 @@ export function desiredRecord(kind: Kind, document: AnyRecord, current: AnyRecor
 }
 
 function whyIgnored(owner: ReturnType<typeof ownerOf>): string {
+  if (owner === 'install') return 'it is chosen when the cluster is installed';
   return owner === 'upgrade' ? 'only an upgrade changes it' : `it belongs to the ${owner === 'first' ? 'controller' : owner}`;
 }
 

@@ -7,6 +7,7 @@ import { isCertified, type ClaimedNode } from '#plan/security/node-admission.ts'
 import { isRefused } from '#plan/security/revocation.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, listKind, readOne } from '#ops/records/read.ts';
+import { hostsOf, peersIn } from '#plan/wireguard/addresses.ts';
 
 /** Options for the node that a machine becomes. */
 export interface NewNodeOptions {
@@ -61,7 +62,11 @@ export async function findJoinTarget(context: OpContext): Promise<JoinTarget> {
     });
   }
   const living = (await listKind(context, 'controller')).flatMap((one) => (entryOf(one)?.record as Controller | undefined) ?? []);
-  const controllers = living.filter(({ ca_ids }) => ca_ids.includes(signing.ca_id)).flatMap(({ api }) => api);
+  const apis = living.filter(({ ca_ids }) => ca_ids.includes(signing.ca_id)).flatMap(({ api }) => api);
+  // A machine is outside the WireGuard mesh until it has joined.
+  const inMesh = new Set(peersIn(await listKind(context, 'peer')).valid.map(({ record }) => record.address));
+  const outside = apis.filter((api) => !inMesh.has(hostsOf([api]).join()));
+  const controllers = outside.length > 0 ? outside : apis;
   if (controllers.length > 0) return { controllers, caFingerprint: root.fingerprint_sha256 };
   throw new PhotonError(
     'not_found',

@@ -158,6 +158,8 @@ export const operationRules = {
   approveMachine: { role: 'operator', changes: true },
   listPendingMachines: { role: 'viewer' },
   rejectMachine: { role: 'operator', changes: true },
+  addDevice: { role: 'operator', changes: true },
+  deleteDevice: { role: 'operator', changes: true },
 
   // The master key, recovery and upgrades
   rotateKey: { role: 'operator', changes: true, isSecret: true },

@@ -122,6 +122,7 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   'api-request': { toRead: 'none', toWrite: 'none' },
   credential: { toRead: 'none', toWrite: 'none' },
   oidc: { toWrite: 'admin' },
+  peer: ofCluster,
   'node-report': ofCluster,
   'order-report': ofCluster,
   'alert-channel': ofCluster,
@@ -154,7 +155,9 @@ function redactNode(scope: StackScope, node: t.Node): t.Node {
   return {
     ...node,
     ...(images && { images: images.filter((id) => used.has(id)) }),
-    ...(names?.hosts && { local_names: { ...names, hosts: Object.fromEntries(Object.entries(names.hosts).filter(([host]) => hasHost(scope)({ host }))) } }),
+    ...(names?.hosts && {
+      local_names: { ...names, hosts: Object.fromEntries(Object.entries(names.hosts).filter(([host]) => hasHost(scope)({ host }))) },
+    }),
     ...(reboot && { reboot: { ...reboot, ready: {} } }),
     ...(streams && { streams: Object.fromEntries(Object.entries(streams).filter(([, service]) => scope.hasService(service))) }),
     ...(volumes && { volumes: volumes.filter((name) => scope.hasVolume(name)) }),

@@ -18,6 +18,7 @@ import { hasRuns, planPreviousJob, planJob } from './jobs/jobs.ts';
 import { planManaged } from './services/managed/reconcile.ts';
 import { isUnfit } from './nodes/faults.ts';
 import { planNodes } from './nodes/node-status.ts';
+import { forgetPeers } from './nodes/peers.ts';
 import { placementConditions } from './placement/conditions.ts';
 import { ownAffinities } from './placement/rules.ts';
 import type { Plan } from '#plan/shared/plan.ts';
@@ -56,6 +57,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
   planMoves(context);
   advanceRebalance(context);
   planNodes(context);
+  forgetPeers(context);
   const ingress = planIngress(context);
   for (const name of serviceNames(context)) {
     const [actionsBefore, blockedBefore] = [context.actions.length, context.blocked.length];

@@ -74,6 +74,7 @@ const rows: Record<ClusterActionKind, Row> = {
   volume_delete: ({ action, tables }) => subjectNotes(tables, action.key, explain('data_lost'), action.reason),
   certificate_revoke: ({ action, tables }) => subjectNotes(tables, action.key, explain('certificate_revoked'), action.reason),
   certificate_delete: { none: 'bookkeeping: the certificate is no longer used' },
+  peer_delete: { none: 'the deletion of the node is in the audit' },
   address_write: { none: 'bookkeeping: a service without an address has a condition' },
   status_write: statusEvents,
   status_delete: ({ action, tables }) => subjectNotes(tables, action.key, explain('deleted'), action.reason),

@@ -80,8 +80,7 @@ export function planIngress(context: PlanContext): IngressPlan {
     const dashboard = dashboards.get(node.id);
     const https = httpsOf(context, node.id, dashboard ? [...hosts, { host: dashboard.host, tls: 'acme' }] : hosts, serving);
     const served = { announces: announcers.has(node.id) || undefined, claims, dashboard, https, secrets, streamsOf };
-    for (const called of publish(context, node, node.entry.record, served, unreported))
-      routed.add(parseCalledName(called).service);
+    for (const called of publish(context, node, node.entry.record, served, unreported)) routed.add(parseCalledName(called).service);
   }
   withdraw(context, new Set(serving));
   return { conflicts, hostsOf, isRouted: (service) => routed.has(service) };
@@ -307,7 +306,14 @@ function publish(
     !sameJson(table.record.secrets, secrets) ||
     !sameJson(table.record.proxies, proxies)
   ) {
-    const { announces: _announces, dashboard: _dashboard, https: _previous, proxies: _proxies, secrets: _secrets, ...kept } = table?.record ?? {};
+    const {
+      announces: _announces,
+      dashboard: _dashboard,
+      https: _previous,
+      proxies: _proxies,
+      secrets: _secrets,
+      ...kept
+    } = table?.record ?? {};
     const next: IngressTable = {
       ...kept,
       ...(proxies && { proxies }),

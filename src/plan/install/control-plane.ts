@@ -6,6 +6,7 @@ import { type StoreLimit, storeLimits, unavoidable } from '#plan/access/etcd-cav
 import { storeFiles } from '#plan/store/store-tls.ts';
 import type { MachineFacts } from './facts.ts';
 import { failure, type MachineChange, type Planned, planMachine, warning } from './machine.ts';
+import { apiInMesh, type MeshPlace } from './wireguard.ts';
 
 export interface Member {
   ip: string;
@@ -146,7 +147,7 @@ export interface ControllerFile {
 export const passphraseFile = `${installPaths.settings}/ca-passphrase`;
 
 /** The settings of another controller, with the addresses of this machine. */
-export function controllerFileFor(other: ControllerFile, ip: string, portsInUse: readonly number[]): ControllerFile {
+export function controllerFileFor(other: ControllerFile, ip: string, portsInUse: readonly number[], place?: MeshPlace): ControllerFile {
   const { names: _names, store_endpoints: _endpoints, ...api } = other.api ?? {};
   const health = (other.health?.listen ?? `127.0.0.1:${installPorts.controllerHealth}`).replace(/^(?!127\.|0\.)[\d.]+:/, `${ip}:`);
   const isInUse = portsInUse.some((port) => health.endsWith(`:${port}`));
@@ -155,6 +156,7 @@ export function controllerFileFor(other: ControllerFile, ip: string, portsInUse:
     api: {
       ...api,
       listen: `${ip}:${installPorts.controller}`,
+      ...(place && apiInMesh(place)),
       ...(api.passphrase_file !== undefined && { passphrase_file: passphraseFile }),
     },
     health: { listen: isInUse ? health.replace(/\d+$/, String(installPorts.otherControllerHealth)) : health },

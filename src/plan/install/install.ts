@@ -6,9 +6,12 @@ import { subnetText } from '#plan/shared/subnet.ts';
 import type { ClusterFiles, MachineFacts } from './facts.ts';
 import { describeMachineChange, failure, type MachineChange, type Planned, planMachine } from './machine.ts';
 import { freeRange, networkIn, serviceRanges } from './ranges.ts';
+import { type MeshPlace, type WireguardFacts, wireguardTroubles } from './wireguard.ts';
+import { endpointAt } from '#model/wireguard.ts';
 
 export type ClusterChange =
   | { change: 'create_cluster'; serviceRange: string }
+  | { change: 'start_wireguard'; place: MeshPlace }
   | { change: 'restore_cluster'; hasJoined: boolean }
   | { change: 'create_users' | 'join' | 'create_recovery_key' }
   | { change: 'write_settings' | 'start_unit'; program: UnitProgram }
@@ -22,6 +25,8 @@ export interface InstallRequest {
   isIngress: boolean;
   /** Absent: the first free one. */
   serviceRange?: string | undefined;
+  /** Absent if the cluster has no WireGuard mesh. `isUp`: its unit is enabled and has run. */
+  mesh?: { place: MeshPlace; facts: WireguardFacts; isUp: boolean } | undefined;
   /** The time of the backup to restore; absent: none. */
   backupAt?: string | undefined;
 }
@@ -43,7 +48,8 @@ export function planInstall(facts: MachineFacts, files: ClusterFiles, request: I
   const joins = isFirst && !files.hasJoined;
   // The store of a killed run may still listen.
   const listeners = facts.listeners.filter(({ port }) => !files.hasUnfinishedStore || port !== installPorts.store);
-  const machine = planMachine({ ...facts, listeners }, { programs, isIngress: joins && request.isIngress });
+  const machine = planMachine({ ...facts, listeners }, { programs, isIngress: joins && request.isIngress, isInMesh: !!request.mesh });
+  const mesh = planMesh(facts, request, isNew);
   const created = isRestore ? planRestore(facts, files) : planCluster(facts, request);
   const cluster = isNew ? created : { troubles: checkFiles(facts, files), changes: [] };
   const others = programs.filter((program) => program !== 'photoncloud-agent');
@@ -51,6 +57,7 @@ export function planInstall(facts: MachineFacts, files: ClusterFiles, request: I
     programs.includes(program) && !running.includes(program) ? [{ change: 'start_unit', program }] : [];
   const changes: InstallChange[] = [
     ...machine.changes,
+    ...mesh.changes,
     ...cluster.changes,
     ...(others.length > 0 && (isNew || !files.hasUsers) ? [{ change: 'create_users' } as const] : []),
     ...others.filter((program) => !configured.includes(program)).map((program) => ({ change: 'write_settings', program }) as const),
@@ -63,7 +70,14 @@ export function planInstall(facts: MachineFacts, files: ClusterFiles, request: I
     // Last, so that the key is at the end of the output.
     ...(!isRestore && (isNew || (files.hasCa && !files.hasRecoveryKey)) ? [{ change: 'create_recovery_key' } as const] : []),
   ];
-  return { troubles: [...machine.troubles, ...cluster.troubles], changes };
+  return { troubles: [...machine.troubles, ...mesh.troubles, ...cluster.troubles], changes };
+}
+
+function planMesh({ networks }: MachineFacts, { mesh }: InstallRequest, isNew: boolean): Planned<ClusterChange> {
+  if (!mesh) return { troubles: [], changes: [] };
+  const { facts, isUp, place } = mesh;
+  const changes: ClusterChange[] = isNew || !isUp ? [{ change: 'start_wireguard', place }] : [];
+  return { troubles: wireguardTroubles(facts, networks, place.range), changes };
 }
 
 function planCluster({ networks }: MachineFacts, { serviceRange: named }: InstallRequest): Planned<ClusterChange> {
@@ -102,6 +116,8 @@ export function describeChange(change: InstallChange, { backupAt, clusterId, ip,
       return `create the cluster ${clusterId} at ${ip}, with its CA and its store; services get addresses in ${change.serviceRange}`;
     case 'restore_cluster':
       return `restore the cluster ${clusterId} at ${ip}, with its CA and its store, from the backup of ${backupAt}`;
+    case 'start_wireguard':
+      return `start the WireGuard interface, with ${change.place.address} in ${change.place.range}; other machines dial ${endpointAt(change.place.endpoint)}`;
     case 'create_recovery_key':
       return 'create the recovery key, for daily backups';
     case 'create_users':

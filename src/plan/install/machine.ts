@@ -7,6 +7,7 @@ import { defaultConfigFile } from '#model/node-files.ts';
 import type { Trouble } from '#plan/doctor/finding.ts';
 import type { DockerFacts, MachineFacts } from './facts.ts';
 import { freeRange, networkPools } from './ranges.ts';
+import { wireguardPort } from '#model/wireguard.ts';
 
 export type MachineChange =
   | { change: 'link_release' | 'disable_caddy_unit' | 'start_docker' | 'start_podman' }
@@ -23,6 +24,8 @@ export interface Planned<Change> {
 export interface MachineRole {
   programs: readonly UnitProgram[];
   isIngress: boolean;
+  /** Whether its cluster has a WireGuard mesh. */
+  isInMesh?: boolean;
 }
 
 export const daemonJson = '/etc/docker/daemon.json';
@@ -142,7 +145,7 @@ function withLiveRestore(text: string, isEmpty: boolean): string {
 
 function planFirewall(
   { firewall, networks, configured }: MachineFacts,
-  { isIngress, programs }: MachineRole,
+  { isIngress, isInMesh, programs }: MachineRole,
 ): Partial<Planned<MachineChange>> {
   if (!firewall) return {};
   const { from, to } = portRangeOf({});
@@ -151,7 +154,7 @@ function planFirewall(
   const pool = freeRange(networkPools, networks) ?? networkPools[0];
   if (firewall.name !== 'ufw') {
     if (configured.includes('photoncloud-agent')) return {};
-    const advice = `let it accept the TCP ports ${ports.join(', ')}, and everything from ${pool}`;
+    const advice = `let it accept the TCP ports ${ports.join(', ')}, ${isInMesh ? `the UDP port ${wireguardPort}, ` : ''}and everything from ${pool}`;
     return { troubles: [warning(`${firewall.name} is active, and keeps its rules: it may refuse other nodes and containers`, advice)] };
   }
   // The owner may have allowed a port only for some sources, or denied it.
@@ -159,7 +162,8 @@ function planFirewall(
   // The pool of a node is in use by its own containers.
   const hasPool =
     firewall.rules.includes(` ${pool}`) || new RegExp(`^ufw allow from \\S+ comment '${ufwComment}'`, 'm').test(firewall.rules);
-  const rules = [...missing.map((port) => `allow ${port}/tcp`), ...(hasPool ? [] : [`allow from ${pool}`])];
+  const ofMesh = isInMesh && !firewall.rules.includes(` ${wireguardPort}`) ? [`allow ${wireguardPort}/udp`] : [];
+  const rules = [...missing.map((port) => `allow ${port}/tcp`), ...ofMesh, ...(hasPool ? [] : [`allow from ${pool}`])];
   return { changes: rules.length > 0 ? [{ change: 'open_firewall', rules }] : [] };
 }
 

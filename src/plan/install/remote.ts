@@ -5,7 +5,7 @@ import { type Architecture, architectures } from '#model/installation.ts';
 import { nodeIdOf } from '#plan/security/node-admission.ts';
 
 /** The Debian packages that a node needs, by a command of each. */
-const packageOf = { nft: 'nftables', ip: 'iproute2', dockerd: 'docker.io', caddy: 'caddy' };
+const packageOf = { nft: 'nftables', ip: 'iproute2', dockerd: 'docker.io', caddy: 'caddy', wg: 'wireguard-tools' };
 const largestSkewS = 30;
 
 /** Prints what `readRemote` reads. Changes nothing. */
@@ -25,7 +25,10 @@ export interface RemoteMachine {
 }
 
 /** Throws `unsupported` if the machine cannot become a node. `nowMs`: when the script ran, by this machine's clock. */
-export function readRemote(output: string, { isIngress, nowMs }: { isIngress: boolean; nowMs: number }): RemoteMachine {
+export function readRemote(
+  output: string,
+  { isIngress, isInMesh = false, nowMs }: { isIngress: boolean; isInMesh?: boolean; nowMs: number },
+): RemoteMachine {
   const said = new Map(output.split('\n').map((line) => line.split(/=(.*)/, 2) as [string, string]));
   const text = (name: string): string => (said.get(name) ?? '').replaceAll(/[^ -~]/g, '').slice(0, 100);
   const arch = Object.entries(architectures).find(([name]) => name === text('arch'))?.[1];
@@ -37,8 +40,8 @@ export function readRemote(output: string, { isIngress, nowMs }: { isIngress: bo
   const skewS = Math.round(Number(text('now')) - nowMs / 1000);
   if (!(Math.abs(skewS) <= largestSkewS))
     throw unsupported(`its clock differs from this one by ${skewS} s`, 'Run on both machines: timedatectl set-ntp true');
-  const unneeded = [...(isIngress ? [] : ['caddy']), ...(said.has('podman') ? ['dockerd'] : [])];
-  const missing = Object.entries(packageOf).flatMap(([tool, name]) => (said.has(tool) || unneeded.includes(tool) ? [] : [name]));
+  const isNeeded: Record<string, boolean> = { caddy: isIngress, wg: isInMesh, dockerd: !said.has('podman') };
+  const missing = Object.entries(packageOf).flatMap(([tool, name]) => (said.has(tool) || isNeeded[tool] === false ? [] : [name]));
   if (missing.length > 0 && !said.has('apt-get'))
     throw unsupported(
       `it has no apt, and lacks ${missing.join(', ')}`,

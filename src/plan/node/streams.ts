@@ -45,10 +45,14 @@ function tableOf(snapshot: NodeSnapshot, { listen, port, protocol, service }: St
   return { listen, protocol, service, ...(port !== undefined && { port }), addresses: addressesOf(snapshot) };
 }
 
+/** The routes that this node may open. */
+export function allowedStreams(snapshot: NodeSnapshot): StreamRoute[] {
+  return routesOf(snapshot).filter((route) => !obstacleOf(snapshot, route));
+}
+
 /** The `[[stream]]` tables in the sidecar's configuration of a service. */
 export function streamTables(snapshot: NodeSnapshot, service: string): object[] {
-  const routes = service === reservedService ? routesOf(snapshot) : [];
-  return routes.filter((route) => !obstacleOf(snapshot, route)).map((route) => tableOf(snapshot, route));
+  return service === reservedService ? allowedStreams(snapshot).map((route) => tableOf(snapshot, route)) : [];
 }
 
 /** What the sidecar has answered about its present file; undefined while it has not. */

@@ -7,7 +7,16 @@ import { formatOf, formatRefusal } from '#plan/store/store-trust.ts';
 import { byId, idsOf, kindOf } from '#plan/why/entries.ts';
 import { certificateProblems, channelProblems, controllerProblems, dashboardProblems, hostProblems, storeProblems } from './cluster.ts';
 import { bySeverity, type ClusterProblem, type ProblemFacts, problemOf, recordOfSubject } from './problem.ts';
-import { callProblems, dataProblems, instanceProblems, jobProblems, localNameProblems, moveProblems, nodeProblems, statusProblems } from './workloads.ts';
+import {
+  callProblems,
+  dataProblems,
+  instanceProblems,
+  jobProblems,
+  localNameProblems,
+  moveProblems,
+  nodeProblems,
+  statusProblems,
+} from './workloads.ts';
 
 const checks: readonly ((facts: ProblemFacts) => ClusterProblem[])[] = [
   storeProblems,

@@ -20,6 +20,7 @@ type Seen = TlsReport['hosts'][number];
 export function hostCertificates(all: readonly ParsedEntry[], nowMs: number): HostCertificate[] {
   const [reports, liveness, tables] = [byId(all, 'tls-report'), byId(all, 'liveness'), byId(all, 'ingress')];
   const own = new Set(recordsOf(all, 'node').flatMap(({ ip, node_id: id }) => (tables.has(id) ? [ip] : [])));
+  for (const { address, endpoint } of recordsOf(all, 'peer')) if (endpoint !== undefined && own.has(address)) own.add(endpoint);
   const rows = [...tables].flatMap(([node, table]) => {
     const report = reports.get(node);
     const seen = new Map(report?.hosts.map((one) => [one.host, one]));

@@ -10,6 +10,7 @@ import { failsAt, followInstance } from './follow.ts';
 import { absentAgentReason, blockInstance } from './instance.ts';
 import { explainMoves, explainRebalance } from './moves.ts';
 import { blockCertificates, brokenSince, followPlan, invalidRecordReason, releaseOf, type Why } from './parts.ts';
+import { endpointAt } from '#model/wireguard.ts';
 
 const mostLeft = 12;
 
@@ -23,6 +24,9 @@ export function explainNode(why: Why, id: string): boolean {
   const here = instancesOn(why, id);
   answer.desired.push(broken ? 'unknown: its record is invalid' : describeDesired(view));
   answer.actual.push(stateLine(view, here.length));
+  const peer = tables.peers.get(entry?.record.ip ?? '')?.record;
+  if (peer?.endpoint !== undefined)
+    answer.actual.push(`at ${peer.address} in the WireGuard mesh; it dials its peers, and they dial ${endpointAt(peer.endpoint)} (UDP)`);
   if (broken) {
     why.block(`node ${id}`, invalidRecordReason(broken, 'nothing on the node changes'), {
       since: brokenSince(why, broken),

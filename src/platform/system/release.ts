@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { readdir, readFile, readlink, realpath, rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { PhotonError } from '#model/errors.ts';
-import { installPaths, isReleaseId, linkedPrograms, type ReleaseInfo, type UnitProgram } from '#model/installation.ts';
+import { installPaths, isReleaseId, linkedPrograms, type ReleaseInfo, type Unit } from '#model/installation.ts';
 import { runProgram } from './exec.ts';
 import { diskFiles } from './files.ts';
 import { hasSystemd, systemctl } from './systemd.ts';
@@ -88,7 +88,7 @@ export async function pruneReleases(): Promise<void> {
   await runProgram('flock', [releasesLock, 'sh', '-c', script, releases, ...unused]);
 }
 
-export const unitFileOf = (program: UnitProgram): string => join(installPaths.units, `${program}.service`);
+export const unitFileOf = (program: Unit): string => join(installPaths.units, `${program}.service`);
 
 /** Belong to the agent's unit: for the containers of Docker, and of Podman. */
 export const scopeDropIns = [
@@ -97,11 +97,11 @@ export const scopeDropIns = [
 ];
 
 /** The unit of a program in a release. */
-export const unitIn = (dir: string, program: UnitProgram | 'photoncloud-revert'): Promise<string> =>
+export const unitIn = (dir: string, program: Unit | 'photoncloud-revert'): Promise<string> =>
   readFile(join(dir, 'units', `${program}.service`), 'utf8');
 
 /** Writes the current release's unit of a program, enables it, and waits until the program is ready. `restart` also ends a running one. */
-export async function startUnit(program: UnitProgram, verb: 'start' | 'restart' = 'start'): Promise<void> {
+export async function startUnit(program: Unit, verb: 'start' | 'restart' = 'start'): Promise<void> {
   await diskFiles.write(unitFileOf(program), await unitIn(installPaths.current, program), 0o644);
   if (program === 'photoncloud-agent')
     for (const dropIn of scopeDropIns)
@@ -120,7 +120,7 @@ export async function startUnit(program: UnitProgram, verb: 'start' | 'restart' 
 }
 
 /** Stops a program, and deletes its unit if it has one. */
-export async function removeUnit(program: UnitProgram): Promise<void> {
+export async function removeUnit(program: Unit): Promise<void> {
   if (!existsSync(unitFileOf(program))) return;
   await systemctl('disable', ...(hasSystemd() ? ['--now'] : []), program);
   await rm(unitFileOf(program));

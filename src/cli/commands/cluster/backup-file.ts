@@ -26,6 +26,8 @@ export interface BackupHead {
   master_keys: string[];
   /** `[backup]` of that machine's controller. */
   settings?: object;
+  /** The WireGuard mesh, and that machine's address there, which the machine that restores takes over. */
+  wireguard?: { range: string; address: string };
 }
 
 export interface OpenedBackup {

@@ -30,6 +30,10 @@ import { quote, type RootShell } from '#cli/machines/shell.ts';
 import type { Environment } from '#cli/options.ts';
 import { printResult } from '#cli/output/result.ts';
 import { type BackupHead, createRecoveryKey, recoveryKeyText, saveBackupKeys, writeBackupFile } from './backup-file.ts';
+import { networkInterfaces } from 'node:os';
+import { isInRange, wireguardRangeOf } from '#model/wireguard.ts';
+import { recordsOf } from '#plan/why/entries.ts';
+import { firstAddressOf } from '#plan/wireguard/addresses.ts';
 
 export interface CaPlace {
   /** Absent: on the machines of the controllers. */
@@ -53,6 +57,14 @@ export async function backUp(
 `);
   });
   return exitCodes.done;
+}
+
+async function placeOfWriter(admin: DirectContext): Promise<BackupHead['wireguard']> {
+  const [meta] = recordsOf(await listKind(admin, 'cluster'), 'cluster');
+  const range = wireguardRangeOf(meta);
+  if (range === undefined) return undefined;
+  const own = Object.values(networkInterfaces()).flatMap((all) => all ?? []);
+  return { range, address: own.find(({ address }) => isInRange(range, address))?.address ?? firstAddressOf(range) };
 }
 
 /** With a target, returns the command that reads the file there. */
@@ -84,8 +96,14 @@ async function writeBackup(context: DirectContext, file: string, ca: CaSource, t
         next: 'Run photoncloud-ctl doctor store',
       });
     if (target !== undefined) await readValid(admin, 'backup-target', [target]);
+    const wireguard = await placeOfWriter(admin);
     await readStore(admin.connection, async (facts, items) => {
-      const whole = { photoncloud_backup: facts.photoncloud_export, ...head, master_keys: await masterKeysAt(admin, ca, facts.revision) };
+      const whole = {
+        photoncloud_backup: facts.photoncloud_export,
+        ...head,
+        ...(wireguard && { wireguard }),
+        master_keys: await masterKeysAt(admin, ca, facts.revision),
+      };
       return writeBackupFile(file, keys, whole, exportLines(facts, items, new Summing()));
     });
     if (target === undefined) return undefined;

@@ -12,6 +12,8 @@ import { checkDestination, openShell, quote, type RootShell } from '#cli/machine
 import type { Environment } from '#cli/options.ts';
 import { printResult } from '#cli/output/result.ts';
 import { visible } from '#cli/output/table.ts';
+import { listKind } from '#ops/records/read.ts';
+import { recordsOf } from '#plan/why/entries.ts';
 
 interface ReconnectOptions {
   ip?: string;
@@ -64,11 +66,14 @@ async function reconnectNodes(
 ): Promise<number> {
   const { restore, ...restored } = await readRestore(context);
   const others = restored.nodes.filter(({ node_id: id }) => id !== first.node_id);
+  const peers = new Map(recordsOf(await listKind(context, 'peer'), 'peer').map((peer) => [peer.address, peer]));
+  const args = peers.has(ip) ? `${ip} --peer ${quote(JSON.stringify(peers.get(ip)))}` : ip;
   const targets: Target[] = [
     ...others.map((node) => ({
       name: `node/${node.node_id}`,
       nodeId: node.node_id,
-      open: () => openNodeShell({ ...context, env }, node, sshUser),
+      // The node does not know this machine's key yet, so the mesh does not lead there.
+      open: () => openNodeShell({ ...context, env }, { ...node, ip: peers.get(node.ip)?.endpoint ?? node.ip }, sshUser),
     })),
     ...hosts.map((host) => ({ name: host, open: () => openShell(context, host) })),
   ];
@@ -76,7 +81,7 @@ async function reconnectNodes(
   for (const [at, { name, nodeId, open }] of targets.entries()) {
     const say = (text: string): void => context.terminal.err(`[${at + 1}/${targets.length}] ${name}: ${visible(text)}\n`);
     try {
-      const state = await runStep(await open(), context.clusterId, ip);
+      const state = await runStep(await open(), context.clusterId, args);
       // A machine must not answer for another node.
       if (nodeId === undefined && restored.nodes.some(({ node_id: id }) => id === state.node_id))
         throw new PhotonError('conflict', `it claims to be node/${state.node_id}, which the cluster knows`, { next: 'Omit this host' });

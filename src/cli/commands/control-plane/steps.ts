@@ -28,6 +28,7 @@ import { changeSettings } from '#cli/commands/install/settings.ts';
 import type { DirectContext } from '#cli/context.ts';
 import * as files from './member-files.ts';
 import { moveStore, retireEmbeddedStore, untilHealthy } from './move.ts';
+import { readOwnPlace } from '#cli/commands/install/wireguard.ts';
 
 /** `context` names the members that the step may ask. */
 interface Here {
@@ -180,6 +181,7 @@ async function update(here: Here, { members, shared }: { members: readonly strin
       shared.controller,
       ip,
       boundPorts('tcp').map(({ port }) => port),
+      await readOwnPlace(),
     );
     await diskFiles.write(
       files.controller.settings,

@@ -5,6 +5,8 @@ import { parseBackupKeys } from '#pki/ca/recovery-file.ts';
 import type { DirectAction } from '#cli/command.ts';
 import type { DirectContext, Terminal } from '#cli/context.ts';
 import type { Environment, GlobalFlags } from '#cli/options.ts';
+import { defaultWireguardRange } from '#model/wireguard.ts';
+import type { Peer } from '#model/generated.ts';
 
 /** What these commands get from the program. */
 export interface InstallHost {
@@ -26,6 +28,14 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
     .command('install')
     .description('make this machine a cluster under systemd, or repair its installation')
     .option('--ip <address>', 'address at which other machines reach this one (default: that of the default route)')
+    .addOption(new Option('--interface <name>', 'use the address of this interface, such as tailscale0').conflicts('ip'))
+    .addOption(
+      new Option('--network <name>', 'how nodes reach each other; wireguard: across sites and NAT (default: direct)').choices([
+        'direct',
+        'wireguard',
+      ] as const),
+    )
+    .option('--wireguard-range <cidr>', `IPv4 network of the WireGuard mesh (default: ${defaultWireguardRange})`)
     .option('--no-ingress', 'serve no routes on this machine')
     .addOption(
       new Option('--environment <name>', 'determines the defaults of the mesh').choices(['dev', 'stg', 'prod', 'test']).default('prod'),
@@ -64,13 +74,15 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
     .command('prepare')
     .description('check and prepare this machine before it joins')
     .option('--ingress', 'it will serve routes', false)
-    .action(async ({ ingress }) => ran(await (await import('./machine.ts')).prepare(host, ingress)));
+    .option('--wireguard', 'its cluster has a WireGuard mesh', false)
+    .action(async ({ ingress, wireguard }) => ran(await (await import('./machine.ts')).prepare(host, ingress, wireguard)));
   machine
     .command('reconnect <ip>')
     .description("point this machine's programs at the first machine of the cluster")
     .option('--first', 'this is the first machine', false)
-    .action(async (ip, { first }) =>
-      ran(await (await import('./reconnect.ts')).reconnectMachine(host, program.opts().cluster ?? '', ip, first)),
+    .option('--peer <json>', "the first machine's record in the WireGuard mesh", (text) => JSON.parse(text) as Peer)
+    .action(async (ip, { first, peer }) =>
+      ran(await (await import('./reconnect.ts')).reconnectMachine(host, program.opts().cluster ?? '', ip, { isFirst: first, peer })),
     );
   machine
     .command('save-backup-keys')

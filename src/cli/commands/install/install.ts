@@ -3,12 +3,14 @@
 import { existsSync } from 'node:fs';
 import { chmod, rename, rm, stat } from 'node:fs/promises';
 import { isIPv4 } from 'node:net';
+import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { stringify } from 'smol-toml';
+import { addressKindOf } from '#model/address.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { ClusterMeta, Node } from '#model/generated.ts';
-import { installPaths, installPorts, type UnitProgram, unitPrograms, unitUsers } from '#model/installation.ts';
+import { installPaths, installPorts, type UnitProgram, unitPrograms, unitUsers, wireguardUnit } from '#model/installation.ts';
 import { defaultConfigFile, pathsOf } from '#model/node-files.ts';
 import { timestamp } from '#model/time.ts';
 import { validateRecord } from '#model/validation/validate.ts';
@@ -26,7 +28,13 @@ import { diskFiles, makeDirectory } from '#platform/system/files.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
 import { type Release, startUnit } from '#platform/system/release.ts';
 import { endNewStore } from '#cli/commands/store/new-store.ts';
-import { createRecoveryKey, type OpenedBackup, recoveryKeyText, saveBackupKeys } from '#cli/commands/cluster/backup-file.ts';
+import {
+  type BackupHead,
+  createRecoveryKey,
+  type OpenedBackup,
+  recoveryKeyText,
+  saveBackupKeys,
+} from '#cli/commands/cluster/backup-file.ts';
 import { findSudoUser, giveAccess, hasAccess, type SudoUser } from './access.ts';
 import { insist, runAsAdmin } from './admin.ts';
 import type { InstallHost } from './command.ts';
@@ -34,11 +42,20 @@ import { linkToPrint } from '#cli/commands/credentials.ts';
 import { outputOf, readMachine } from './facts.ts';
 import { changeMachine, printTroubles, requireRelease, requireRoot, requireSystemd } from './machine.ts';
 import { openBackup, restoreCluster } from './restore.ts';
+import { readOwnPlace, startWireguard } from './wireguard.ts';
+import { defaultWireguardRange, isInRange } from '#model/wireguard.ts';
+import { apiInMesh, type MeshPlace } from '#plan/install/wireguard.ts';
+import { firstAddressOf } from '#plan/wireguard/addresses.ts';
+import { readUnitState } from '#platform/system/systemd.ts';
+import { readWireguardFacts } from '#platform/system/wireguard.ts';
 
 export interface InstallOptions {
   /** The id of a new cluster. */
   cluster?: string | undefined;
   ip?: string;
+  interface?: string;
+  network?: ClusterMeta['network'];
+  wireguardRange?: string;
   ingress: boolean;
   environment: string;
   serviceRange?: string;
@@ -68,7 +85,7 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
   requireSystemd(release);
   requireRoot();
   const backup = options.restore === undefined ? undefined : await openBackup(host, options.restore, options.recoveryKeyFile);
-  const [facts, user, cluster] = [await readMachine(), await findSudoUser(host.env), await clusterOf(options, backup?.head.cluster_id)];
+  const [facts, user, cluster] = [await readMachine(), await findSudoUser(host.env), await clusterOf(options, backup?.head)];
   const backupAt = backup?.head.created_at;
   const run: Installation = { ...options, ...cluster, host, release, facts, user, backup, backupAt, isIngress: options.ingress };
   const { changes, troubles } = planInstall(facts, await readClusterFiles(run), run);
@@ -91,11 +108,12 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
   return finish(run);
 }
 
+type Located = Pick<Installation, 'clusterId' | 'endpoints' | 'ip' | 'mesh'>;
+
 /** The cluster of a backup, else that of this machine's settings, else a new one. Throws `invalid_argument` if the flags contradict them, or are wrong. */
-async function clusterOf(
-  options: InstallOptions,
-  restoredId: string | undefined,
-): Promise<Pick<Installation, 'clusterId' | 'endpoints' | 'ip'>> {
+async function clusterOf(options: InstallOptions, restored: BackupHead | undefined): Promise<Located> {
+  const restoredId = restored?.cluster_id;
+  const named = options.interface === undefined ? options.ip : addressOfInterface(options.interface);
   const files = [unitPrograms['photoncloud-controller'].settings, defaultConfigFile, installPaths.config];
   const file = existsSync(unfinishedStore) && !existsSync(defaultConfigFile) ? undefined : files.find((one) => existsSync(one));
   const known = file === undefined ? undefined : ((await readTable(file))['cluster'] as Partial<ClusterSection> | undefined);
@@ -104,23 +122,12 @@ async function clusterOf(
     throw new PhotonError('invalid_argument', `the backup is of the cluster ${restoredId}, not ${other}`, {
       next: 'Omit --cluster, and use a machine that belongs to no other cluster',
     });
-  if (restoredId === undefined && known?.cluster_id !== undefined && known.endpoints) {
-    const { cluster_id: clusterId, endpoints } = known;
-    const ip = new URL(endpoints[0] ?? '').hostname;
-    if ((options.cluster ?? clusterId) === clusterId && (options.ip ?? ip) === ip) return { clusterId, endpoints, ip };
-    throw new PhotonError('invalid_argument', `this machine belongs to the cluster ${clusterId} at ${ip}, and install keeps its settings`, {
-      next: 'Omit --cluster and --ip. For a new address: photoncloud-ctl cluster reconnect --ip ADDRESS',
-    });
-  }
-  const ip = options.ip ?? (await addressTowards(anywhere)) ?? '';
-  if (!isIPv4(ip) || !(await isOwnAddress(ip)))
-    throw new PhotonError(
-      'invalid_argument',
-      ip === '' ? 'this machine has no default route' : `${ip} is no IPv4 address of this machine`,
-      {
-        next: 'Name the address at which other machines reach it with --ip',
-      },
-    );
+  if (restoredId === undefined && known?.cluster_id !== undefined && known.endpoints)
+    return keptCluster(known.cluster_id, known.endpoints, { ...options, named });
+  const outside = named ?? (await addressTowards(anywhere)) ?? '';
+  const place = restored ? await restoredPlace(restored, outside, named) : newPlace(options, outside);
+  await checkAddress(outside, place);
+  const ip = place?.address ?? outside;
   // One person may use several clusters, and keeps their files apart by their ids.
   const clusterId = restoredId ?? options.cluster ?? `cluster-${sha256Hex(await readMachineId()).slice(0, 4)}`;
   const meta = {
@@ -128,11 +135,74 @@ async function clusterOf(
     created_at: timestamp(0),
     environment: options.environment,
     ...(options.serviceRange !== undefined && { service_range: options.serviceRange }),
+    ...(place && { network: 'wireguard', wireguard_range: place.range }),
   };
   const checked = validateRecord('cluster', meta, { unknownFields: 'refuse' });
   if (!checked.ok)
-    throw new PhotonError('invalid_argument', checked.problems.map(describeProblem).join('; '), { where: '--cluster and --service-range' });
-  return { clusterId, endpoints: [`https://${ip}:${installPorts.store}`], ip };
+    throw new PhotonError('invalid_argument', checked.problems.map(describeProblem).join('; '), {
+      where: '--cluster, --service-range and --wireguard-range',
+    });
+  return { clusterId, endpoints: [`https://${ip}:${installPorts.store}`], ip, mesh: await meshAt(place) };
+}
+
+async function keptCluster(
+  clusterId: string,
+  endpoints: string[],
+  { cluster, named, network, wireguardRange }: InstallOptions & { named: string | undefined },
+): Promise<Located> {
+  const [ip, place] = [new URL(endpoints[0] ?? '').hostname, await readOwnPlace()];
+  const outside = place?.endpoint ?? ip;
+  if ((cluster ?? clusterId) !== clusterId || (named ?? outside) !== outside)
+    throw new PhotonError(
+      'invalid_argument',
+      `this machine belongs to the cluster ${clusterId} at ${outside}, and install keeps its settings`,
+      {
+        next: 'Omit --cluster and --ip. For a new address: photoncloud-ctl cluster reconnect --ip ADDRESS',
+      },
+    );
+  const actual = place ? 'wireguard' : 'direct';
+  if ((network ?? actual) !== actual || (wireguardRange ?? place?.range) !== place?.range)
+    throw new PhotonError('invalid_argument', `the network of the cluster ${clusterId} is ${actual}, and cannot change`, {
+      next: 'Omit --network and --wireguard-range, or install a new cluster',
+    });
+  return { clusterId, endpoints, ip, mesh: await meshAt(place) };
+}
+
+function newPlace({ network, wireguardRange }: InstallOptions, endpoint: string): MeshPlace | undefined {
+  const range = wireguardRange ?? defaultWireguardRange;
+  if (network === 'wireguard') return { range, address: firstAddressOf(range), endpoint };
+  if (wireguardRange === undefined) return undefined;
+  throw new PhotonError('invalid_argument', '--wireguard-range needs --network wireguard');
+}
+
+/** A node keeps its place; a new machine takes that of the lost one. */
+async function restoredPlace({ wireguard }: BackupHead, outside: string, named: string | undefined): Promise<MeshPlace | undefined> {
+  const own = wireguard && (await readOwnPlace());
+  if (!own) return wireguard && { ...wireguard, endpoint: outside };
+  if ((named ?? own.endpoint) === own.endpoint) return own;
+  throw new PhotonError('invalid_argument', `this machine is in the WireGuard mesh already, at ${own.endpoint}`, { next: 'Omit --ip' });
+}
+
+async function meshAt(place: MeshPlace | undefined): Promise<InstallRequest['mesh']> {
+  if (!place) return undefined;
+  const { isActive, isEnabled } = await readUnitState(wireguardUnit);
+  return { place, facts: await readWireguardFacts(), isUp: isActive && isEnabled };
+}
+
+function addressOfInterface(name: string): string {
+  const address = networkInterfaces()[name]?.find(({ family }) => family === 'IPv4')?.address;
+  if (address !== undefined) return address;
+  throw new PhotonError('invalid_argument', `this machine has no interface ${name} that is up and has an IPv4 address`, {
+    next: 'Connect it to its network first. To list the interfaces: ip -brief address',
+  });
+}
+
+/** Nothing listens at the endpoint of a mesh, so a router or a cloud may have that address, and pass its ports on. */
+async function checkAddress(ip: string, place: MeshPlace | undefined): Promise<void> {
+  if (isIPv4(ip) && (place ? addressKindOf(ip) === 'unicast' && !isInRange(place.range, ip) : await isOwnAddress(ip))) return;
+  throw new PhotonError('invalid_argument', ip === '' ? 'this machine has no default route' : `${ip} is no IPv4 address of this machine`, {
+    next: 'Name the address at which other machines reach it with --ip',
+  });
 }
 
 const controllerUser = unitPrograms['photoncloud-controller'].user;
@@ -165,6 +235,8 @@ async function apply(run: Installation, change: InstallChange): Promise<void> {
   switch (change.change) {
     case 'create_cluster':
       return createCluster(run, change.serviceRange);
+    case 'start_wireguard':
+      return startWireguard(change.place);
     case 'restore_cluster':
       return run.backup && restoreCluster(run.host, run.backup, { ip: run.ip, hasJoined: change.hasJoined });
     case 'create_recovery_key': {
@@ -191,7 +263,7 @@ async function apply(run: Installation, change: InstallChange): Promise<void> {
   }
 }
 
-async function createCluster({ clusterId, endpoints, environment, host }: Installation, serviceRange: string): Promise<void> {
+async function createCluster({ clusterId, endpoints, environment, host, mesh }: Installation, serviceRange: string): Promise<void> {
   // No program has used the files of an interrupted run.
   if (existsSync(unfinishedStore)) {
     await endNewStore(unfinishedStore, host.signal);
@@ -211,6 +283,7 @@ async function createCluster({ clusterId, endpoints, environment, host }: Instal
     environment,
     '--service-range',
     serviceRange,
+    ...(mesh ? ['--wireguard-range', mesh.place.range] : []),
     '--store-dir',
     unfinishedStore,
     '--write-config',
@@ -227,14 +300,14 @@ export async function createUsers(): Promise<void> {
   await runProgram('chown', ['-R', '-h', `${controllerUser}:`, installPaths.ca]);
 }
 
-function settingsOf({ backup, clusterId, endpoints, facts, ip }: Installation, program: UnitProgram): string {
+function settingsOf({ backup, clusterId, endpoints, facts, ip, mesh }: Installation, program: UnitProgram): string {
   const head = '# Created by photoncloud-ctl install. After a change: systemctl restart';
   if (program === 'photoncloud-chainfire') return `${head} ${program}\nFLAGS=--listen-client-url ${endpoints.join()}\n`;
   const isInUse = facts.listeners.some(({ port }) => port === installPorts.controllerHealth);
   return `${head} ${program}\n${stringify({
     state_dir: installPaths.controller,
     cluster: { cluster_id: clusterId, endpoints },
-    api: { ca_dir: installPaths.ca, listen: `${ip}:${installPorts.controller}` },
+    api: { ca_dir: installPaths.ca, listen: `${ip}:${installPorts.controller}`, ...(mesh && apiInMesh(mesh.place)) },
     ...(backup?.head.settings && { backup: backup.head.settings }),
     ...(isInUse && { health: { listen: `127.0.0.1:${installPorts.otherControllerHealth}` } }),
   })}`;
@@ -247,7 +320,7 @@ async function ownNode(host: InstallHost): Promise<Node | undefined> {
   return undefined;
 }
 
-async function joinOwnCluster({ host, ip, isIngress }: Installation): Promise<void> {
+async function joinOwnCluster({ host, ip, isIngress, mesh }: Installation): Promise<void> {
   const {
     ca_fingerprint: fingerprint,
     controllers,
@@ -257,7 +330,9 @@ async function joinOwnCluster({ host, ip, isIngress }: Installation): Promise<vo
     const node = known ? ['--node', known.node_id, '--replace'] : isIngress ? ['--roles', 'ingress'] : [];
     return runAsAdmin<CreatedToken>(host, ['node', 'token', 'create', ...node]);
   });
-  const args = ['join', ...controllers, '--ca-fingerprint', fingerprint, '--ip', ip, '--no-start'];
+  // A machine may not reach its own address outside the mesh.
+  const apis = mesh ? [`https://${ip}:${installPorts.controller}`] : controllers;
+  const args = ['join', ...apis, '--ca-fingerprint', fingerprint, '--ip', mesh?.place.endpoint ?? ip, '--no-start'];
   await runProgram(`${installPaths.current}/photoncloud-agent`, args, { env: { PHOTONCLOUD_JOIN_TOKEN: token }, signal: host.signal });
 }
 
@@ -270,7 +345,7 @@ function isFrozen(host: InstallHost): Promise<boolean> {
 }
 
 /** Waits until the node is active, and until `doctor` passes. */
-async function finish({ clusterId, host }: Installation): Promise<number> {
+async function finish({ clusterId, host, mesh }: Installation): Promise<number> {
   const { signal, terminal } = host;
   terminal.err('checking the installation\n');
   if (existsSync(installPaths.config) && (await isFrozen(host))) {
@@ -303,7 +378,7 @@ The cluster ${clusterId} is restored, and frozen: apps on its nodes continue, an
   const link = await linkToPrint(terminal.interactive, () => runAsAdmin(host, ['dashboard']));
   const next = ` Next:
   photoncloud-ctl stack deploy NAME --wait   run the compose file of this directory
-  photoncloud-ctl node add root@HOST         add a machine`;
+  photoncloud-ctl node add root@HOST         add a machine${mesh ? '\n  photoncloud-ctl peer add laptop            let your device reach the dashboard and the routes' : ''}`;
   terminal.out(`\nThe cluster ${clusterId} is ready.${next}\nDashboard: ${link}\n`);
   return exitCodes.done;
 }

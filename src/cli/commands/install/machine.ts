@@ -50,14 +50,14 @@ export function printTroubles({ colour, err }: Terminal, troubles: readonly Pick
 }
 
 /** machine prepare: prints its troubles and the changes that it has made, as JSON, for `node add`. */
-export async function prepare({ terminal }: InstallHost, isIngress: boolean): Promise<number> {
+export async function prepare({ terminal }: InstallHost, isIngress: boolean, isInMesh: boolean): Promise<number> {
   const release = await requireRelease();
   const facts = await readMachine();
   const isNew = facts.configured.length === 0;
   // An unused release of an earlier attempt must not stay the current one.
   const { changes, troubles } = planMachine(
     { ...facts, hasRelease: facts.hasRelease && !isNew },
-    { programs: ['photoncloud-agent'], isIngress: isIngress && isNew },
+    { programs: ['photoncloud-agent'], isIngress: isIngress && isNew, isInMesh },
   );
   const made = troubles.some(({ result }) => result === 'fail') ? [] : changes;
   for (const change of made) await changeMachine(change, release);

@@ -21,6 +21,9 @@ import { asUser } from './access.ts';
 import type { InstallHost } from './command.ts';
 import { askReadiness } from './readiness.ts';
 import { changeSettings } from './settings.ts';
+import { apiInMesh } from '#plan/install/wireguard.ts';
+import { dialFirst, knowsPeer, readOwnPlace } from './wireguard.ts';
+import type { Peer } from '#model/generated.ts';
 
 const [store, etcd, controller, agent] = [
   'photoncloud-chainfire',
@@ -30,13 +33,21 @@ const [store, etcd, controller, agent] = [
 ] as const;
 const isConfigured = (program: UnitProgram): boolean => existsSync(unitPrograms[program].settings);
 
-/** Prints the `NodeState` of this machine. `isFirst`: it runs the store, and has this address. */
-export async function reconnectMachine({ terminal }: InstallHost, clusterId: string, ip: string, isFirst: boolean): Promise<number> {
+/** Prints the `NodeState` of this machine. `isFirst`: it runs the store, and has this address. `peer`: its record in a WireGuard mesh. */
+export async function reconnectMachine(
+  { terminal }: InstallHost,
+  clusterId: string,
+  ip: string,
+  { isFirst, peer }: { isFirst: boolean; peer: Peer | undefined },
+): Promise<number> {
   const { cluster, data_dir: dataDir, node } = await readTable(defaultConfigFile);
   if ((cluster as ClusterSection).cluster_id !== clusterId)
     throw new PhotonError('invalid_argument', `this machine is no node of the cluster ${clusterId}`);
   const paths = pathsOf(String(dataDir));
-  if (!isFirst) await refuseWorkingNode((cluster as ClusterSection).endpoints, ip);
+  // In a mesh, the restored store has the address of the lost one, and only its key differs.
+  const isOther = peer !== undefined && !(await knowsPeer(peer));
+  if (!isFirst) await refuseWorkingNode((cluster as ClusterSection).endpoints, isOther ? undefined : ip);
+  if (peer) await dialFirst(peer);
   await (isFirst ? moveStore(clusterId, ip) : leaveControlPlane(ip));
   await pointSettings(clusterId, ip, isFirst);
   // Always: a previous run may have ended after it changed the files.
@@ -47,8 +58,8 @@ export async function reconnectMachine({ terminal }: InstallHost, clusterId: str
 }
 
 /** A restore that was only a practice must not take the nodes from the real cluster. */
-async function refuseWorkingNode(endpoints: readonly string[], ip: string): Promise<void> {
-  if (endpoints.includes(clientUrl(ip)) || (await askReadiness(agent)) !== undefined) return;
+async function refuseWorkingNode(endpoints: readonly string[], ip: string | undefined): Promise<void> {
+  if ((ip !== undefined && endpoints.includes(clientUrl(ip))) || (await askReadiness(agent)) !== undefined) return;
   for (const endpoint of endpoints)
     if ((await testHandshake(endpoint, {})).answer === 'refused')
       throw new PhotonError('conflict', `this node still follows the store at ${endpoint}, which works`, {
@@ -61,6 +72,10 @@ async function moveStore(clusterId: string, ip: string): Promise<void> {
   if (!isConfigured(store))
     throw new PhotonError('unsupported', 'this machine does not run the embedded store', {
       next: 'Name the first machine with --ip. With etcd, replace the member: docs/control-plane.md',
+    });
+  if (((await readOwnPlace())?.address ?? ip) !== ip)
+    throw new PhotonError('invalid_argument', `${ip} is not the address of this machine in the WireGuard mesh`, {
+      next: 'Omit --ip. If the address outside the mesh has changed: docs/sites.md#change-an-address',
     });
   if (!(await isOwnAddress(ip))) throw new PhotonError('invalid_argument', `${ip} is no address of this machine`);
   const tls = join(installPaths.store, storeFilesDir);
@@ -97,7 +112,9 @@ export async function pointSettings(clusterId: string, ip: string, isFirst: bool
     const pointed = flags.replace(/(--listen-client-urls?[ =])https:\/\/[^\s,"']+/, `$1${clientUrl(ip)}`);
     await diskFiles.write(unitPrograms[store].settings, pointed, 0o644);
   }
-  await changeSettings(unitPrograms[controller].settings, clusterId, { cluster, ...(isFirst && { api: { listen: api } }) });
+  const place = await readOwnPlace();
+  const own = place ? apiInMesh(place) : { listen: api };
+  await changeSettings(unitPrograms[controller].settings, clusterId, { cluster, ...(isFirst && { api: own }) });
   await changeSettings(installPaths.config, clusterId, { cluster });
   if (!isConfigured(agent)) return;
   await changeSettings(defaultConfigFile, clusterId, { cluster, controller: { api: [`https://${api}`] } });

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
-import { etcdPaths, installPaths, linkedPrograms, unitProgramNames, unitPrograms, unitUsers } from '#model/installation.ts';
+import { etcdPaths, installPaths, linkedPrograms, unitProgramNames, unitPrograms, unitUsers, wireguardUnit } from '#model/installation.ts';
 import { defaultConfigFile } from '#model/node-files.ts';
 import { isPurged } from '#plan/install/files.ts';
 import { ufwComment } from '#plan/install/machine.ts';
@@ -39,6 +39,7 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
       throw new PhotonError('process_failed', asPhotonError(thrown).message, { next: 'Fix that, then run the command again' });
     });
   }
+  await removeUnit(wireguardUnit);
   const rules = ((await outputOf('ufw', 'show', 'added')) ?? '').matchAll(new RegExp(`^ufw (.+) comment '${ufwComment}'$`, 'gm'));
   for (const [, rule = ''] of rules) await runProgram('ufw', ['delete', ...rule.split(' ')]);
   if (purge) await deleteData(data);

@@ -34,6 +34,7 @@ interface Target extends RemoteMachine {
   release: Release;
   nodeId: string;
   isNew: boolean;
+  isInMesh: boolean;
 }
 
 const tokenMs = 15 * 60_000;
@@ -76,14 +77,16 @@ async function examine(
   { others, releases, ...options }: AddOptions & { releases: Release[]; others: readonly Target[] },
 ): Promise<Target> {
   const output = await shell.run(describeScript);
+  const meta = await readMeta(context);
+  const isInMesh = meta.network === 'wireguard';
   try {
-    const machine = readRemote(output, { isIngress: isIngress(options), nowMs: context.clock.now() });
+    const machine = readRemote(output, { isIngress: isIngress(options), isInMesh, nowMs: context.clock.now() });
     const release = releases.find(({ arch }) => arch === machine.arch);
     if (!release)
       throw new PhotonError('invalid_argument', `this machine has no release for ${machine.arch}`, {
         next: `Name a package: --release photoncloud_VERSION_${machine.arch}.tar.gz`,
       });
-    checkFit(release, (await readMeta(context)).format ?? 1);
+    checkFit(release, meta.format ?? 1);
     const nodes = (await readNodes(context)).map(async (one) => ({
       ...one,
       wasAddedThere: (await rememberedDestination({ ...context, env: options.env }, one)) === shell.name,
@@ -94,7 +97,7 @@ async function examine(
       throw new PhotonError('invalid_argument', `${other.shell.name} has the same host name`, {
         next: 'Add one machine at a time, with --node ID',
       });
-    return { ...machine, ...node, shell, release };
+    return { ...machine, ...node, isInMesh, shell, release };
   } catch (thrown) {
     const { code, message, next = '' } = asPhotonError(thrown);
     throw new PhotonError(code, message, { where: shell.name, next });
@@ -143,7 +146,8 @@ async function add(context: DirectContext, target: Target, options: AddOptions, 
   }
   say(`copying PhotonCloud ${release.version} to ${system}, ${arch}`);
   const dir = await copyRelease(shell, release);
-  const prepared = await shell.run(`${dir}/photoncloud-ctl machine prepare${isIngress(options) ? ' --ingress' : ''}`);
+  const flags = `${isIngress(options) ? ' --ingress' : ''}${target.isInMesh ? ' --wireguard' : ''}`;
+  const prepared = await shell.run(`${dir}/photoncloud-ctl machine prepare${flags}`);
   const { changes, troubles } = JSON.parse(prepared.trim().split('\n').at(-1) ?? '') as { changes: string[]; troubles: Trouble[] };
   for (const change of changes) say(change);
   for (const { advice, message, result } of troubles) say(`${result.toUpperCase()} ${message}; ${advice}`);

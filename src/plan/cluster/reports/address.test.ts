@@ -50,6 +50,12 @@ test('a node moves to no special address and to none of others, in any spelling,
   assert.deepEqual(state(begin(), move(`::ffff:${free}`), free), [free, undefined]);
 });
 
+test('a node in a WireGuard mesh keeps its address, even if it answers at another', () => {
+  const cluster = begin();
+  cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), network: 'wireguard' });
+  assert.deepEqual(state(cluster, move(free), free), [own, 'assigned']);
+});
+
 test('a node moves only after a connection to that address and port has shown it there', () => {
   const cluster = begin();
   assert.deepEqual(state(cluster, move(free)), [own, undefined]);

@@ -59,6 +59,7 @@ export function checkAddress(tables: ClusterTables, node: Node, report: NodeRepo
 
 /** `caller`: the address from which the machine has joined. */
 function refusalOf(tables: ClusterTables, facts: AddressFacts, address: string, caller: string | undefined): AddressRefusal | undefined {
+  if (tables.meta?.record.network === 'wireguard') return 'assigned';
   if (addressKindOf(address) !== 'unicast') return 'not_unicast';
   if (isInServiceRange(serviceRangeOf(tables.meta?.record), address)) return 'service_range';
   const verified = [...tables.nodes.values()].filter(({ record }) => record.joined_from === undefined);

@@ -6,12 +6,29 @@ import type { OrderStatus } from '#model/orders.ts';
 import { observedPart } from '#plan/shared/observed-instance.ts';
 
 /** As JSON. */
-const mostBytes = { capacity: 256, names: 18_432, policy: 16_384, pools: 4096, marked: 16_384, conditions: 16_384, details: 8192, order: 16_384 };
+const mostBytes = {
+  capacity: 256,
+  names: 18_432,
+  policy: 16_384,
+  pools: 4096,
+  marked: 16_384,
+  conditions: 16_384,
+  details: 8192,
+  order: 16_384,
+};
 
 const sizeOf = (value: unknown): number => Buffer.byteLength(JSON.stringify(value));
 
 /** Keeps the smallest conditions. A policy that is left out still holds, as the agent enforces it. */
-export function boundedNodeReport({ capacity, conditions, local_names: names, marked_volumes: marked, policy, pools, ...rest }: NodeReport): NodeReport {
+export function boundedNodeReport({
+  capacity,
+  conditions,
+  local_names: names,
+  marked_volumes: marked,
+  policy,
+  pools,
+  ...rest
+}: NodeReport): NodeReport {
   let left = mostBytes.conditions;
   const bySize = (conditions ?? []).map((condition) => ({ condition, bytes: sizeOf(condition) })).sort((a, b) => a.bytes - b.bytes);
   const kept = new Set(bySize.flatMap(({ condition, bytes }) => ((left -= bytes) >= 0 ? [condition] : [])));

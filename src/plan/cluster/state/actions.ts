@@ -12,6 +12,7 @@ export const clusterActionKinds = {
   cluster_uid: 'give the cluster its uid',
   ca_step: 'continue the rotation of the CA',
   node_update: 'update a node: state, intent, conditions',
+  peer_delete: 'remove a deleted node from the WireGuard mesh',
   instances_lost: 'mark an instance of a lost node as unhealthy',
   grant_pin: 'record the image of a grant',
   revision_record: 'record the run spec of a revision',

@@ -17,6 +17,8 @@ export interface ClusterTables {
   readonly clusterId: string;
   meta: Entry<t.ClusterMeta> | undefined;
   readonly nodes: Map<string, Entry<t.Node>>;
+  /** By address. */
+  readonly peers: Map<string, Entry<t.Peer>>;
   readonly liveness: Map<string, Entry<t.Liveness>>;
   readonly services: Map<string, Entry<t.Service>>;
   readonly grants: Map<string, Entry<t.Grant>>;
@@ -184,6 +186,7 @@ export function emptyTables(clusterId: string): ClusterTables {
     clusterId,
     meta: undefined,
     nodes: new Map(),
+    peers: new Map(),
     liveness: new Map(),
     services: new Map(),
     grants: new Map(),
@@ -347,6 +350,9 @@ function putOther(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): vo
     case 'revoked-certificate':
       tables.revoked.set(parsed.entry.record.fingerprint_sha256, parsed.entry);
       return;
+    case 'peer':
+      tables.peers.set(parsed.entry.record.address, parsed.entry);
+      return;
     case 'rebalance':
       tables.rebalance = parsed.entry;
       return;
@@ -444,6 +450,7 @@ export function removeKey(tables: ClusterTables, key: string): void {
   else if (kind === 'revoked-certificate') tables.revoked.delete(ids['fingerprint_sha256'] ?? '');
   else if (kind === 'master-keys') tables.masterKeys = undefined;
   else if (kind === 'ca') tables.authorities = undefined;
+  else if (kind === 'peer') tables.peers.delete(ids['address'] ?? '');
   else if (kind === 'rebalance') tables.rebalance = undefined;
   else if (kind === 'controller') tables.controllers.delete(ids['controller_id'] ?? '');
   else if (kind === 'move') tables.moves.delete(key);

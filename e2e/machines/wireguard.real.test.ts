@@ -1,0 +1,220 @@
+// docs/sites.md on booted machines: node-1 and node-2 at one site, node-3 behind the NAT of another, and a person's device.
+import assert from 'node:assert/strict';
+import { after, afterEach, before, test } from 'node:test';
+import { setTimings } from '#e2e/harness/cluster.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import { inNet } from '#e2e/hosts/net.ts';
+import { serviceOf } from '#e2e/scenarios/support.ts';
+import type { Node, Peer } from '#model/generated.ts';
+import { type InstalledCluster, installCluster, joinCommand } from './cluster.ts';
+import { busyboxImage } from './images.ts';
+import { type Machine, onAll } from './machine.ts';
+import { containerOf, directoryOf, holderOf, mustCtl } from './moving.ts';
+import { trustSsh } from './packages.ts';
+
+let cluster: InstalledCluster;
+let first: Machine;
+let near: Machine;
+let far: Machine;
+let laptop: Machine;
+let router: { ip: string; run: (script: string) => Promise<string> };
+
+const ctl = (...args: string[]): Promise<string> => mustCtl(cluster, ...args);
+const list = async <T>(kind: string, machine = first): Promise<T[]> =>
+  JSON.parse(await machine.must(`photoncloud-ctl get ${kind} -o json`));
+const on = (machine: Machine) => ({ placement: { constraints: [`name==${machine.name}`] } });
+const fetchFrom = async (machine: Machine, args: string): Promise<string> => (await machine.run(`curl -sk -m 3 ${args}`)).stdout;
+const connects = async (machine: Machine, host: string, port: number): Promise<boolean> =>
+  (await machine.run(`timeout 3 bash -c '</dev/tcp/${host}/${port}'`)).code === 0;
+const allowedOn = (machine: Machine): Promise<string> => machine.must('wg show photoncloud0 allowed-ips');
+
+/** `web` on node-3 calls `back` on node-2. */
+async function call(): Promise<string> {
+  return far.must(`docker exec ${await containerOf(far, 'web')} wget -q -T 5 -O - http://back:8080/healthz`);
+}
+
+/** Moves a machine into a network of its own, from which it can only dial out. At first, the router lets it reach only node-1. */
+async function putBehindNat(machine: Machine): Promise<void> {
+  const host = await cluster.net.addHost('router', 2);
+  router = { ip: host.ip, run: (script) => inNet(host.netns, 'sh', '-ec', script) };
+  await router.run(`ip address add 192.168.77.1/24 dev eth0; cd /proc/sys/net/ipv4
+    echo 1 >ip_forward; echo 0 >conf/all/send_redirects; echo 0 >conf/eth0/send_redirects
+    nft 'table ip router {
+      set reached { type ipv4_addr; elements = { ${first.ip} }; }
+      chain out { type nat hook postrouting priority srcnat; ip saddr 192.168.77.0/24 masquerade random; }
+      chain through { type filter hook forward priority 0; policy drop; ct state established,related accept; ip saddr 192.168.77.0/24 ip daddr @reached accept; }
+    }'`);
+  const script = 'ip -4 address flush dev eth0; ip address add 192.168.77.3/24 dev eth0; ip route add default via 192.168.77.1';
+  await machine.write(
+    '/etc/systemd/system/site.service',
+    `[Unit]\nWants=network.target\nBefore=network.target\n[Service]\nType=oneshot\nExecStart=sh -c '${script}'\n[Install]\nWantedBy=multi-user.target\n`,
+  );
+  await machine.must('systemctl enable --now site');
+}
+
+before(async () => {
+  cluster = await installCluster({
+    name: 'wireguard',
+    flags: '--network wireguard',
+    machines: [{ labels: 'site=a' }, { joins: false }, { joins: false }, { name: 'laptop', joins: false }],
+  });
+  [first, near, far, laptop] = [cluster.first, cluster.machine(2), cluster.machine(3), cluster.machine(4)];
+  await putBehindNat(far);
+  await trustSsh(first, [near]);
+  await ctl('node', 'add', `root@${near.ip}`, '--labels=site=a,name=node-2');
+  await far.must(await joinCommand(cluster.admin, '--labels=site=b,name=node-3', '--roles=ingress'));
+});
+afterEach(async (t) => {
+  await cluster?.explainFailure(t);
+  if ('passed' in t && t.passed) return;
+  for (const machine of cluster?.machines ?? [])
+    console.error(machine.name, await machine.run('wg; ip -brief address; nft list table inet photoncloud-wireguard').catch(String));
+});
+after(() => cluster?.stop());
+
+test('the controller assigns the addresses, and the store listens only in the mesh', async () => {
+  const nodes = await waitFor('three active nodes', async () => {
+    const all = await list<Node>('node');
+    return all.filter(({ state }) => state === 'active').length === 3 && all;
+  });
+  assert.deepEqual(
+    nodes.map(({ ip }) => ip),
+    ['10.212.0.1', '10.212.0.2', '10.212.0.3'],
+  );
+  assert.deepEqual(
+    (await list<Peer>('peer')).map(({ endpoint }) => endpoint),
+    [first.ip, near.ip, '192.168.77.3'],
+  );
+  assert.match(await first.must('wg show photoncloud0 endpoints'), new RegExp(`\t${router.ip}:`));
+  assert.deepEqual(await Promise.all([connects(near, first.ip, 2379), connects(near, '10.212.0.1', 2379)]), [false, true]);
+  assert.match(await ctl('why', 'node/node-3'), /at 10\.212\.0\.3 in the WireGuard mesh/);
+  assert.match(await first.must('photoncloud-ctl install --dry-run'), /^no changes are needed/);
+});
+
+test('a call, logs and a volume cross the sites, between two nodes that reach only the first', async () => {
+  const run = { image: busyboxImage, command: ['sh', '-c', 'echo behind NAT; trap exit TERM; httpd -f -p 8080 -h /www & wait'] };
+  await cluster.admin.apply(
+    [
+      serviceOf('back', on(near), { image: busyboxImage }),
+      serviceOf('web', { ...on(far), routes: [{ host: 'web.example' }] }, run),
+      { kind: 'MTLSPolicy', policy_id: 'web-back', environment: 'prod', source_service: 'web', target_service: 'back', access: 'allow' },
+      { ...holderOf('files'), placement: { constraints: ['name in (node-2, node-3)'] } },
+    ],
+    '--wait',
+  );
+  assert.equal(await waitFor('a call', call), 'ok\n');
+  assert.doesNotMatch(await allowedOn(far), /10\.212\.0\.2/);
+  assert.match(await ctl('logs', 'web'), /behind NAT/);
+
+  const [from, to] = (await containerOf(far, 'files')) ? [far, near] : [near, far];
+  const sum = `cd ${directoryOf('files')}; sha256sum data`;
+  const written = await from.must(`head -c 8M /dev/urandom >${directoryOf('files')}/data; ${sum}`);
+  await ctl('volume', 'move', 'files', '--to', to.name);
+  assert.equal(await to.must(sum), written);
+});
+
+test('two nodes take the direct path once one can dial the other, and a node cannot send as another', async () => {
+  await router.run(`nft add element ip router reached '{ ${near.ip} }'`);
+  await waitFor('the direct path', async () => /10\.212\.0\.2/.test(await allowedOn(far)) && /10\.212\.0\.3/.test(await allowedOn(near)));
+  assert.equal(await waitFor('a call', call), 'ok\n');
+
+  await first.must(`nft 'table ip count { chain in { type filter hook prerouting priority raw;
+    ip saddr 10.212.0.2 icmp type echo-request counter; ip saddr 10.212.0.3 icmp type echo-request counter; }; }'`);
+  await near.must(`ip address add 10.212.0.3/32 dev lo; ping -c 1 -W 1 -I 10.212.0.3 10.212.0.1 || true
+    ip address delete 10.212.0.3/32 dev lo; ping -c 1 10.212.0.1`);
+  assert.deepEqual((await first.must('nft list table ip count')).match(/packets \d+/g), ['packets 1', 'packets 0']);
+});
+
+test('a device with wg-quick reaches the routes behind NAT and the dashboard, and nothing else, until it is deleted', async () => {
+  await laptop.write('/etc/wireguard/home.conf', await ctl('peer', 'add', 'laptop'), 0o600);
+  await laptop.must('wg-quick up home >/tmp/up 2>&1 || { cat /tmp/up; false; }');
+  const route = (): Promise<string> => fetchFrom(laptop, '-H "Host: web.example" http://10.212.0.3/healthz');
+  await waitFor('the route', async () => (await route()) === 'ok\n');
+  assert.match(await fetchFrom(laptop, 'https://10.212.0.1:8443/'), /<title>PhotonCloud/);
+
+  const closed = [
+    ['10.212.0.1', 22],
+    ['10.212.0.1', 2379],
+    ['10.212.0.2', 9102],
+    ['10.212.0.3', 22],
+  ] as const;
+  const reached = (from: Machine): Promise<boolean[]> => Promise.all(closed.map(([host, port]) => connects(from, host, port)));
+  assert.deepEqual(await reached(near), [true, true, true, true]);
+  assert.deepEqual(await reached(laptop), [false, false, false, false]);
+  assert.deepEqual(await Promise.all([connects(near, laptop.ip, 22), connects(near, '10.212.0.4', 22)]), [true, false]);
+  await far.must('nft delete table inet photoncloud-wireguard');
+  await waitFor('the rules', () => far.must('nft list table inet photoncloud-wireguard'));
+
+  await ctl('peer', 'delete', 'laptop');
+  await waitFor('the end of its access', async () => !(await allowedOn(first)).includes('10.212.0.4'));
+  assert.equal(await route(), '');
+  await laptop.must('wg-quick down home');
+});
+
+test('the mesh stays while the agent is stopped, and returns after a crash and after reboots without the store', async () => {
+  const link = (): Promise<string> => far.must('cat /sys/class/net/photoncloud0/ifindex');
+  const index = await link();
+  await far.must('systemctl stop photoncloud-agent');
+  assert.equal(await call(), 'ok\n');
+  await far.must('systemctl start photoncloud-agent');
+  assert.equal(await link(), index);
+  await far.must('ip link delete photoncloud0');
+  await waitFor('a new interface', () => connects(far, '10.212.0.2', 22));
+
+  await first.cutPower();
+  // node-2 cannot dial the recorded endpoint of node-3, and node-3 does not know that its session has ended.
+  await near.cutPower();
+  await near.boot();
+  await waitFor('node-2 to reach node-3', () => connects(near, '10.212.0.3', 22));
+  await far.cutPower();
+  await far.boot();
+  await waitFor('node-3 to reach node-2', () => connects(far, '10.212.0.2', 22));
+
+  await first.boot();
+  assert.equal(await first.must('systemctl show --value --property=NRestarts photoncloud-chainfire'), '0\n');
+  assert.equal(await waitFor('a call', call), 'ok\n');
+  await waitFor('the logs', async () => /behind NAT/.test(await ctl('logs', 'web')));
+});
+
+test('a deleted node leaves the mesh, and uninstall removes its interface', async () => {
+  await ctl('node', 'delete', far.name, '--force');
+  await waitFor('the others to drop it', async () => !`${await allowedOn(first)}${await allowedOn(near)}`.includes('10.212.0.3'));
+  await far.must('photoncloud-ctl uninstall --purge --yes');
+  assert.doesNotMatch(await far.must('ip link; nft list tables; ps -e; ls /etc/systemd/system'), /photoncloud|wireguard/);
+});
+
+test('a new machine restores the backup, and takes the place of the lost one in the mesh', async () => {
+  await setTimings(cluster.admin.ctl, { lease_s: 15 });
+  const key = /AGE-SECRET-KEY-1\w+/.exec(await ctl('cluster', 'recovery-key'))?.[0] ?? '';
+  await ctl('cluster', 'backup', '/tmp/backup.age');
+  await laptop.must('base64 -d >/tmp/backup.age', { input: await first.must('base64 /tmp/backup.age') });
+  await first.cutPower();
+  await trustSsh(laptop, [near]);
+  await laptop.must('photoncloud-ctl install --restore /tmp/backup.age --no-ingress', { input: key });
+  await laptop.must('photoncloud-ctl cluster reconnect');
+  assert.deepEqual(
+    (await list<Peer>('peer', laptop)).map(({ address, endpoint }) => `${address} ${endpoint}`),
+    [`10.212.0.1 ${laptop.ip}`, `10.212.0.2 ${near.ip}`],
+  );
+  await waitFor('node-2 to follow the new store', async () => (await near.run('curl -sf 127.0.0.1:9101/readyz')).code === 0);
+});
+
+test('a cluster uses an existing network by the name of its interface', async () => {
+  await onAll([near, laptop], (machine) => machine.must('photoncloud-ctl uninstall --purge --yes'));
+  // As Tailscale configures its interface: one address of 100.64.0.0/10, an MTU of 1280, and routes in table 52.
+  const [ofNear, ofFar] = await Promise.all([near, far].map((machine) => machine.must('umask 077; wg genkey | tee /root/key | wg pubkey')));
+  const connect = (machine: Machine, own: string, other: string, peer: string): Promise<string> =>
+    machine.must(`wireguard-go tailscale0 >/dev/null 2>&1
+      wg set tailscale0 private-key /root/key listen-port 41641 peer ${peer} allowed-ips ${other}/32 persistent-keepalive 25
+      ip address add ${own}/32 dev tailscale0; ip link set tailscale0 mtu 1280 up
+      ip route add ${other} dev tailscale0 table 52; ip rule add lookup 52 priority 5270`);
+  await connect(near, '100.64.0.1', '100.64.0.2', `${ofFar?.trim()}`);
+  await connect(far, '100.64.0.2', '100.64.0.1', `${ofNear?.trim()} endpoint ${near.ip}:41641`);
+  await near.must('photoncloud-ctl install --interface tailscale0 --no-ingress');
+  await far.must(await near.must('photoncloud-ctl node token create'));
+  await waitFor('both nodes', async () => {
+    const nodes = (await list<Node>('node', near)).map(({ ip, joined_from: from, state }) => [ip, state, from ?? 'verified'].join(' '));
+    return nodes.join() === '100.64.0.1 active verified,100.64.0.2 active verified';
+  });
+  await near.must('photoncloud-ctl doctor network');
+});

@@ -1,0 +1,55 @@
+// The place of this machine in the WireGuard mesh of its cluster.
+import { existsSync } from 'node:fs';
+import { installPaths, wireguardUnit } from '#model/installation.ts';
+import { type AgentPaths, defaultConfigFile, defaultDataDir, pathsOf } from '#model/node-files.ts';
+import type { MeshPlace } from '#plan/install/wireguard.ts';
+import { firstState } from '#plan/wireguard/interface.ts';
+import { readTable } from '#platform/config.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { startUnit } from '#platform/system/release.ts';
+import { ensureOwnKey, readWireguardState, writeWireguardState } from '#platform/system/wireguard.ts';
+import type { Peer } from '#model/generated.ts';
+import { byAddress } from '#plan/wireguard/addresses.ts';
+import { systemctl } from '#platform/system/systemd.ts';
+import { runProgram } from '#platform/system/exec.ts';
+
+async function ownPaths(): Promise<AgentPaths> {
+  const { data_dir: dataDir } = existsSync(defaultConfigFile) ? await readTable(defaultConfigFile) : {};
+  return pathsOf(typeof dataDir === 'string' ? dataDir : defaultDataDir);
+}
+
+/** Undefined if this machine is in no mesh. Throws `invalid_config`. */
+export async function readOwnPlace(): Promise<MeshPlace | undefined> {
+  const state = await readWireguardState(diskFiles, await ownPaths());
+  const endpoint = state?.peers.find(({ address }) => address === state.address)?.endpoint;
+  return state && { range: state.range, address: state.address, endpoint: endpoint ?? state.address };
+}
+
+/** Brings the interface up. The first machine needs it before it can join, as the store listens there. */
+export async function startWireguard({ address, endpoint, range }: MeshPlace): Promise<void> {
+  const [paths, own] = [await ownPaths(), await readOwnPlace()];
+  if (own?.range !== range || own.address !== address || own.endpoint !== endpoint) {
+    const peer = { address, type: 'node', name: 'first', public_key: await ensureOwnKey(diskFiles, paths), endpoint } as const;
+    await writeWireguardState(diskFiles, paths, firstState(range, address, [peer], [address]));
+  }
+  await startUnit(wireguardUnit, 'restart');
+}
+
+export async function knowsPeer({ public_key: key }: Peer): Promise<boolean> {
+  return (await readWireguardState(diskFiles, await ownPaths()))?.peers.some((peer) => peer.public_key === key) === true;
+}
+
+/** Lets this node reach a restored store, whose key it can learn from no store. Stops the agent, which would overwrite that. */
+export async function dialFirst(first: Peer): Promise<void> {
+  const paths = await ownPaths();
+  await systemctl('stop', 'photoncloud-agent');
+  try {
+    const state = await readWireguardState(diskFiles, paths);
+    if (!state || state.address === first.address) return;
+    const peers = [first, ...state.peers.filter(({ address }) => address !== first.address)].sort(byAddress);
+    await writeWireguardState(diskFiles, paths, { ...state, peers, relays: [first.address] });
+    await runProgram(`${installPaths.current}/photoncloud-agent`, ['wireguard']);
+  } finally {
+    await systemctl('start', 'photoncloud-agent');
+  }
+}

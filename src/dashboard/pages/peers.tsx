@@ -1,0 +1,43 @@
+// The nodes and devices of the WireGuard mesh. A cluster without one shows nothing.
+import { useRecords } from '#dashboard/api/queries.ts';
+import type { RecordOf } from '#dashboard/api/types.ts';
+import { Action } from '#dashboard/ui/action.tsx';
+import { Section } from '#dashboard/ui/layout.tsx';
+import { Table } from '#dashboard/ui/table.tsx';
+import { Command, ctl } from '#dashboard/ui/text.tsx';
+
+export function Peers() {
+  const { data: peers = [] } = useRecords('peer');
+  if (peers.length === 0) return null;
+  return (
+    <Section title="WireGuard mesh" note={peers.length}>
+      <Table
+        label="peers"
+        rows={peers}
+        keyOf={({ address }) => address}
+        textOf={({ address, endpoint, name, type }) => [name, type, address, endpoint].join(' ')}
+        columns={[
+          { title: 'Peer', cell: ({ name }) => name },
+          { title: 'Type', cell: ({ type }) => type },
+          { title: 'Address', cell: ({ address }) => address },
+          { title: 'Endpoint', kind: 'detail', cell: ({ endpoint, via }) => <span className="muted">{endpoint ?? `dials ${via}`}</span> },
+          { title: 'Actions', cell: (peer) => peer.type === 'device' && <DeleteDevice peer={peer} /> },
+        ]}
+      />
+      <Command text={ctl('peer', 'add', 'laptop')} />
+    </Section>
+  );
+}
+
+function DeleteDevice({ peer: { address, name } }: { peer: RecordOf<'peer'> }) {
+  return (
+    <Action
+      label="Delete"
+      title={`Delete the device ${name}`}
+      operation="deleteDevice"
+      input={{ name }}
+      changes={[{ subject: `peer/${address}`, action: 'delete', differences: [], notes: ['the device no longer reaches the cluster'] }]}
+      command={ctl('peer', 'delete', name)}
+    />
+  );
+}

@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict';
+import { keyOf } from '#model/keys.ts';
+import { putAs } from '#ops/testing/context.ts';
+import type { Tour } from '#ops/testing/tour.ts';
+
+export const tour: Tour = async (ops, context) => {
+  const key = (letter: string): string => `${letter.repeat(42)}A=`;
+  const laptop = { name: 'laptop', publicKey: key('b') };
+  const meta = { cluster_id: 'demo', environment: 'dev', created_at: '2026-12-01T00:00:00Z' };
+  await putAs(context, keyOf('demo', 'cluster'), meta);
+  await assert.rejects(ops.addDevice(context, laptop), { code: 'unsupported' });
+
+  await putAs(context, keyOf('demo', 'cluster'), { ...meta, network: 'wireguard' });
+  const node = { address: '10.212.0.1', type: 'node', name: 'one', public_key: key('a'), endpoint: '203.0.113.7' };
+  await putAs(context, keyOf('demo', 'peer', node.address), node);
+  const api = ['https://10.212.0.1:8443', 'https://203.0.113.7:8443'];
+  await putAs(context, keyOf('demo', 'controller', 'c'), { controller_id: 'c', api, ca_ids: [], version: '1' });
+  for (const wrong of [{ publicKey: node.public_key }, { publicKey: 'short' }, { name: 'My laptop' }])
+    await assert.rejects(ops.addDevice(context, { ...laptop, ...wrong }), { code: 'invalid_argument' });
+  const { address, dashboards, via } = await ops.addDevice(context, laptop);
+  assert.deepEqual([address, dashboards, via.endpoint], ['10.212.0.2', [api[0]], '203.0.113.7:51830']);
+  await assert.rejects(ops.addDevice(context, { ...laptop, publicKey: key('c') }), { code: 'already_exists' });
+
+  await assert.rejects(ops.deleteDevice(context, { name: 'one' }), { code: 'not_found' });
+  await ops.deleteDevice(context, { name: 'laptop' });
+  assert.equal((await context.store.get(keyOf('demo', 'peer', address))).kv, undefined);
+};

@@ -1,0 +1,42 @@
+// Decides whether a machine can be part of a WireGuard mesh.
+import { installPorts } from '#model/installation.ts';
+import { wireguardPort } from '#model/wireguard.ts';
+import type { Trouble } from '#plan/doctor/finding.ts';
+import { type Subnet, subnetText } from '#plan/shared/subnet.ts';
+import { failure } from './machine.ts';
+import { networkIn } from './ranges.ts';
+
+export interface WireguardFacts {
+  /** A package that the machine lacks. */
+  missing: string | undefined;
+  /** From an earlier attempt, or an earlier membership. */
+  hasInterface: boolean;
+  isPortInUse: boolean;
+}
+
+/** Where a machine is in the mesh, and outside it. */
+export interface MeshPlace {
+  range: string;
+  address: string;
+  endpoint: string;
+}
+
+export function wireguardTroubles(facts: WireguardFacts, networks: readonly Subnet[], range: string): Trouble[] {
+  const { hasInterface, isPortInUse, missing } = facts;
+  const used = hasInterface ? undefined : networkIn(range, networks);
+  const troubles = [
+    missing !== undefined && failure(`${missing} is not installed, and the WireGuard mesh needs it`, `install the package ${missing}`),
+    isPortInUse && !hasInterface && failure(`UDP port ${wireguardPort} is in use, and the WireGuard mesh needs it`, 'free that port'),
+    used !== undefined &&
+      failure(
+        `the WireGuard range ${range} overlaps the network ${subnetText(used)} of this machine`,
+        'change that network, or install the cluster with another --wireguard-range',
+      ),
+  ];
+  return troubles.filter((trouble) => trouble !== false);
+}
+
+/** For `[api]` of a controller in the mesh: machines join from outside. Agents ask the first name. */
+export function apiInMesh({ address, endpoint }: MeshPlace): { listen: string; names: string[] } {
+  return { listen: `:${installPorts.controller}`, names: [address, endpoint] };
+}

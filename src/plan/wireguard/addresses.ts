@@ -1,0 +1,54 @@
+// Decides which address a node or a device gets in the WireGuard mesh. Pure.
+// Guarantees: no peer chooses its address, and none gets the address or the key of another. An unreadable record keeps its address.
+import { addressOfNumber, numberOfAddress } from '#model/address.ts';
+import type { Entry, ParsedEntry } from '#model/entry.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { Peer } from '#model/generated.ts';
+import { parseServiceRange } from '#model/service-range.ts';
+
+/** The records of all peers. */
+export interface Peers {
+  valid: Entry<Peer>[];
+  /** Addresses with an unreadable record. */
+  unreadable: string[];
+}
+
+/** Ignores records of other kinds. The valid ones are in the order of their addresses. */
+export function peersIn(all: readonly (ParsedEntry | undefined)[]): Peers {
+  return {
+    valid: all.flatMap((one) => (one?.ok && one.kind === 'peer' ? [one.entry] : [])).sort((a, b) => byAddress(a.record, b.record)),
+    unreadable: all.flatMap((one) => (one?.ok === false && one.invalid.kind === 'peer' ? [one.invalid.ids['address'] ?? ''] : [])),
+  };
+}
+
+export const byAddress = (a: Pick<Peer, 'address'>, b: Pick<Peer, 'address'>): number =>
+  numberOfAddress(a.address) - numberOfAddress(b.address);
+
+/** That of the first machine. */
+export function firstAddressOf(range: string): string {
+  return addressOfNumber((parseServiceRange(range)?.first ?? 0) + 1);
+}
+
+/**
+ * The record of a peer, and the revision that it replaces. A name keeps its address; a new one gets the lowest free one.
+ * Throws `invalid_argument` if another peer has the key, or the range is full.
+ */
+export function assignAddress(range: string, { unreadable, valid }: Peers, peer: Omit<Peer, 'address'>): { record: Peer; expect: number } {
+  const own = valid.find(({ record }) => record.type === peer.type && record.name === peer.name);
+  // WireGuard knows a peer only by its key, and would give it the packets of both.
+  if (valid.some((one) => one !== own && one.record.public_key === peer.public_key))
+    throw new PhotonError('invalid_argument', 'another peer has this WireGuard key', { next: 'Create a new key' });
+  if (own) return { record: { address: own.record.address, ...peer }, expect: own.modRevision };
+  const taken = new Set([...unreadable, ...valid.map(({ record }) => record.address)].map(numberOfAddress));
+  const { first = 0, size = 0 } = parseServiceRange(range) ?? {};
+  for (let number = first + 1; number < first + size - 1; number++)
+    if (!taken.has(number)) return { record: { address: addressOfNumber(number), ...peer }, expect: 0 };
+  throw new PhotonError('invalid_argument', `the WireGuard range ${range} has no free address`, {
+    next: 'Delete a node or a device that is gone: photoncloud-ctl peer list',
+  });
+}
+
+/** The hosts of URLs, without brackets. */
+export function hostsOf(urls: readonly string[]): string[] {
+  return urls.flatMap((url) => URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? []);
+}

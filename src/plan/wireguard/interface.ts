@@ -1,0 +1,123 @@
+// Decides which peers a node's WireGuard interface has, and on which path each is reached. Pure.
+// Guarantees: a node accepts from a peer only its own address and those of its devices. Only a member of the store may send for others.
+import type { Peer } from '#model/generated.ts';
+import { endpointAt, isInRange, keepaliveS } from '#model/wireguard.ts';
+import { byAddress } from './addresses.ts';
+
+/** What a node keeps of the mesh, so that it needs no store to restore it. */
+export interface WireguardState {
+  range: string;
+  /** Of this node. */
+  address: string;
+  /** With this node, in the order of their addresses. */
+  peers: Peer[];
+  /** Addresses of the store's members, which pass on packets between nodes that cannot reach each other. */
+  relays: string[];
+  /** Public key → `HOST:PORT` of its last handshake. After a boot, only this leads to a peer behind NAT. */
+  seen: Record<string, string>;
+  /** Ports of this node that devices reach. */
+  open: { tcp: number[]; udp: number[] };
+}
+
+/** A peer as `wg show` lists it. */
+export interface ObservedPeer {
+  endpoint: string | undefined;
+  /** CIDRs. */
+  allowed: readonly string[];
+  /** Wall clock; 0 before the first one. */
+  handshakeMs: number;
+}
+
+/** By public key. */
+export type ObservedPeers = ReadonlyMap<string, ObservedPeer>;
+
+/** The keepalives cause a handshake at least every 205 s. */
+const connectedForMs = 240_000;
+
+export const isConnected = (peer: ObservedPeer | undefined, nowMs: number): boolean =>
+  peer !== undefined && peer.handshakeMs > 0 && nowMs - peer.handshakeMs < connectedForMs;
+
+/** The state of a node that has only joined. */
+export function firstState(range: string, address: string, peers: Peer[], relays: string[]): WireguardState {
+  return { range, address, peers, relays, seen: {}, open: { tcp: [], udp: [] } };
+}
+
+/** The other peers. A record that was written by hand may be outside the range, or repeat a key: the lower address keeps that. */
+export function othersOf({ address, peers, range }: WireguardState): Peer[] {
+  const keys = new Set(peers.flatMap((peer) => (peer.address === address ? [peer.public_key] : [])));
+  return peers.filter((peer) => isInRange(range, peer.address) && !keys.has(peer.public_key) && keys.add(peer.public_key));
+}
+
+/** Whether this node passes on packets of others. */
+export function isForwarding({ address, peers, relays }: WireguardState): boolean {
+  return relays.includes(address) || peers.some(({ via }) => via === address);
+}
+
+/** The first connected member. A member uses only those before it, so that no packet circles. */
+function relayOf(state: WireguardState, observed: ObservedPeers, nowMs: number): Peer | undefined {
+  const members = state.peers.filter(({ address, type }) => type === 'node' && state.relays.includes(address));
+  const own = members.findIndex(({ address }) => address === state.address);
+  return members.slice(0, own < 0 ? undefined : own).find(({ public_key: key }) => isConnected(observed.get(key), nowMs));
+}
+
+/**
+ * The addresses of each peer, by its key. Both ends of a path see its handshake, so they agree whether it is direct. The relay has the
+ * whole range, and so gets the packets for all others.
+ */
+export function allowedAddresses(state: WireguardState, observed: ObservedPeers, nowMs: number): Map<string, string[]> {
+  const relay = relayOf(state, observed, nowMs);
+  const others = othersOf(state);
+  const devices = Map.groupBy(
+    others.filter(({ type }) => type === 'device'),
+    ({ via }) => via,
+  );
+  const addressesOf = (peer: Peer): string[] => {
+    if (peer.address === relay?.address) return [state.range];
+    if (relay && !isConnected(observed.get(peer.public_key), nowMs)) return [];
+    return [peer, ...(devices.get(peer.address) ?? [])].map(({ address }) => `${address}/32`);
+  };
+  return new Map([
+    ...others.filter(({ type }) => type === 'node').map((peer) => [peer.public_key, addressesOf(peer)] as const),
+    ...(devices.get(state.address) ?? []).map(({ address, public_key: key }) => [key, [`${address}/32`]] as [string, string[]]),
+  ]);
+}
+
+/**
+ * The arguments of `wg set`, a list for each peer that must change. Every node dials every other one: if either direction works, WireGuard
+ * learns the other. `redial`: peers without a connection get the endpoint of their record again.
+ */
+export function planPeers(state: WireguardState, observed: ObservedPeers, nowMs: number, redial: boolean): string[][] {
+  const allowed = allowedAddresses(state, observed, nowMs);
+  const removals = [...observed.keys()].filter((key) => !allowed.has(key)).map((key) => ['peer', key, 'remove']);
+  const changes = othersOf(state).flatMap(({ endpoint: ip, public_key: key, type }) => {
+    const [addresses, found] = [allowed.get(key), observed.get(key)];
+    if (!addresses) return [];
+    const recorded = ip === undefined ? undefined : endpointAt(ip);
+    const endpoint = !found ? (state.seen[key] ?? recorded) : redial && !isConnected(found, nowMs) ? recorded : undefined;
+    const isSame = found && addresses.toSorted().join() === found.allowed.toSorted().join();
+    const args = [
+      ...(endpoint === undefined || endpoint === found?.endpoint ? [] : ['endpoint', endpoint]),
+      ...(isSame ? [] : ['allowed-ips', addresses.join()]),
+      ...(found || type === 'device' ? [] : ['persistent-keepalive', String(keepaliveS)]),
+    ];
+    return args.length === 0 ? [] : [['peer', key, ...args]];
+  });
+  return [...removals, ...changes];
+}
+
+/** The new value of `seen`. */
+export function seenEndpoints(state: WireguardState, observed: ObservedPeers, nowMs: number): WireguardState['seen'] {
+  const entries = state.peers.flatMap(({ public_key: key, type }) => {
+    const found = observed.get(key);
+    const endpoint = isConnected(found, nowMs) ? found?.endpoint : state.seen[key];
+    return type === 'node' && endpoint !== undefined ? [[key, endpoint] as const] : [];
+  });
+  return Object.fromEntries(entries);
+}
+
+/** The state with the store's peers. A list without this node is of an emptied or a foreign store, and would cut the way to the right one. */
+export function withPeers(state: WireguardState, peers: Peer[], unreadable: readonly string[], ownKey: string): WireguardState {
+  const kept = state.peers.filter(({ address }) => unreadable.includes(address));
+  const all = [...peers, ...kept].sort(byAddress);
+  return all.some(({ address, public_key: key }) => address === state.address && key === ownKey) ? { ...state, peers: all } : state;
+}

@@ -1,0 +1,72 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Entry } from '#model/entry.ts';
+import type { Peer } from '#model/generated.ts';
+import { assignAddress } from './addresses.ts';
+import { allowedAddresses, firstState, type ObservedPeer, planPeers, seenEndpoints, withPeers } from './interface.ts';
+import { openPorts } from './rules.ts';
+
+const range = '10.212.0.0/16';
+const nowMs = 1_000_000;
+const at = (number: number): string => `10.212.0.${number}`;
+const node = (number: number): Peer => ({
+  address: at(number),
+  type: 'node',
+  name: `n${number}`,
+  public_key: `k${number}`,
+  endpoint: `192.0.2.${number}`,
+});
+const device: Peer = { address: at(5), type: 'device', name: 'laptop', public_key: 'k5', via: at(2) };
+const peers = [node(1), node(2), node(3), node(4), device];
+const stateOf = (own: number) => firstState(range, at(own), peers, [at(1), at(2)]);
+const connected = (...numbers: number[]): Map<string, ObservedPeer> =>
+  new Map(numbers.map((number) => [`k${number}`, { endpoint: '198.51.100.1:4000', allowed: [], handshakeMs: nowMs - 1000 }]));
+const allowed = (own: number, ...numbers: number[]) => Object.fromEntries(allowedAddresses(stateOf(own), connected(...numbers), nowMs));
+
+test('a new name gets the lowest free address, a known one keeps its own, and no two peers share a key', () => {
+  const valid = [node(1), node(4)].map((record) => ({ record, modRevision: 7 }) as Entry<Peer>);
+  const assign = (name: string, key: string, within = range) =>
+    assignAddress(within, { valid, unreadable: [at(2)] }, { type: 'node', name, public_key: key });
+  assert.deepEqual([assign('new', 'k').record.address, assign('new', 'k').expect], [at(3), 0]);
+  assert.deepEqual([assign('n4', 'k').record.address, assign('n4', 'k').expect], [at(4), 7]);
+  assert.throws(() => assign('n4', 'k1'), /another peer has this WireGuard key/);
+  const unreadable = Array.from({ length: 14 }, (_, number) => at(number + 1));
+  assert.throws(() => assignAddress('10.212.0.0/28', { valid: [], unreadable }, device), /no free address/);
+});
+
+test('a connected node has only its own address and its devices, and the first connected member has the rest', () => {
+  assert.deepEqual(allowed(4, 1, 2), { k1: [range], k2: [`${at(2)}/32`, `${at(5)}/32`], k3: [] });
+  assert.deepEqual(allowed(4, 2, 3), { k1: [], k2: [range], k3: [`${at(3)}/32`] });
+});
+
+test('without a connected member, every path is direct, and no other node becomes a relay', () => {
+  assert.deepEqual(allowed(4, 3), { k1: [`${at(1)}/32`], k2: [`${at(2)}/32`, `${at(5)}/32`], k3: [`${at(3)}/32`] });
+});
+
+test('two members never relay through each other, and only the dialled node has the key of a device', () => {
+  assert.deepEqual(allowed(2, 1), { k1: [range], k3: [], k4: [], k5: [`${at(5)}/32`] });
+  assert.ok(!Object.values(allowed(1, 2)).flat().includes(range));
+});
+
+test('a peer is first dialled where it was last seen, and at its recorded endpoint only without a connection', () => {
+  const state = firstState(range, at(1), [node(1), node(3)], [at(1)]);
+  state.seen = seenEndpoints(state, connected(3), nowMs);
+  const plan = (observed: Map<string, ObservedPeer>, atMs: number): string => planPeers(state, observed, atMs, true).flat().join(' ');
+  assert.equal(plan(new Map(), nowMs), `peer k3 endpoint 198.51.100.1:4000 allowed-ips ${at(3)}/32 persistent-keepalive 25`);
+  assert.equal(plan(connected(3, 9), nowMs), `peer k9 remove peer k3 allowed-ips ${at(3)}/32`);
+  assert.match(plan(connected(3), nowMs + 300_000), /endpoint 192\.0\.2\.3:51830/);
+});
+
+test('a store without this node changes no peer, and an unreadable record keeps its peer', () => {
+  const state = stateOf(3);
+  assert.equal(withPeers(state, [], [], 'k3'), state);
+  assert.equal(withPeers(state, [node(1), node(3)], [], 'another key'), state);
+  assert.deepEqual(withPeers(state, [node(3)], [at(1)], 'k3').peers, [node(1), node(3)]);
+});
+
+test('devices reach the TCP and UDP routes of a node, and a controller only on its own node', () => {
+  const streams = [{ listen: 53, protocol: 'udp' } as const, { listen: 25, protocol: 'tcp' } as const];
+  const served = { table: undefined, listen: [':80'], streams, apis: [`https://${at(1)}:8443`] };
+  assert.deepEqual(openPorts({ ...served, address: at(1) }), { tcp: [25, 8443], udp: [53] });
+  assert.deepEqual(openPorts({ ...served, address: at(2), streams: [] }), { tcp: [], udp: [] });
+});

@@ -1,0 +1,152 @@
+// Runs the tools of the WireGuard mesh, and keeps its files.
+// Guarantees: the private key is in no argument list and no error. No peer is added before the packet filter has its rules.
+import { createPrivateKey, createPublicKey, randomBytes } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
+import { PhotonError } from '#model/errors.ts';
+import type { AgentPaths } from '#model/node-files.ts';
+import { isWireguardKey, wireguardInterface as name, wireguardMtu, wireguardPort } from '#model/wireguard.ts';
+import { isForwarding, type ObservedPeer, type ObservedPeers, planPeers, type WireguardState } from '#plan/wireguard/interface.ts';
+import { wireguardRules, wireguardTable } from '#plan/wireguard/rules.ts';
+import type { Files } from '#platform/ports.ts';
+import { hasTool, runProgram, runTool } from './exec.ts';
+import { applyRules, listTable, removeTable } from './packet-filter.ts';
+import { boundPorts } from './procfs.ts';
+import type { WireguardFacts } from '#plan/install/wireguard.ts';
+
+type Paths = Pick<AgentPaths, 'wireguard' | 'wireguardKey'>;
+
+/** What PKCS #8 has before the 32 bytes of an X25519 key. */
+const pkcs8Head = Buffer.from('302e020100300506032b656e04220420', 'hex');
+/** Docker and ufw drop forwarded packets, and an accept in another table does not override that. */
+const forwardRule = `FORWARD -i ${name} -o ${name} -m comment --comment photoncloud -j ACCEPT`.split(' ');
+const peersAtOnce = 500;
+
+export const createWireguardKey = (): string => randomBytes(32).toString('base64');
+
+export function publicKeyOf(privateKey: string): string {
+  const key = createPrivateKey({ key: Buffer.concat([pkcs8Head, Buffer.from(privateKey, 'base64')]), format: 'der', type: 'pkcs8' });
+  return createPublicKey(key).export({ format: 'der', type: 'spki' }).subarray(-32).toString('base64');
+}
+
+/** Undefined if this machine has no valid key. */
+export async function readOwnKey(files: Files, paths: Paths): Promise<string | undefined> {
+  const key = (await files.read(paths.wireguardKey))?.trim();
+  return isWireguardKey(key) ? publicKeyOf(key) : undefined;
+}
+
+/** Returns the public key of this machine, and first creates the private one if it is missing. */
+export async function ensureOwnKey(files: Files, paths: Paths): Promise<string> {
+  const known = await readOwnKey(files, paths);
+  if (known !== undefined) return known;
+  const key = createWireguardKey();
+  await files.write(paths.wireguardKey, `${key}\n`, 0o600);
+  return publicKeyOf(key);
+}
+
+/** Undefined if this machine is in no mesh. Throws `invalid_config` if the file is damaged: without it, the node reaches no store. */
+export async function readWireguardState(files: Files, paths: Paths): Promise<WireguardState | undefined> {
+  const text = await files.read(paths.wireguard);
+  if (text === undefined) return undefined;
+  try {
+    const state = JSON.parse(text) as WireguardState;
+    if (state.peers.some(({ address }) => address === state.address)) return state;
+  } catch {
+    // Reported below.
+  }
+  throw new PhotonError('invalid_config', 'the file is damaged', { where: paths.wireguard, next: joinAgain });
+}
+
+export const joinAgain =
+  'Stop the agent, delete its directory identity, and join again with: photoncloud-ctl node token create --node ID --replace';
+
+export function writeWireguardState(files: Files, paths: Paths, state: WireguardState): Promise<void> {
+  return files.write(paths.wireguard, `${JSON.stringify(state)}\n`, 0o600);
+}
+
+export async function readWireguardFacts(): Promise<WireguardFacts> {
+  const isPortInUse = boundPorts('udp').some(({ port }) => port === wireguardPort);
+  return { missing: await missingPackage(), hasInterface: exists(), isPortInUse };
+}
+
+async function missingPackage(): Promise<string | undefined> {
+  if (!(await hasTool('wg'))) return 'wireguard-tools';
+  if (await hasTool('wireguard-go')) return undefined;
+  const trial = await runTool('unshare', ['--net', 'ip', 'link', 'add', name, 'type', 'wireguard']);
+  return trial.status === 0 ? undefined : 'wireguard-go';
+}
+
+const run = (tool: string, ...args: string[]): Promise<string> => runProgram(tool, args, { signal: AbortSignal.timeout(15_000) });
+const iptables = (verb: string) => runTool('iptables', ['--wait', '2', verb, ...forwardRule]);
+const exists = (): boolean => existsSync(`/proc/sys/net/ipv4/conf/${name}`);
+
+/** Undefined without the interface. */
+async function observe(): Promise<{ publicKey: string; port: number; peers: ObservedPeers } | undefined> {
+  if (!exists()) return undefined;
+  const [head = [], ...rows] = (await run('wg', 'show', name, 'dump'))
+    .trim()
+    .split('\n')
+    .map((line) => line.split('\t').map((field) => (field === '(none)' ? undefined : field)));
+  const peers = rows.map(([key = '', , endpoint, allowed, handshakeS]): [string, ObservedPeer] => [
+    key,
+    { endpoint, allowed: allowed?.split(',') ?? [], handshakeMs: Number(handshakeS) * 1000 },
+  ]);
+  return { publicKey: head[1] ?? '', port: Number(head[2]), peers: new Map(peers) };
+}
+
+async function createInterface(): Promise<void> {
+  if ((await runTool('ip', ['link', 'add', name, 'type', 'wireguard'])).status === 0) return;
+  // It detaches itself, unless a log level makes it keep the output open.
+  await runProgram('wireguard-go', [name], { env: { LOG_LEVEL: '' }, signal: AbortSignal.timeout(15_000) });
+}
+
+/** The interface of this machine. It outlives this process. */
+export class WireguardInterface {
+  readonly #keyFile: string;
+  readonly #publicKey: string;
+  /** The last script, and how the kernel listed its table. */
+  #rules: { script: string; listed: string | undefined } | undefined;
+
+  constructor(paths: Paths, publicKey: string) {
+    this.#keyFile = paths.wireguardKey;
+    this.#publicKey = publicKey;
+  }
+
+  /** Changes what differs from the state, and returns the peers as it found them. `full`: also checks rules and addresses, and redials. */
+  async apply(state: WireguardState, nowMs: number, full: boolean): Promise<ObservedPeers> {
+    const script = wireguardRules(state);
+    const isChanged = script !== this.#rules?.script;
+    if (isChanged || (full && (await listTable(wireguardTable)) !== this.#rules?.listed)) {
+      await applyRules(script);
+      this.#rules = { script, listed: await listTable(wireguardTable) };
+    }
+    const found = await observe();
+    if (!found) await createInterface();
+    const isNew = found?.publicKey !== this.#publicKey || found.port !== wireguardPort;
+    if (isNew) await run('wg', 'set', name, 'private-key', this.#keyFile, 'listen-port', String(wireguardPort));
+    if (isNew || isChanged || full) await configure(state);
+    const peers = found?.peers ?? new Map();
+    const changes = planPeers(state, peers, nowMs, full);
+    for (let at = 0; at < changes.length; at += peersAtOnce) await run('wg', 'set', name, ...changes.slice(at, at + peersAtOnce).flat());
+    return peers;
+  }
+}
+
+async function configure(state: WireguardState): Promise<void> {
+  const own = `${state.address}/${state.range.split('/')[1]}`;
+  const present = (await run('ip', '-4', '-oneline', 'address', 'show', 'dev', name)).match(/(?<=inet )\S+/g) ?? [];
+  // A machine that has joined again may have another address.
+  for (const other of present.filter((one) => one !== own)) await run('ip', 'address', 'delete', other, 'dev', name);
+  if (!present.some((one) => one === own)) await run('ip', 'address', 'add', own, 'dev', name);
+  await run('ip', 'link', 'set', name, 'mtu', String(wireguardMtu), 'up');
+  if (!isForwarding(state)) return;
+  await writeFile(`/proc/sys/net/ipv4/conf/${name}/forwarding`, '1');
+  if ((await hasTool('iptables')) && (await iptables('-C')).status === 1) await run('iptables', '--wait', '2', '-I', ...forwardRule);
+}
+
+/** Removes the interface and its rules. wireguard-go ends with its interface. */
+export async function removeWireguard(): Promise<void> {
+  if (exists()) await run('ip', 'link', 'delete', name);
+  await removeTable(wireguardTable);
+  if (await hasTool('iptables')) await iptables('-D');
+}

@@ -74,7 +74,7 @@ async function buildProgram(name: ProgramName, outDir: string, plugins: readonly
     minifySyntax: true,
     lineLimit: 200,
     legalComments: 'none',
-    plugins: [...plugins, lazyBuiltins, ownVersion, embeddedProto, withoutReflection, withoutRemoteShell, withoutSourceMaps, lmdbBeside],
+    plugins: [...plugins, lazyBuiltins, ownVersion, embeddedProto, withoutReflection, withoutRemoteShell, smallResponders, lmdbBeside],
     logLevel: 'warning',
   });
   const [output] = result.outputFiles;
@@ -126,11 +126,15 @@ const lazyBuiltins: Plugin = {
   },
 };
 
-/** ciao would replace the stack traces of the whole agent, and read the bundle for each. */
-const withoutSourceMaps: Plugin = {
-  name: 'without-source-maps',
+/** Removes what the libraries for `.local` names load but never use for us: each agent would keep that code in memory. */
+const smallResponders: Plugin = {
+  name: 'small-responders',
   setup(build) {
-    build.onLoad({ filter: /\/source-map-support\/register\.js$/ }, () => ({ contents: '' }));
+    // ciao would also replace the stack traces of the whole agent. The others are for D-Bus: introspection and other transports.
+    build.onResolve({ filter: /^(source-map-support\/register|xml2js|event-stream|abstract-socket)$/ }, ({ importer, path }) =>
+      importer.includes('/@homebridge/') ? { path, namespace: 'unused' } : undefined,
+    );
+    build.onLoad({ filter: /./, namespace: 'unused' }, () => ({ contents: 'module.exports=undefined;' }));
   },
 };
 

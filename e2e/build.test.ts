@@ -90,7 +90,8 @@ describe('built programs', () => {
     for (const name of Object.keys(programs))
       assert.doesNotMatch(await readFile(join(dist, name), 'latin1'), /require\([^)]*\.node["'`]|cpu-features|ssh-userauth/, name);
     const licences = await readFile(join(dist, 'THIRD-PARTY-LICENSES.txt'), 'utf8');
-    for (const name of ['etcd3', 'pino', '@grpc/grpc-js', 'node-forge']) assert.match(licences, new RegExp(`^${name} \\d`, 'm'));
+    for (const name of ['etcd3', 'pino', '@grpc/grpc-js', 'node-forge', '@homebridge/ciao', '@homebridge/dbus-native'])
+      assert.match(licences, new RegExp(`^${name} \\d`, 'm'));
   });
 
   test('two builds produce identical files', async () => {

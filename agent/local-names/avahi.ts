@@ -8,7 +8,7 @@ import type { Announcement, Responder } from './responder.ts';
 /** The package declares only some of its functions. */
 interface Bus {
   connection: { on(event: 'error', handler: (error: Error) => void): void };
-  invoke(message: object, done: (error: { name?: string; message?: unknown } | null, result: unknown) => void): void;
+  invoke(message: object, done: (error: { message: string } | null, result: unknown) => void): void;
 }
 
 const timeoutMs = 10_000;
@@ -28,7 +28,7 @@ export function openAvahi({ address }: Lan, interfaceIndex: number): Responder {
       // The flag keeps D-Bus from starting an Avahi that the operator has stopped.
       bus.invoke({ ...to, path, member, flags: 2, ...args }, (error, result) => {
         clearTimeout(timer);
-        if (error) reject(new Error(`Avahi refused ${member}: ${JSON.stringify(error)}`));
+        if (error) reject(new Error(`Avahi refused ${member}: ${error.message}`));
         else resolve(result);
       });
     });

@@ -1,15 +1,17 @@
 // Answers multicast DNS in this process, on a machine without Avahi.
-// Guarantees: reads only packets from the subnet of the local network, and announces no name but the requested one.
+// Guarantees: reads only the packets that `packetGuard` admits, and announces no name but the requested one.
 import type { RemoteInfo } from 'node:dgram';
 import { getResponder } from '@homebridge/ciao';
 import { sha256Hex } from '#model/digest.ts';
 import { installPorts } from '#model/installation.ts';
-import { isInSubnet, type Lan } from '#plan/node/lan.ts';
+import type { Lan } from '#plan/node/lan.ts';
+import { packetGuard } from './packet-guard.ts';
 import type { Announcement, Responder } from './responder.ts';
 
 /** A private part of ciao. */
 interface Server {
   handleMessage: (name: string, packet: Buffer, sender: RemoteInfo, family: string) => void;
+  bindInterface: (name: string, family: string) => Promise<void>;
   getBoundInterfaceNames(): Iterable<string>;
 }
 
@@ -18,14 +20,22 @@ const longestLabel = 63;
 export function openCiao({ address, name, subnet }: Lan): Responder {
   const responder = getResponder({ interface: name, disableIpv6: true });
   const { server } = responder as unknown as { server: Server };
-  // Its sockets listen at all addresses, so it would answer containers and the internet.
-  const handle = server.handleMessage.bind(server);
-  server.handleMessage = (...args) => {
-    if (isInSubnet(args[2].address, subnet)) handle(...args);
+  const [handle, bind] = [server.handleMessage.bind(server), server.bindInterface.bind(server)];
+  const guard = packetGuard(subnet);
+  server.handleMessage = (at, packet, sender, family) => guard(packet, sender, () => handle(at, packet, sender, family));
+  // Its second socket, for loopback, would receive and drop the queries to the node's address.
+  server.bindInterface = (one, family) => (one === name ? bind(one, family) : Promise.resolve());
+  const answer = responder.handleQuery.bind(responder);
+  responder.handleQuery = (query, sender) => {
+    try {
+      answer(query, sender);
+    } catch {
+      // ciao would print each query that it cannot answer, with the sender's text, into the agent's log.
+    }
   };
   const announce = (host: string): Announcement => {
     const service = responder.createService({
-      name: host.length > longestLabel ? sha256Hex(host).slice(0, 16) : host.replaceAll('.', '-'),
+      name: host.length > longestLabel ? sha256Hex(host).slice(0, 16) : host,
       hostname: host,
       type: 'http',
       port: installPorts.routes,

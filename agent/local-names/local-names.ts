@@ -2,7 +2,7 @@
 // Guarantees: does nothing on a node without such routes. A name in conflict, and a responder that has failed, are tried again.
 import type { NodeReport } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
-import { announcedNames } from '#model/local-names.ts';
+import { isLocalName } from '#model/local-names.ts';
 import { addressesOf } from '#plan/node/caddy.ts';
 import { chooseLan, type Lan } from '#plan/node/lan.ts';
 import type { Timer } from '#platform/ports.ts';
@@ -20,15 +20,25 @@ interface LocalNamesOptions extends Pick<AgentInterfaces, 'clock' | 'localNetwor
 interface Open {
   responder: Responder;
   basis: { lan: Lan; withAvahi: boolean };
-  names: Map<string, { announcement: Announcement; sinceMs: number }>;
+  names: Map<string, { announcement: Announcement; retryAtMs: number }>;
 }
 
-const everyMs = 2000;
+interface Desired {
+  /** A route has a `.local` name, so the controller needs to know the node's network. */
+  isUsed: boolean;
+  /** The names that this node announces. */
+  hosts: string[];
+  listen: string[];
+}
+
+const everyMs = { unsettled: 1000, settled: 10_000 };
 const retryMs = 15_000;
+/** The first conflict may be with the node that had the name before. */
+const firstRetryMs = 3000;
 
 export class LocalNames implements Part {
   readonly #options: LocalNamesOptions;
-  #desired: { hosts: string[]; announces: boolean; listen: string[] } = { hosts: [], announces: false, listen: [] };
+  #desired: Desired = { isUsed: false, hosts: [], listen: [] };
   #nodeIp: string | undefined;
   #open: Open | undefined;
   #report: Report | undefined;
@@ -43,17 +53,20 @@ export class LocalNames implements Part {
 
   /** `before`: from the node's record. It stays until the first observation, so that a restart of the agent moves no name. */
   report(before: Report | undefined): Report | undefined {
-    return this.#desired.hosts.length === 0 ? undefined : (this.#report ?? before);
+    return this.#desired.isUsed ? (this.#report ?? before) : undefined;
   }
 
   follow({ reading, snapshot: { caddy, isShuttingDown } }: PassResult): void {
     const { table } = caddy;
-    const hosts = announcedNames(table?.routes ?? []);
+    const routed = new Set(table?.routes.map(({ host }) => host).filter(isLocalName));
+    if (routed.size === 0 && !this.#desired.isUsed) return;
     const listen = table && caddy.mode !== 'off' && !isShuttingDown ? addressesOf(table, caddy) : [];
-    const before = this.#desired;
-    this.#desired = { hosts, announces: table?.announces === true, listen };
-    if (hosts.length > 0 && reading.node) this.#nodeIp = (JSON.parse(reading.node.value) as { ip: string }).ip;
-    if (hosts.length + before.hosts.length > 0 && !sameJson(before, this.#desired)) this.#run();
+    // A controller of 1.0.0 keeps the list while it changes the routes.
+    const desired = { isUsed: routed.size > 0, hosts: (table?.announces ?? []).filter((host) => routed.has(host)), listen };
+    if (reading.node) this.#nodeIp = (JSON.parse(reading.node.value) as { ip: string }).ip;
+    if (sameJson(desired, this.#desired)) return;
+    this.#desired = desired;
+    this.#run();
   }
 
   async close(): Promise<void> {
@@ -67,22 +80,26 @@ export class LocalNames implements Part {
     const { clock, localNetwork, log } = this.#options;
     if (this.#round || this.#isClosed || !localNetwork) return;
     this.#timer?.cancel();
+    const desired = this.#desired;
     this.#round = this.#update(localNetwork)
       .catch((err: unknown) => log.warn({ err }, 'could not read the network interfaces; the agent retries'))
       .finally(() => {
         this.#round = undefined;
-        if (!this.#isClosed && (this.#open || this.#desired.hosts.length > 0)) this.#timer = clock.after(everyMs, () => this.#run());
+        const isSettled = desired.hosts.every((host) => this.#report?.hosts?.[host] === 'announced' || !this.#report?.lan);
+        if (desired !== this.#desired) this.#run();
+        else if (desired.isUsed && !this.#isClosed)
+          this.#timer = clock.after(everyMs[isSettled ? 'settled' : 'unsettled'], () => this.#run());
       });
   }
 
   async #update(network: LocalNetwork): Promise<void> {
     const { clock, log, onChange } = this.#options;
-    const { announces, hosts, listen } = this.#desired;
-    const lan = hosts.length === 0 ? undefined : chooseLan(await network.interfaces(), this.#nodeIp, listen);
+    const { hosts, isUsed, listen } = this.#desired;
+    const lan = isUsed ? chooseLan(await network.interfaces(), this.#nodeIp, listen) : undefined;
     let states: States | undefined;
-    if (!this.#failure || clock.monotonic() - this.#failure.atMs >= retryMs) {
+    if (!isUsed || !this.#failure || clock.monotonic() - this.#failure.atMs >= retryMs) {
       try {
-        if (lan && announces) states = await this.#announce(await this.#responderFor(network, lan), hosts);
+        if (lan && hosts.length > 0) states = await this.#announce(await this.#responderFor(network, lan), hosts);
         else await this.#closeResponder();
         this.#failure = undefined;
       } catch (err) {
@@ -97,7 +114,7 @@ export class LocalNames implements Part {
       ...(this.#failure && { problem: this.#failure.problem }),
     };
     if (sameJson(report, this.#report)) return;
-    this.#report = report;
+    this.#report = isUsed ? report : undefined;
     onChange();
   }
 
@@ -109,19 +126,21 @@ export class LocalNames implements Part {
 
   async #announce({ names, responder }: Open, hosts: readonly string[]): Promise<States> {
     const nowMs = this.#options.clock.monotonic();
-    for (const [host, { announcement, sinceMs }] of names) {
-      if (hosts.includes(host) && (nowMs - sinceMs < retryMs || (await announcement.state()) !== 'conflict')) continue;
+    for (const [host, { announcement, retryAtMs }] of names) {
+      if (hosts.includes(host) && (nowMs < retryAtMs || (await announcement.state()) !== 'conflict')) continue;
       names.delete(host);
       await announcement.withdraw();
     }
     const states: States = {};
     for (const host of hosts) {
-      const one = names.get(host) ?? { announcement: await responder.announce(host), sinceMs: nowMs };
+      const hadConflict = this.#report?.hosts?.[host] === 'conflict';
+      const retryAtMs = nowMs + (hadConflict ? retryMs : firstRetryMs);
+      const one = names.get(host) ?? { announcement: await responder.announce(host), retryAtMs };
       names.set(host, one);
       const state = await one.announcement.state();
       // A conflict stays a problem during the next attempt.
       if (state !== 'pending') states[host] = state;
-      else if (this.#report?.hosts?.[host] === 'conflict') states[host] = 'conflict';
+      else if (hadConflict) states[host] = 'conflict';
     }
     return states;
   }

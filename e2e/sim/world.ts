@@ -18,6 +18,7 @@ import { referenceOf } from '#plan/shared/image.ts';
 import { hashText } from '#plan/cluster/placement/node-usage.ts';
 import { type MemoryClient, MemoryStore } from '#store/testing/memory-store.ts';
 import { type DataNode, SimulatedData } from './data.ts';
+import { SimulatedLan } from './lan.ts';
 import { mortalClock, mortalStore, type Skew } from './mortal.ts';
 import { Trace } from './trace.ts';
 
@@ -120,6 +121,7 @@ export class World {
   /** Random source of the current step. Each step has its own, so that a skipped step does not affect the others. */
   random: Random;
   readonly trace = new Trace(this.clock);
+  readonly lan = new SimulatedLan();
   readonly nodes: readonly SimulatedNode[];
   readonly controllers: readonly SimulatedController[];
   readonly data: SimulatedData;
@@ -189,6 +191,7 @@ export class World {
         signer: this.authority.signer(host, life, node.id),
         environment: {},
         apiPort: 9102,
+        localNetwork: this.lan.port(node.ip, life),
         reboot: async () => node.onReboot(),
         openHandlers: (tools) => this.data.handlers(clock, node.id, tools),
       },

@@ -2543,9 +2543,11 @@ export interface IngressTable {
    */
   listen: string[];
   /**
-   * This node announces the `.local` names of the routes on its local network.
+   * The `.local` names of routes that this node announces on its local network.
+   *
+   * @maxItems 64
    */
-  announces?: boolean;
+  announces?: Hostname[];
   /**
    * Absent if no host has HTTPS.
    */

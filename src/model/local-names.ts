@@ -1,12 +1,10 @@
 // Host names that multicast DNS resolves on a local network (RFC 6762).
+import type { Node } from './generated.ts';
 
-/** Each is in the record of the announcing node, and takes a second to probe. */
-const mostLocalNames = 64;
+/** Multicast DNS has no wildcards, and a label has at most 63 characters. */
+export const isLocalName = (host: string): boolean => host.endsWith('.local') && !/^\*|[^.]{64}/.test(host);
 
-export const isLocalName = (host: string): boolean => host.endsWith('.local');
-
-/** The names of these routes that are announced, those of the oldest services first. Multicast DNS has no wildcards. */
-export function announcedNames(routes: readonly { host: string; created_revision: number }[]): string[] {
-  const local = routes.filter(({ host }) => isLocalName(host) && !host.startsWith('*'));
-  return [...new Set(local.sort((a, b) => a.created_revision - b.created_revision).map(({ host }) => host))].slice(0, mostLocalNames);
+/** The names at which people and programs may look for the machine itself. */
+export function localNamesOf({ hostname, node_id: id }: Pick<Node, 'hostname' | 'node_id'>): string[] {
+  return [id, hostname ?? id].map((name) => `${name.replace(/\..*/, '').toLowerCase()}.local`);
 }

@@ -261,6 +261,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   local_name_pending:
     'wait a minute; if it stays, check that an ingress node has a later version than 1.0.0, and that routes have at most 64 such names',
   local_name_taken: 'rename the route or the device; the node retries by itself. Ingress nodes on one network need the same label site',
+  local_name_reserved: 'rename the route, or give that node the role ingress',
   local_name_failed: 'fix that, or use a name of your DNS server; the node retries by itself',
   https_pending: (about) => `wait a minute; if it stays, read Caddy's log: ${nodeLogs(about)}`,
   https_failed:

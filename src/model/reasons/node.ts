@@ -104,6 +104,10 @@ export const nodeReasons = {
     { host: 'text', node: 'text' },
     ({ host, node }) => `${node} could not announce ${host}: another device on its network has this name`,
   ),
+  local_name_reserved: row(
+    { host: 'text', node: 'text' },
+    ({ host, node }) => `${host} is not announced: it is the name of ${node}, which serves no routes on a local network`,
+  ),
   local_name_failed: row({ host: 'text', problem: 'text' }, ({ host, problem }) => `could not announce ${host}: ${problem}`),
   https_pending: row({ host: 'text' }, ({ host }) => `${host} has no certificate yet`),
   https_failed: row({ host: 'text', problem: 'text' }, ({ host, problem }) => `could not get a certificate for ${host}: ${problem}`),

@@ -18,6 +18,7 @@ import {
 import type { Entry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { ClusterMeta, MTLSPolicy, Node, Service, ServiceStatus, Volume } from '#model/generated.ts';
+import { isLocalName } from '#model/local-names.ts';
 import { explain } from '#model/reasons.ts';
 import { adviceOn, nextStep } from '#model/reasons/advice.ts';
 import { editCommand } from '#model/reasons/commands.ts';
@@ -29,6 +30,7 @@ import { settleStreams, streamClaims } from '#plan/cluster/streams.ts';
 import { type AccessQuery, accessOf, describeAccess, meshAccessOf } from '#plan/security/access-policy.ts';
 import { describeRule, type PolicyQuery, resolvePolicy } from '#plan/security/mtls-policy.ts';
 import { anyService } from '#plan/security/policy-order.ts';
+import { reservedLocalName } from '#plan/why/local-names.ts';
 import { compute, type OpContext } from '#ops/context.ts';
 import { entryOf, idsOfFound, listKind, readOne } from '#ops/records/read.ts';
 import { describeIncomplete, policiesWith, readSuggestions } from '#ops/policies/suggestions.ts';
@@ -201,6 +203,20 @@ async function remarkRoutes(context: OpContext, changes: readonly Change[], serv
     change?.notes.push(`$.routes[${conflict.at}]: ${describeConflict(conflict)}; ${advice}`);
   }
   await remarkStreams(context, [...entries.values()], services);
+  await remarkLocalNames(context, services);
+}
+
+/** Adds a note for each route whose host is the name of a node that cannot announce it. */
+async function remarkLocalNames(context: OpContext, services: readonly Change[]): Promise<void> {
+  const local = services.flatMap((change) =>
+    (serviceOf(change).routes ?? []).flatMap(({ host = '' }, at) => (isLocalName(host) ? [{ at, change, host }] : [])),
+  );
+  if (local.length === 0) return;
+  const nodes = (await listKind(context, 'node')).flatMap((found) => (entryOf(found)?.record as Node | undefined) ?? []);
+  for (const { at, change, host } of local) {
+    const reserved = reservedLocalName(host, nodes);
+    if (reserved) change.notes.push(`$.routes[${at}]: ${reserved.message}; ${adviceOn('local_name_reserved')}`);
+  }
 }
 
 /** The same for TCP and UDP routes. Nodes report which service has a port. */

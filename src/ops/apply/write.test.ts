@@ -291,3 +291,10 @@ test("the cluster's uid can't be changed by accident", async () => {
   await apply(context, { kind: 'ClusterMeta', ...meta, uid: 'another1', timings: { lease_s: 5 } });
   assert.deepEqual(await stored(context, keyOf('demo', 'cluster')), { ...meta, timings: { lease_s: 5 } });
 });
+
+test('a route with the local name of a node that serves no routes gets a note', async () => {
+  const context = opContext();
+  await putAs(context, nodeKey, node);
+  const [change] = await plan(context, [{ kind: 'Service', ...service, routes: [{ host: 'shop.local' }, { host: 'n1.local' }] }]);
+  assert.match(change?.notes.join('\n') ?? '', /^\$\.routes\[1\]: n1\.local is not announced: it is the name of n1, .*role ingress$/);
+});

@@ -176,10 +176,11 @@ function redactMove(scope: StackScope, move: t.Move): t.Move {
 }
 
 function redactIngress(scope: StackScope, table: t.IngressTable): t.IngressTable {
-  const { https, routes, secrets } = table;
+  const { announces, https, routes, secrets } = table;
   return {
     ...table,
     routes: routes.filter(isOwn(scope)),
+    ...(announces && { announces: announces.filter((host) => hasHost(scope)({ host })) }),
     ...(https && { https: { ...https, hosts: https.hosts.filter(hasHost(scope)) } }),
     ...(secrets && { secrets: secrets.filter((one) => scope.hasStack(one.scope)) }),
   };

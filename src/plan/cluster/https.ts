@@ -4,7 +4,6 @@
 import { isNumericHost } from '#model/address.ts';
 import type { ClusterMeta, IngressTable, Service } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
-import { isLocalName } from '#model/local-names.ts';
 import { explain } from '#model/reasons.ts';
 import type { PlanContext } from './context.ts';
 import type { ReportedCondition } from './status.ts';
@@ -19,12 +18,10 @@ type Route = NonNullable<Service['routes']>[number];
 const privateDomains: ReadonlySet<string> = new Set('arpa corp example home internal invalid lan local onion test'.split(' '));
 
 /** The default of `tls`. A CA issues wildcard certificates only after a DNS challenge, and none for an address. */
-function defaultTls(host: string, acme: ClusterMeta['acme'], isOrdered: () => boolean): NonNullable<Route['tls']> {
+function defaultTls(host: string, acme: ClusterMeta['acme']): NonNullable<Route['tls']> {
   const labels = host.split('.');
   const last = labels.at(-1) ?? '';
   if (host.startsWith('*') || isNumericHost(host) || last === 'localhost') return 'off';
-  // Version 1.0.0 ordered these from a private CA, and no host may fall back to HTTP by itself.
-  if (isLocalName(host) && (acme?.directory === undefined || !isOrdered())) return 'off';
   return acme?.directory !== undefined || (labels.length > 1 && !privateDomains.has(last)) ? 'acme' : 'off';
 }
 
@@ -38,7 +35,7 @@ export function settleHttps(context: PlanContext, claims: readonly Claim[], conf
     const entry = services.get(service);
     const at = entry?.record.routes?.findIndex((route) => route.host === host && (route.path ?? '/') === path) ?? -1;
     const route = entry?.record.routes?.[at];
-    const tls = route?.tls ?? defaultTls(host, meta?.record.acme, () => published(host)?.tls === 'acme');
+    const tls = route?.tls ?? defaultTls(host, meta?.record.acme);
     const isKnown = route !== undefined && (meta !== undefined || route.tls !== undefined);
     const secret = route?.tls_secret && { secret: { scope: scopeOf(entry?.record.stack), name: route.tls_secret } };
     const source = isKnown ? (tls === 'off' ? undefined : { host, tls, ...secret }) : published(host);

@@ -16,7 +16,7 @@ import { planAction, type PlanContext, remove } from './context.ts';
 import { dashboardHostOf, settleDashboard } from './dashboard.ts';
 import { settleSecrets } from './route-secrets.ts';
 import { httpsOf, settleHttps } from './https.ts';
-import { settleAnnouncers } from './local-names.ts';
+import { settleLocalNames } from './local-names.ts';
 import { sameJson } from '#model/json.ts';
 import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/route-options.ts';
 import { authPortOf, authRefusal } from './forward-auth.ts';
@@ -74,12 +74,12 @@ export function planIngress(context: PlanContext): IngressPlan {
   const serving = nodes.map(({ id }) => id);
   const unreported = brokenWithoutRoutes(context);
   const dashboards = settleDashboard(context.snapshot.tables, serving);
-  const announcers = settleAnnouncers(context, nodes);
+  const localNames = settleLocalNames(context, nodes, claims);
   for (const node of nodes) {
     if (!node.entry || node.health !== 'alive') continue;
     const dashboard = dashboards.get(node.id);
     const https = httpsOf(context, node.id, dashboard ? [...hosts, { host: dashboard.host, tls: 'acme' }] : hosts, serving);
-    const served = { announces: announcers.has(node.id) || undefined, claims, dashboard, https, secrets, streamsOf };
+    const served = { announces: localNames.get(node.id), claims, dashboard, https, secrets, streamsOf };
     for (const called of publish(context, node, node.entry.record, served, unreported)) routed.add(parseCalledName(called).service);
   }
   withdraw(context, new Set(serving));
@@ -240,7 +240,7 @@ function isBehind(context: PlanContext, node: NodeView): boolean {
 
 /** What an ingress node serves. */
 interface Served {
-  announces: true | undefined;
+  announces: IngressTable['announces'];
   claims: readonly Claim[];
   dashboard: IngressTable['dashboard'];
   https: IngressTable['https'];
@@ -297,25 +297,10 @@ function publish(
   const proxies = tables.meta ? tables.meta.record.ingress : table?.record.proxies;
   if (routes.length < claims.length) context.blocked.push({ key: tableKey, ...explain('no_free_port', { node: node.id }) });
   const writes: RecordWrite[] = [];
-  if (
-    !table ||
-    table.record.announces !== announces ||
-    !sameJson(table.record.routes, routes) ||
-    !sameJson(table.record.dashboard, dashboard) ||
-    !sameJson(table.record.https, https) ||
-    !sameJson(table.record.secrets, secrets) ||
-    !sameJson(table.record.proxies, proxies)
-  ) {
-    const {
-      announces: _announces,
-      dashboard: _dashboard,
-      https: _previous,
-      proxies: _proxies,
-      secrets: _secrets,
-      ...kept
-    } = table?.record ?? {};
+  const derived = { announces, dashboard, https, proxies, routes, secrets };
+  if (!table || Object.entries(derived).some(([name, value]) => !sameJson(table.record[name as keyof typeof derived], value))) {
     const next: IngressTable = {
-      ...kept,
+      ...Object.fromEntries(Object.entries(table?.record ?? {}).filter(([name]) => !(name in derived))),
       ...(proxies && { proxies }),
       // The replacement of an unreadable table needs a higher revision than the agent has applied.
       revision: (table?.record.revision ?? record.ingress_revision ?? 0) + 1,

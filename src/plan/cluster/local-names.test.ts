@@ -20,26 +20,37 @@ function announcers(cluster: ModelCluster, id = 'n1', change: Partial<Node> = {}
   return [...cluster.tables.ingress].flatMap(([node, { record }]) => (record.announces ? node : [])).sort();
 }
 
-test('one node of each site announces, and keeps the task until it is drained or lost', () => {
+test('one node of each site announces, and keeps the task until it is drained, lost or without Caddy', () => {
   const cluster = serving();
   assert.deepEqual(announcers(cluster), ['n1']);
   assert.deepEqual(announcers(cluster, 'n1', { intent: 'draining' }), ['n2']);
   assert.deepEqual(announcers(cluster, 'n1', { intent: 'active' }), ['n2']);
-  cluster.pass(600);
   cluster.die('n2');
   assert.deepEqual(announcers(cluster), ['n1']);
   cluster.live('n2');
   assert.deepEqual(announcers(cluster), ['n1']);
+  const down = { type: 'caddy_unreachable', reason: 'caddy_unreachable', message: 'down', since: '2026-12-01T00:00:00Z' };
+  assert.deepEqual(announcers(cluster, 'n1', { conditions: [down] }), ['n2']);
   assert.deepEqual(announcers(cluster, 'n2', { labels: { site: 'home' } }), ['n1', 'n2']);
 });
 
-test('a private CA gets no order for a local name, unless the name already has HTTPS from it', () => {
+function namesWith(cluster: ModelCluster, service: string, hosts: string[]): unknown {
+  cluster.put('service', serviceOf(service, { routes: hosts.map((host) => ({ host })) }));
+  cluster.settle();
+  return ['n1', 'n2'].map((id) => cluster.tables.ingress.get(id)?.record.announces);
+}
+
+test('only a node itself announces its name', () => {
   const cluster = serving();
-  cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), acme: { directory: 'https://ca.internal/dir' } });
-  const hostsWith = (route: object): unknown => {
-    cluster.put('service', serviceOf('web', { routes: [{ host: 'shop.local', ...route }] }));
-    cluster.settle();
-    return cluster.tables.ingress.get('n1')?.record.https?.hosts.length;
-  };
-  assert.deepEqual([{}, { tls: 'acme' }, {}, { tls: 'off' }].map(hostsWith), [undefined, 1, 1, undefined]);
+  cluster.addNode('n3', { hostname: 'store.example' });
+  assert.deepEqual(namesWith(cluster, 'thief', ['n0.local', 'n2.local', 'n3.local', 'store.local']), [['shop.local'], ['n2.local']]);
+});
+
+test('neither further names nor one that DNS cannot carry displace an announced name', () => {
+  const cluster = serving();
+  assert.deepEqual(namesWith(cluster, 'long', [`${'a'.repeat(64)}.local`, '*.all.local']), [['shop.local'], undefined]);
+  const hostsOf = (service: string): string[] => Array.from({ length: 16 }, (_, at) => `${service}${at}.local`);
+  for (const service of ['a', 'b', 'c', 'd', 'e']) namesWith(cluster, service, hostsOf(service));
+  const names = cluster.tables.ingress.get('n1')?.record.announces ?? [];
+  assert.deepEqual([names.length, names.includes('shop.local')], [64, true]);
 });

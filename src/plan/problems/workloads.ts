@@ -140,10 +140,10 @@ export function dataProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
 /** The `.local` names of routes that are not announced. */
 export function localNameProblems({ all }: ProblemFacts): ClusterProblem[] {
   const liveness = byId(all, 'liveness');
-  const alive = recordsOf(all, 'node').filter(({ local_names: names, node_id: id }) => names && liveness.has(id));
-  if (alive.length === 0) return [];
+  const nodes = recordsOf(all, 'node');
+  if (!nodes.some(({ local_names: names, node_id: id }) => names && liveness.has(id))) return [];
   return [...byId(all, 'service-status')].flatMap(([service, status]) =>
-    localNameStates(status?.hosts?.names ?? [], alive).problems.map((one) => problemOf(`service/${service}`, one, { service })),
+    localNameStates(status?.hosts?.names ?? [], nodes, liveness).problems.map((one) => problemOf(`service/${service}`, one, { service })),
   );
 }
 

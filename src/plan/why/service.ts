@@ -94,12 +94,13 @@ export function explainService(why: Why, name: string): boolean {
 /** Adds where TCP and UDP routes listen and `.local` names are announced, and what prevents that on a node. */
 function explainRoutes(why: Why, service: Service, status: ServiceStatus | undefined): void {
   const { liveness, nodes } = why.tables;
-  const alive = [...nodes].flatMap(([id, { record }]) => (liveness.has(id) ? [record] : []));
+  const all = [...nodes.values()].map(({ record }) => record);
+  const alive = all.filter(({ node_id: id }) => liveness.has(id));
   const { missing, served } = streamStates(service, alive, status?.conditions);
   if (served.length > 0) why.answer.actual.push(`listens at ${served.join(', ')}`);
   for (const { node = 'NODE', reason } of missing)
     why.block(`routes of ${service.name}`, reason, { about: { node, edit: editCommand('node', node) } });
-  const { announced, problems } = localNameStates(status?.hosts?.names ?? [], alive);
+  const { announced, problems } = localNameStates(status?.hosts?.names ?? [], all, liveness);
   why.answer.actual.push(...announced);
   for (const problem of problems) why.block(`routes of ${service.name}`, problem);
 }

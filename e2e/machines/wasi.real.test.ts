@@ -83,6 +83,8 @@ test('a module with another digest does not run', async () => {
   const { code, lines } = await runJob(jobOf('changed', 'o begun', { command: ['/opt/changed.wat'] }));
   assert.deepEqual([code, lines.length], [125, 1]);
   assert.match(lines[0] ?? '', /^refused the module \/opt\/changed.wat: its digest is sha256:\w{64}, and run.digest is sha256:/);
+  const { stdout } = await cluster.admin.ctl(['why', 'changed']);
+  assert.match(stdout, /\/opt\/changed.wat, driver wasi.*its digest is not run\.digest/s);
 });
 
 test('a module gets its secrets, which are in no argument list, and its exit code survives a restart of the agent', async () => {

@@ -97,6 +97,9 @@ const table: Readonly<Record<DriverName, DriverAbilities>> = {
   },
 };
 
+/** The exit code of a module that could not start, or whose runtime has crashed. */
+export const moduleFailure = 125;
+
 /** All drivers, in the order in which nodes report them. */
 export const driverNames = Object.keys(table) as readonly DriverName[];
 

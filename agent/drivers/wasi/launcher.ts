@@ -2,16 +2,15 @@
 // Guarantees: wasmer runs the bytes whose digest was checked, and never takes them for compiled code or for a package. The module's
 // variables are in no argument list, and none of them takes effect on wasmer, as LD_PRELOAD would.
 import { basename } from 'node:path';
+import { moduleFailure } from '#model/drivers.ts';
 import { normalizePath } from '#model/path.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 
-/** The exit code of a module that could not start, or whose runtime has crashed. */
-const failed = 125;
 const variablePrefix = 'MODULE_';
 
 /** For Perl. It writes a package for wasmer, because only the manifest of a package can have variables. */
 const launcher = String.raw`
-  sub fail { print STDERR "$_[0]\n"; exit ${failed} }
+  sub fail { print STDERR "$_[0]\n"; exit ${moduleFailure} }
   sub quoted { '"' . $_[0] =~ s/[\0-\x1f\x7f"\\]/sprintf('\u%04x', ord $&)/ger . '"' }
   my ($module, $name, $digest, $count) = splice @ARGV, 0, 4;
   # A volume can hide any of these.

@@ -1,5 +1,6 @@
 // Explains a run of a job.
-import type { JobRun } from '#model/generated.ts';
+import { abilitiesOf, moduleFailure } from '#model/drivers.ts';
+import type { JobRun, Service } from '#model/generated.ts';
 import { explain, type Explained } from '#model/reasons.ts';
 import { editCommand } from '#model/reasons/commands.ts';
 import { followInstance } from './follow.ts';
@@ -74,9 +75,16 @@ export function blockRun(why: Why, run: JobRun): void {
   const isHeld = never && job !== undefined && blockStart(why, `run ${id}`, job);
   why.block(`run ${id}`, runFailure(run), {
     since,
-    advice: never ? `${isHeld ? 'fix that; then ' : ''}run it again: photoncloud-ctl job run ${service}` : undefined,
+    advice: never ? `${isHeld ? 'fix that; then ' : ''}run it again: photoncloud-ctl job run ${service}` : moduleAdvice(job, run),
     about: { run: `${service}/${id}`, service },
   });
+}
+
+function moduleAdvice(job: Service | undefined, { run_id: id, service, tasks = [] }: JobRun): string | undefined {
+  const task = tasks.find(({ exit_code: code }) => code === moduleFailure);
+  if (!task || !job?.run || !abilitiesOf(job.run).isModule) return undefined;
+  const causes = `${job.run.command?.[0]} is missing on ${task.node_id ?? 'its node'}, its digest is not run.digest, or wasmer failed`;
+  return `code ${moduleFailure} means that ${causes}. Read which: photoncloud-ctl job logs ${service}/${id}`;
 }
 
 const startedTasks = ({ tasks = [] }: JobRun): number => tasks.filter(({ attempts }) => attempts > 0).length;

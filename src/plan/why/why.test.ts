@@ -885,6 +885,20 @@ test('a run without a node and a failed run are explained', () => {
   assert.match(answer.actual.join(), /task 0: failed, attempt 1, exit code 3/);
 });
 
+test('a module without a node that has its driver, and a module that could not start, are explained', () => {
+  const run = { driver: 'wasi' as const, command: ['/opt/a.wasm'], digest: `sha256:${'0'.repeat(64)}` };
+  const waiting = job({ run });
+  for (const { record } of [...waiting.tables.nodes.values()]) waiting.put('node', { ...record, drivers: ['docker', 'process'] });
+  waiting.settle();
+  const found = obstacle(ask(waiting, 'service', ['backup']), 'no_node');
+  assert.match(`${found.message} ${found.advice}`, /node-1 does not run the driver wasi.*enabled = true/);
+  const tasks = [{ index: 0, state: 'failed', node_id: 'node-2', attempts: 1, exit_code: 125 }];
+  const adviceFor = (more: Parameters<typeof job>[0]): string =>
+    obstacle(ask(job(more, { state: 'failed', tasks }), 'job-run', ['backup', 'r1']), 'run_failed').advice;
+  assert.match(adviceFor({ run }), /\/opt\/a.wasm is missing on node-2, its digest is not run.digest.*job logs backup\/r1/);
+  assert.doesNotMatch(adviceFor({}), /digest/);
+});
+
 test('a run that never started shows the obstacle, not its output', () => {
   for (const [more, reason] of [
     [{ placement: { roles: ['gpu'] } }, 'no_node'],

@@ -1,10 +1,11 @@
 // The agent's table in the packet filter, and the route that makes virtual addresses local.
-// Guarantees: changes only the table of this agent, in one transaction, so that open connections continue, and its one rule in Docker's
+// Guarantees: changes only the tables of this agent, in one transaction, so that open connections continue, and its one rule in Docker's
 // chain, and restores Docker's chains. A network of this machine is never taken over as virtual addresses.
 import { constants } from 'node:fs';
 import { open, rm, writeFile } from 'node:fs/promises';
 import { addressOfNumber } from '#model/address.ts';
 import { parseServiceRange } from '#model/service-range.ts';
+import { unitTableOf } from '#plan/node/packet-filter/confined.ts';
 import type { Cgroup, FilterView } from '#plan/node/packet-filter/view.ts';
 import type { PacketFilter } from '#platform/ports.ts';
 import { diskFiles } from '#platform/system/files.ts';
@@ -94,6 +95,7 @@ class NftTable implements PacketFilter {
   }
 
   async remove(range: string): Promise<void> {
+    await removeTable(unitTableOf(this.#table));
     await removeTable(this.#table);
     await removeLocalRange(range, this.#table);
     if (!(await hasOtherTables(this.#table))) await removeDockerRule();

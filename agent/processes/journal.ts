@@ -130,8 +130,8 @@ async function* entriesOf({ namespace, unit }: JournalSource, flags: readonly st
 }
 
 function entryOf(line: string): Entry {
-  const { __CURSOR: cursor, __REALTIME_TIMESTAMP: us, _LINE_BREAK: lineBreak, MESSAGE: message } = JSON.parse(line) as Fields;
-  const bytes = Array.isArray(message) ? Buffer.from(message as number[]) : Buffer.from(typeof message === 'string' ? message : '');
+  const { __CURSOR: cursor, __REALTIME_TIMESTAMP: us, _LINE_BREAK: lineBreak, MESSAGE: output } = JSON.parse(line) as Fields;
+  const bytes = Array.isArray(output) ? Buffer.from(output as number[]) : Buffer.from(typeof output === 'string' ? output : '');
   return {
     cursor,
     us: Number(us),

@@ -17,6 +17,7 @@ import { constants as osConstants } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { appJournal } from '#model/installation.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Launch, ObservedProcess, OpenVolume, Output, ProcessSpec, ProcessStarter, Timer } from '#platform/ports.ts';
@@ -28,7 +29,7 @@ import { type JournalSource, outputOfJournal, readJournal, syncJournal } from '.
 import { type Confining, defaultPath, launchOf, shellsAbove, type Variables } from './launch.ts';
 import { LogFiles } from './log-file.ts';
 import { outputOfFile } from './output.ts';
-import { appJournal, TransientUnits } from './transient-units.ts';
+import { TransientUnits } from './transient-units.ts';
 import { tryKill } from '#platform/system/exec.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import {

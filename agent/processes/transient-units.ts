@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { commandLine } from '#agent/debug/command-line.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { appJournal } from '#model/installation.ts';
 import { sliceOf } from '#plan/node/packet-filter/confined.ts';
 import type { Clock, Launch, ProcessSpec } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';
@@ -15,9 +16,6 @@ import { kernelProcess } from '#platform/system/procfs.ts';
 import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
 import { membersOf, oomKillsIn, textOf } from './cgroups.ts';
 import { confinementFailure, doneLine, setupTimeoutMs } from './confinement.ts';
-
-/** In a journal of their own, apps cannot displace the entries of the machine. */
-export const appJournal = 'photoncloud';
 
 const directory = '/run/photoncloud-units';
 const cgroupRoot = '/sys/fs/cgroup';

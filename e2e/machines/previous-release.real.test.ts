@@ -21,7 +21,10 @@ let load: ReturnType<typeof steadyCalls>[] = [];
 let apps: unknown;
 
 const ownPackage = '/srv/own.deb';
-const asProcess = { driver: 'process', image: undefined, command: ['/bin/sh', '-c', 'exec busybox httpd -f -p $HOST:$PORT -h /usr/www'] };
+const serve = 'exec busybox httpd -f -p $HOST:$PORT -h /usr/www';
+const asProcess = { driver: 'process', image: undefined, command: ['/bin/sh', '-c', serve] };
+/** It also listens at a port that the cluster did not give it. */
+const withOtherPort = { ...asProcess, command: ['/bin/sh', '-c', `busybox httpd -p 7401 -h /usr/www; ${serve}`] };
 
 /** A service in one zone, with the route `NAME.example`. */
 const routed = (name: string, zone: string, run: Manifest): Manifest =>
@@ -100,7 +103,7 @@ test('a controller of the previous release places instances on a node of this on
 test('after the upgrade, applying the same records changes nothing, and new instances start', async () => {
   await one.must(`photoncloud-ctl upgrade ${ownPackage}`);
   await assertVersions(version, version);
-  await cluster.admin.apply([...lasting, routed('after', 'b', asProcess)], '--allow-host-access', '--wait');
+  await cluster.admin.apply([...lasting, routed('after', 'b', withOtherPort)], '--allow-host-access', '--wait');
   await answers('after');
   assert.match(await unitsOfApps(), /^photoncloud-app-after-\S+ +loaded active running .*\n$/, 'only the new process is a unit');
   await assertVersions(version, version);
@@ -115,6 +118,8 @@ test('the previous release runs the cluster again after a rollback', async () =>
   await answers('back');
   const runsOf = (records: typeof unit) => records.map(({ container_id: id, state }) => [id, state]);
   assert.deepEqual(runsOf(await instances(cluster, 'after')), runsOf(unit), 'it adopts a unit');
+  assert.notEqual(await two.must('ss -Hltn sport = 7401'), '');
+  assert.equal((await one.run(`curl -s http://${two.ip}:7401/healthz`)).code, 7, 'its other port stays closed');
   await one.must('photoncloud-ctl delete service after --wait');
   await waitFor('the end of the unit', async () => (await unitsOfApps()) === '');
 });

@@ -78,3 +78,6 @@ export interface ReleaseInfo {
 
 /** An id becomes a path, and a word of scripts. */
 export const isReleaseId = (id: unknown): id is string => typeof id === 'string' && /^\d[\w.~+-]{0,99}$/.test(id);
+
+/** The namespace of the journal for processes that run as units. There, apps cannot displace the entries of the machine. */
+export const appJournal = 'photoncloud';

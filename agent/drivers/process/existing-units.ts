@@ -21,6 +21,16 @@ interface Options {
   dataDir: string;
   files: StateFiles;
   clock: Clock;
+  /** Default: that of this machine. */
+  systemd?: Systemd;
+}
+
+/** What the agent needs of the machine. */
+export interface Systemd {
+  /** Without systemd, it is empty. Rejects with `engine_failed`. */
+  show(unit: string): Promise<Properties>;
+  control(verb: 'start' | 'stop', unit: string): Promise<unknown>;
+  checkPort(port: { addr: string; port: number }): Promise<void>;
 }
 
 /** The saved state of one instance. */
@@ -37,19 +47,27 @@ const watchMs = 1000;
 const signalled = 128;
 /** `ExecMainCode` of a program that has exited by itself. */
 const exited = '1';
-const shown = 'LoadState,ActiveState,SubState,MainPID,ExecMainCode,ExecMainStatus,InactiveExitTimestamp,Result,TriggeredBy';
+const shown = 'Id,LoadState,ActiveState,SubState,MainPID,ExecMainCode,ExecMainStatus,InactiveExitTimestamp,Result,TriggeredBy';
+
+const localSystemd: Systemd = {
+  show: (unit) => (hasSystemd() ? propertiesOf(unit) : Promise.resolve({})),
+  control: (verb, unit) => systemctl(verb, '--', unit),
+  checkPort: checkCanListen,
+};
 
 /** Whether a unit of the engine is an existing unit of systemd. */
 export const isExistingUnit = (id: string): boolean => id.startsWith(idPrefix);
 
 export class ExistingUnits {
   readonly #options: Options;
+  readonly #systemd: Systemd;
   readonly #turns = new KeyedMutex();
   /** Running units by instance, as of the last list. While their main process lives, systemd need not answer. */
   #running = new Map<string, { main: KernelProcess; properties: Properties }>();
 
   constructor(options: Options) {
     this.#options = options;
+    this.#systemd = options.systemd ?? localSystemd;
   }
 
   /** An engine with these units too. */
@@ -113,7 +131,7 @@ export class ExistingUnits {
       const { instance } = claim.labels;
       if (!claim.started) return { id: idPrefix + instance, labels: claim.labels, state: 'created' };
       const known = this.#running.get(instance);
-      const properties = known && isAlive(known.main.pid, known.main.startTime) ? known.properties : await propertiesOf(claim.unit);
+      const properties = known && isAlive(known.main.pid, known.main.startTime) ? known.properties : await this.#systemd.show(claim.unit);
       const main = properties['ActiveState'] === 'active' ? kernelProcess(Number(properties['MainPID'])) : undefined;
       if (main) running.set(instance, { main, properties });
       return unitOf(claim.labels, claim.started.lastMs, properties);
@@ -138,13 +156,16 @@ export class ExistingUnits {
     await this.#turns.take(unit, async () => {
       const other = (await this.#claims()).find((one) => one.unit === unit && one.started && one.labels.instance !== instance);
       if (other) throw refuse(`the instance ${other.labels.instance} controls it on this node`, 'Name the unit in only one service');
-      const properties = hasSystemd() ? await propertiesOf(unit) : {};
+      const properties = await this.#systemd.show(unit);
       if ((properties['LoadState'] ?? 'not-found') === 'not-found')
         throw refuse('this node has no such unit', 'Install it there, or limit the service to other nodes with placement.constraints');
-      if (!isRunning(properties) && !hasSocket(properties)) for (const port of [publish, publishExtra].flat()) await checkCanListen(port);
+      // Grants, policies and the journal know a unit only by its own name, and an alias could lead to a unit of the cluster.
+      if (properties['Id'] !== unit) throw refuse(`it is an alias of ${properties['Id']}`, 'Set run.unit to the name of the unit itself');
+      if (!isRunning(properties) && !hasSocket(properties))
+        for (const port of [publish, publishExtra].flat()) await this.#systemd.checkPort(port);
       const nowMs = this.#options.clock.now();
       await this.#save({ ...claim, started: { firstMs: started?.firstMs ?? nowMs, lastMs: nowMs } });
-      await systemctl('start', '--', unit).catch((thrown: unknown) => {
+      await this.#systemd.control('start', unit).catch((thrown: unknown) => {
         throw refuse(asPhotonError(thrown).message, `Read its journal on the node: journalctl -u ${unit}`);
       });
     });
@@ -154,9 +175,9 @@ export class ExistingUnits {
   async #stop(instance: string): Promise<void> {
     const claim = await this.#claim(instance);
     if (!claim?.started) return;
-    const { ActiveState: state } = await propertiesOf(claim.unit);
+    const { ActiveState: state } = await this.#systemd.show(claim.unit);
     // systemd refuses to stop a unit that is neither installed nor running.
-    if (state !== 'inactive' && state !== 'failed') await systemctl('stop', '--', claim.unit);
+    if (state !== 'inactive' && state !== 'failed') await this.#systemd.control('stop', claim.unit);
     this.#running.delete(instance);
   }
 

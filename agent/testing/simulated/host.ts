@@ -20,6 +20,7 @@ import type {
 import type { Refusal } from '#plan/security/refusal-counts.ts';
 import type { MachineAddresses } from '#agent/interfaces.ts';
 import { createProcessEngine } from '#agent/drivers/process/engine.ts';
+import { ExistingUnits } from '#agent/drivers/process/existing-units.ts';
 import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
 import { SimulatedPacketFilter } from './packet-filter.ts';
 import { SimulatedCaddy } from './caddy.ts';
@@ -30,6 +31,7 @@ import { createSimulatedProber } from './prober.ts';
 import { SimulatedProcesses } from './processes.ts';
 import type { AppBehaviour, Served, SimulatedMachine } from './machine.ts';
 import { createSimulatedSidecarAdmin } from './sidecar.ts';
+import { SimulatedSystemd } from './systemd.ts';
 
 export interface SimulatedHostOptions {
   clock: Clock;
@@ -58,6 +60,7 @@ export class SimulatedHost implements SimulatedMachine {
   readonly gate: Gate;
   readonly docker: SimulatedDocker;
   readonly processes: SimulatedProcesses;
+  readonly systemd = new SimulatedSystemd(this);
   readonly files = new SimulatedFiles();
   readonly caddy: SimulatedCaddy;
   readonly packetFilter: SimulatedPacketFilter;
@@ -107,11 +110,14 @@ export class SimulatedHost implements SimulatedMachine {
     const life = new Life();
     const processes = this.processes.starter(life);
     const files = createStateFiles(this.files.port(this.gate, life), { warn: () => undefined }, () => this.clock.now());
+    const checkPort = (publish: { addr: string; port: number }): Promise<void> => this.#checkPort(publish);
+    const ofProcesses = createProcessEngine({ ...identity, starter: processes, files, checkPort });
+    const existing = new ExistingUnits({ ...identity, files, clock: this.clock, systemd: this.systemd.port(life, checkPort) });
     return {
       life,
       engines: {
         docker: this.docker.engine(life, identity),
-        process: createProcessEngine({ ...identity, starter: processes, files, checkPort: (publish) => this.#checkPort(publish) }),
+        process: this.systemd.units.size > 0 ? existing.addTo(ofProcesses) : ofProcesses,
       },
       processes,
       prober: createSimulatedProber(this, life),
@@ -142,7 +148,7 @@ export class SimulatedHost implements SimulatedMachine {
 
   /** The listener at this address: an instance, a foreign process, or undefined. */
   holderOf(addr: string, port: number): { instance?: string } | undefined {
-    if (this.isForeign(addr, port)) return {};
+    if (this.isForeign(addr, port) || this.systemd.listensAt(addr, port)) return {};
     const instance = this.docker.listenerAt(addr, port) ?? this.processes.listenerAt(port);
     return instance === undefined ? undefined : { instance };
   }
@@ -159,6 +165,7 @@ export class SimulatedHost implements SimulatedMachine {
     this.files.remove(memoryDirectory);
     this.docker.stopAll();
     this.processes.stopAll();
+    this.systemd.stopAll();
     this.connections.clear();
   }
 

@@ -86,15 +86,21 @@ test('an existing unit needs a grant, and continues if it runs', async () => {
   assert.match((await cluster.admin.ctl(['debug', await instanceOf('wiki'), '--', 'id'])).stderr, /existing unit/);
 });
 
-test('a unit that is missing, or that another service controls, is reported', async () => {
-  const services = [existing('missing', 'missing.service', 3001), existing('second', 'wiki.service', 3002)];
-  const pid = await mainPid('wiki');
+test('a unit that is missing, an alias, or controlled by another service is refused', async () => {
+  await machine.must('ln -s photoncloud-agent.service /etc/systemd/system/harmless.service; systemctl daemon-reload');
+  const services = [
+    existing('missing', 'missing.service', 3001),
+    existing('second', 'wiki.service', 3002),
+    existing('alias', 'harmless.service', 3003),
+  ];
+  const pids = () => Promise.all(['wiki', 'photoncloud-agent'].map(mainPid));
+  const running = await pids();
   await cluster.admin.apply(services, '--allow-host-access');
-  for (const [name, text] of Object.entries({ missing: /no such unit/, second: /controls it/ })) {
+  for (const [name, text] of Object.entries({ missing: /no such unit/, second: /controls it/, alias: /alias of photoncloud-agent/ })) {
     await waitFor(`the reason of ${name}`, async () => (await instances(cluster, name)).some(({ reason = '' }) => text.test(reason)));
     assert.equal((await cluster.admin.ctl(['delete', 'service', name, '--wait'])).code, 0);
   }
-  assert.equal(await mainPid('wiki'), pid);
+  assert.deepEqual(await pids(), running);
 });
 
 test('an update fails no request, and keeps the output of the previous instance', async () => {
@@ -145,4 +151,14 @@ test('with process.systemd = false, new processes are detached; a deletion stops
   await logsHave('web', /started two/);
   for (const name of ['web', 'wiki']) assert.equal((await cluster.admin.ctl(['delete', 'service', name, '--wait'])).code, 0);
   assert.deepEqual([await mainPid(webUnits), await mainPid('wiki')], ['', '0']);
+});
+
+test('uninstall --purge leaves no unit, no rule and no output of an app', async () => {
+  await cluster.configureAgent(machine, { process: { systemd: true } });
+  await deployer.apply([web('three')], '--wait');
+  await logsHave('web', /started three/);
+  assert.match(await mainPid(webUnits), /^[1-9]\d*$/);
+  await machine.must('photoncloud-ctl uninstall --purge --yes');
+  const left = "systemctl list-units --all --no-legend 'photoncloud-*'; nft list tables; journalctl -q --namespace=photoncloud; :";
+  assert.doesNotMatch(await machine.must(left), /photoncloud|started/);
 });

@@ -2,7 +2,7 @@
 // Guarantees: each access has one spelling, `KIND` or `KIND:VALUE`, which grants, policies and messages share. Paths are compared as text:
 // only the agent can resolve links.
 import { isLoopback } from '#model/address.ts';
-import { dockerCapabilities } from '#model/defaults.ts';
+import { dockerCapabilities, type PortsSpec } from '#model/defaults.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import type { Run, Service } from '#model/generated.ts';
 import { normalizePath } from '#model/path.ts';
@@ -71,7 +71,7 @@ export function loopbackAccessOf(address: string, port: number, extra: readonly 
 }
 
 /** The ports of an existing unit. It does not get them from the agent, so any other program may listen there. */
-export function unitAccessOf({ extra_ports: extra = [], run }: Pick<Service, 'extra_ports' | 'run'>): string[] {
+export function unitAccessOf({ extra_ports: extra = [], run }: PortsSpec): string[] {
   return run?.unit === undefined ? [] : [run, ...extra].flatMap(({ host_port: port }) => (port === undefined ? [] : [`loopback:${port}`]));
 }
 

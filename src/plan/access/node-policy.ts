@@ -7,7 +7,7 @@ import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, NodePolicy, Run } from '#model/generated.ts';
 import { isImageId, registryHostOf } from '#plan/shared/image.ts';
 import { workloadOfAssignment } from './grants.ts';
-import { hostAccessOf, isWithin, parseAccess, streamAccessOf } from './host-access.ts';
+import { hostAccessOf, isWithin, parseAccess, streamAccessOf, unitAccessOf } from './host-access.ts';
 import { normalizePath } from '#model/path.ts';
 import type { Stream } from '#model/routes.ts';
 import { isIndirect, nothingReserved } from './reserved.ts';
@@ -36,7 +36,7 @@ export function ruleAgainstPushes(policy: NodePolicy): 'registries' | 'signed_by
 }
 
 const rules: Rules = {
-  host_access: (ceiling, run) => beyondCeiling(ceiling, hostAccessOf(run)),
+  host_access: (ceiling, run, request) => beyondCeiling(ceiling, [...hostAccessOf(run), ...unitAccessOf(request)]),
   strict: (isRequired, run) =>
     isRequired && abilitiesOf(run).isContainer && !run.sandbox?.strict ? 'a container without sandbox.strict' : undefined,
   registries: (allowed, run, { image_digest: digest }) =>

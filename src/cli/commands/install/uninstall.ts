@@ -4,7 +4,16 @@ import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
-import { etcdPaths, installPaths, linkedPrograms, unitProgramNames, unitPrograms, unitUsers, wireguardUnit } from '#model/installation.ts';
+import {
+  appJournal,
+  etcdPaths,
+  installPaths,
+  linkedPrograms,
+  unitProgramNames,
+  unitPrograms,
+  unitUsers,
+  wireguardUnit,
+} from '#model/installation.ts';
 import { defaultConfigFile } from '#model/node-files.ts';
 import { isPurged } from '#plan/install/files.ts';
 import { ufwComment } from '#plan/install/machine.ts';
@@ -51,11 +60,18 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
   return exitCodes.done;
 }
 
+/** The directories with the output of the processes that ran as units. */
+async function appJournals(): Promise<string[]> {
+  const places = ['/var/log/journal', '/run/log/journal'];
+  const paths = await Promise.all(places.map(async (place) => (await diskFiles.list(place)).map((name) => join(place, name))));
+  return paths.flat().filter((path) => path.endsWith(`.${appJournal}`));
+}
+
 /** The settings come last: a repeated run needs them. */
 async function dataPaths(): Promise<string[]> {
   const lib = dirname(installPaths.store);
   const dirs = (await diskFiles.list(lib)).map((name) => join(lib, name)).filter(isPurged);
-  return [...new Set([...dirs, etcdPaths.program, installPaths.settings])].filter((path) => existsSync(path));
+  return [...new Set([...dirs, ...(await appJournals()), etcdPaths.program, installPaths.settings])].filter((path) => existsSync(path));
 }
 
 async function confirm({ ask }: InstallHost['terminal'], deleted: readonly string[] | undefined): Promise<void> {
@@ -65,6 +81,8 @@ async function confirm({ ask }: InstallHost['terminal'], deleted: readonly strin
 }
 
 async function deleteData(paths: readonly string[]): Promise<void> {
+  // It would keep its files open.
+  await outputOf('systemctl', 'stop', `systemd-journald@${appJournal}.service`);
   // A mount below them is not ours.
   await runProgram('rm', ['-rf', '--one-file-system', '--', ...paths]);
   for (const user of unitUsers) await outputOf('userdel', user);

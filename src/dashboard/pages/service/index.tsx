@@ -13,12 +13,15 @@ import { Why } from './why.tsx';
 
 const Terminal = lazy(async () => ({ default: (await import('./terminal.tsx')).Terminal }));
 
+/** An existing unit of systemd and a WebAssembly module have none. */
+const hasShell: typeof rollsOut = ({ run }) => run !== undefined && run.unit === undefined && run.digest === undefined;
+
 const tabs: readonly { path: string; label: string; content: ComponentType<OfService>; isFor?: typeof rollsOut }[] = [
   { path: '', label: 'Summary', content: Summary },
   { path: '/logs', label: 'Logs', content: Logs },
   { path: '/revisions', label: 'Revisions', content: Revisions, isFor: rollsOut },
   { path: '/events', label: 'Events', content: ServiceEvents },
-  { path: '/terminal', label: 'Terminal', content: Terminal, isFor: ({ run }) => run !== undefined },
+  { path: '/terminal', label: 'Terminal', content: Terminal, isFor: hasShell },
 ];
 
 export function Service() {

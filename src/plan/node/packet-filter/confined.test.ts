@@ -8,7 +8,7 @@ import type { Assignment, Run } from '#model/generated.ts';
 import { planNode } from '#plan/node/node.ts';
 import type { NodeSnapshot } from '#plan/node/snapshot.ts';
 import { assignment, nodeState, unit } from '#plan/node/testing/fixtures.ts';
-import { confinedCgroupOf, confinedHeading } from './confined.ts';
+import { confinedCgroupOf, confinedHeading, sliceOf } from './confined.ts';
 import { tableOf } from './packet-filter.ts';
 import type { FilterView, PacketFilterSnapshot } from './view.ts';
 
@@ -108,6 +108,16 @@ test('a process with a port of the cluster does not start, and the other process
     ['network_pending', true],
     ['port_taken', false],
   ]);
+});
+
+test('a second table closes the other ports of units, and decides nothing on detached processes', () => {
+  const snapshot = node();
+  const slice = { path: sliceOf(cgroup), id: '2' };
+  const cgroups = { known: true as const, value: new Map([[cgroup, { path: cgroup, id: '1', slice }]]) };
+  const secondTable = (of: NodeSnapshot): string => /^add table inet photoncloud-units_.*/ms.exec(rulesIn(of) ?? '')?.[0] ?? '';
+  const rules = secondTable({ ...snapshot, packetFilter: { ...snapshot.packetFilter, cgroups } });
+  assert.ok(rules.includes(`"${slice.path}" reject with tcp reset`) && !rules.includes(cgroup), rules);
+  assert.equal(secondTable(snapshot), '', 'without systemd');
 });
 
 test('a task with the id of an instance of another service does not get its user', () => {

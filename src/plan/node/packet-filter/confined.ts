@@ -36,9 +36,14 @@ export function sliceOf(confinedCgroup: string): string {
   return confinedCgroup.replace('_', '_units_').replace(confinedEnding, '.slice');
 }
 
+/** The table with a copy of the rules for slices. Version 1.0.0 replaces the main `table` without them, and its adopted units keep this one. */
+export function unitTableOf(table: string): string {
+  return table.replace('_', '-units_');
+}
+
 /** The confined processes of one service. */
 interface ConfinedService {
-  /** That of its detached processes and shells, and its slice. */
+  /** That of its detached processes and shells, then its slice. */
   cgroups: Cgroup[];
   uids: number[];
   appPorts: number[];
@@ -79,24 +84,35 @@ export function confinedText(snapshot: NodeSnapshot, packetFilter: PacketFilterS
     `${accepts} drop`,
     ...sendRules(packetFilter, services, ports).map((rule) => `meta skuid ${setOf(owners.map(({ uid }) => uid))} ${rule}`),
   ];
-  const chainLines = (name: string, hook: string, rules: readonly string[]): string[] => {
-    const chain = `inet ${table} confined_${name}`;
-    const added = rules.map((rule) => `add rule ${chain} ${rule}`);
-    return [`add chain ${chain} { type ${hook}; }`, `flush chain ${chain}`, ...added];
-  };
-  const askers = services.flatMap((one) => one.cgroups);
+  const slices = services.flatMap((one) => (one.cgroups.length > 1 ? [{ ...one, cgroups: one.cgroups.slice(1) }] : []));
+  // The main table decides on marked packets: only its numbers of services are current.
+  const ofSlices = receiveRules(packetFilter, slices, [`iifname "lo" meta mark & ${ownMark} != 0 accept`]);
   const lines = [
-    `add table inet ${table}`,
-    // After `local_queries`: the first zone of a packet counts.
-    ...chainLines('zones', 'filter hook output priority -299', zoneRules(askers)),
-    ...chainLines('queries', 'filter hook output priority mangle', queryRules(askers)),
-    ...chainLines('output', 'filter hook output priority 0', output),
+    ...receiverLines(table, services, receiveRules(packetFilter, services, ownCallRules(services))),
+    ...chainLines(table, 'output', 'filter hook output priority 0', output),
     // With any chain of this type, the kernel gives another source port to a query whose port is in use in another zone.
-    ...chainLines('sources', 'nat hook postrouting priority srcnat', []),
-    ...chainLines('askers', 'filter hook input priority -3', askerRules(askers)),
-    ...chainLines('input', 'filter hook input priority 0', receiveRules(packetFilter, services)),
+    ...chainLines(table, 'sources', 'nat hook postrouting priority srcnat', []),
+    ...(slices.length > 0 ? receiverLines(unitTableOf(table), slices, ofSlices) : []),
   ];
   return `${confinedHeading}${lines.join('\n')}\n`;
+}
+
+function chainLines(table: string, name: string, hook: string, rules: readonly string[]): string[] {
+  const chain = `inet ${table} confined_${name}`;
+  return [`add chain ${chain} { type ${hook}; }`, `flush chain ${chain}`, ...rules.map((rule) => `add rule ${chain} ${rule}`)];
+}
+
+/** A table with the chains that know the services by their cgroups. */
+function receiverLines(table: string, services: readonly ConfinedService[], input: readonly string[]): string[] {
+  const askers = services.flatMap((one) => one.cgroups);
+  return [
+    `add table inet ${table}`,
+    // After `local_queries`: the first zone of a packet counts.
+    ...chainLines(table, 'zones', 'filter hook output priority -299', zoneRules(askers)),
+    ...chainLines(table, 'queries', 'filter hook output priority mangle', queryRules(askers)),
+    ...chainLines(table, 'askers', 'filter hook input priority -3', askerRules(askers)),
+    ...chainLines(table, 'input', 'filter hook input priority 0', input),
+  ];
 }
 
 /** For the packets of confined processes. `ports`: conditions for their connections to sidecars. */
@@ -136,13 +152,11 @@ function sendRules({ range, view }: PacketFilterSnapshot, services: readonly Con
   ];
 }
 
-/** For all packets that arrive. The user of a listener is unknown there, and one with a full queue answers without its user. */
-function receiveRules({ view }: PacketFilterSnapshot, services: readonly ConfinedService[]): string[] {
-  const { firstClientPort = 0 } = view.known ? view.value : {};
-  const refuse = (packets: string): string[] => [`meta l4proto tcp ${packets} reject with tcp reset`, `meta l4proto udp ${packets} reject`];
+const refuse = (packets: string): string[] => [`meta l4proto tcp ${packets} reject with tcp reset`, `meta l4proto udp ${packets} reject`];
+
+/** For the packets that only the service of their sender may get. */
+function ownCallRules(services: readonly ConfinedService[]): string[] {
   return [
-    'meta l4proto != { tcp, udp } accept',
-    'tcp flags & (syn | ack) != syn accept',
     // The kernel keeps the cgroup's id, not its path: with the id in the text, a new cgroup of the same name gets new rules.
     ...services.flatMap(({ cgroups }, at) =>
       cgroups.map(
@@ -151,6 +165,16 @@ function receiveRules({ view }: PacketFilterSnapshot, services: readonly Confine
       ),
     ),
     ...refuse(`iifname "lo" meta mark & ${ownMark} != 0`),
+  ];
+}
+
+/** For all packets that arrive. The user of a listener is unknown there, and one with a full queue answers without its user. */
+function receiveRules({ view }: PacketFilterSnapshot, services: readonly ConfinedService[], ownCalls: readonly string[]): string[] {
+  const { firstClientPort = 0 } = view.known ? view.value : {};
+  return [
+    'meta l4proto != { tcp, udp } accept',
+    'tcp flags & (syn | ack) != syn accept',
+    ...ownCalls,
     misledAnswerRule,
     ownAnswerRule,
     // A resolver on all addresses may answer from another one than was asked. Clients discard that, and it has no mark.

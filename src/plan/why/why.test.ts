@@ -888,7 +888,7 @@ test('a run without a node and a failed run are explained', () => {
 test('a module without a node that has its driver, and a module that could not start, are explained', () => {
   const run = { driver: 'wasi' as const, command: ['/opt/a.wasm'], digest: `sha256:${'0'.repeat(64)}` };
   const waiting = job({ run });
-  for (const { record } of [...waiting.tables.nodes.values()]) waiting.put('node', { ...record, drivers: ['docker', 'process'] });
+  for (const { record } of waiting.tables.nodes.values()) waiting.put('node', { ...record, drivers: ['docker', 'process'] });
   waiting.settle();
   const found = obstacle(ask(waiting, 'service', ['backup']), 'no_node');
   assert.match(`${found.message} ${found.advice}`, /node-1 does not run the driver wasi.*enabled = true/);

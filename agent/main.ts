@@ -105,8 +105,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
   const drivers = openDrivers({ config, clock: systemClock, log, files, starter, logFiles: outputs });
   const engines = enginesOf(drivers);
   const own = await openOwnStore(config, credentials, asking, { log, files });
-  const policy = await openPolicy(config);
-  const facts = await machineFacts();
+  const [policy, facts] = [await openPolicy(config), await machineFacts()];
   const usage = usageMeterOf(config, facts, drivers);
   const api = asking && (await openApi(config, { ...own, asking, credentials, drivers, engines, log, outputs, policy, usage }));
   const forOrders = { ...handlerPartsOf(config, drivers, asking), ...ids, ...own, ...facts, api: api?.api, credentials, files, log };

@@ -19,7 +19,14 @@ import { readAgent, refuseForeign } from '#agent/state/persisted-state.ts';
 import type { MachineFacts } from '#agent/interfaces.ts';
 import { hostsOf } from '#plan/wireguard/addresses.ts';
 import { firstState } from '#plan/wireguard/interface.ts';
-import { ensureOwnKey, writeWireguardState } from '#platform/system/wireguard.ts';
+import {
+  createWireguardKey,
+  publicKeyOf,
+  readOwnKey,
+  readWireguardState,
+  writeOwnKey,
+  writeWireguardState,
+} from '#platform/system/wireguard.ts';
 
 export interface JoinOptions {
   /** `https://HOST:PORT` of one or more controllers, asked in order. */
@@ -69,8 +76,9 @@ export async function joinCluster(interfaces: JoinInterfaces, options: JoinOptio
   const dataDir = config?.data_dir ?? options.dataDir ?? defaultDataDir;
   const nodeId = await requestedNodeId(interfaces, options, { config, dataDir, clusterId: root.clusterId ?? '' });
   const key = await joiningKey(files, dataDir);
-  const joined = await ask(interfaces, options, { key, root, nodeId, dataDir }, signal);
-  await saveMesh(files, dataDir, joined);
+  const meshKey = await meshKeyOf(files, dataDir);
+  const joined = await ask(interfaces, options, { key, root, nodeId, meshKey }, signal);
+  await saveMesh(files, dataDir, joined, meshKey);
   const made = config ?? (await makeConfig(interfaces, options, { dataDir, joined }));
   await new TrustBundle(files, pathsOf(made.data_dir).bundle).replace(joined.certificate.bundlePem);
   const certificates = nodeCertificates(made, files, clock);
@@ -82,9 +90,16 @@ export async function joinCluster(interfaces: JoinInterfaces, options: JoinOptio
   return made;
 }
 
-async function saveMesh(files: Files, dataDir: string, { cluster, wireguard }: Joined): Promise<void> {
+/** A new one, as the previous one may be stolen. A member of the store keeps its key: no node could learn another one. */
+async function meshKeyOf(files: Files, dataDir: string): Promise<string> {
+  const state = await readWireguardState(files, pathsOf(dataDir));
+  return (state?.relays.includes(state.address) ? await readOwnKey(files, pathsOf(dataDir)) : undefined) ?? createWireguardKey();
+}
+
+async function saveMesh(files: Files, dataDir: string, { cluster, wireguard }: Joined, meshKey: string): Promise<void> {
   const paths = pathsOf(dataDir);
   if (!wireguard) return files.remove(paths.wireguard);
+  await writeOwnKey(files, paths, meshKey);
   await writeWireguardState(files, paths, firstState(wireguard.range, wireguard.address, wireguard.peers, hostsOf(cluster.endpoints)));
 }
 
@@ -176,13 +191,14 @@ interface Candidate {
   key: KeyPair;
   root: FoundRoot;
   nodeId: string | undefined;
-  dataDir: string;
+  /** The private key for a WireGuard mesh. */
+  meshKey: string;
 }
 
 async function ask(
   interfaces: JoinInterfaces,
   options: JoinOptions,
-  { key, root, nodeId, dataDir }: Candidate,
+  { key, root, nodeId, meshKey }: Candidate,
   signal: AbortSignal,
 ): Promise<Joined> {
   const { clock, facts, say } = interfaces;
@@ -207,7 +223,7 @@ async function ask(
     if (outcome.joined) return outcome;
     if ('wireguardRange' in outcome) {
       await interfaces.checkWireguard(outcome.wireguardRange);
-      ofMesh = { wireguard_key: await ensureOwnKey(interfaces.files, pathsOf(dataDir)) };
+      ofMesh = { wireguard_key: publicKeyOf(meshKey) };
       continue;
     }
     if (!isAnnounced) say(waitingText(machineId, outcome.keySha256));

@@ -1,5 +1,5 @@
 // Keeps this node in the WireGuard mesh.
-// Guarantees: the mesh needs neither the store nor a running agent. Only a trusted store that lists this node changes its peers.
+// Guarantees: the mesh needs no store, and its paths stay while the agent is stopped. Only a trusted store that lists this node changes its peers.
 import type { AgentConfig } from '#agent/config.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
 import type { Part, PassResult } from '#agent/part.ts';
@@ -9,14 +9,21 @@ import { sameJson } from '#model/json.ts';
 import { prefixOf } from '#model/keys.ts';
 import { type AgentPaths, pathsOf } from '#model/node-files.ts';
 import { explain } from '#model/reasons.ts';
-import { allowedStreams } from '#plan/node/streams.ts';
+import { listeningStreams } from '#plan/node/streams.ts';
 import type { ConditionView } from '#plan/shared/conditions.ts';
 import { hostsOf, type Peers, peersIn } from '#plan/wireguard/addresses.ts';
 import { seenEndpoints, type WireguardState, withPeers } from '#plan/wireguard/interface.ts';
 import { openPorts, wireguardTable } from '#plan/wireguard/rules.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { watchTable } from '#platform/system/packet-filter.ts';
-import { joinAgain, readOwnKey, readWireguardState, WireguardInterface, writeWireguardState } from '#platform/system/wireguard.ts';
+import {
+  publicKeyOf,
+  readOwnKey,
+  readWireguardState,
+  repairMesh,
+  WireguardInterface,
+  writeWireguardState,
+} from '#platform/system/wireguard.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 
@@ -34,9 +41,11 @@ interface Saved {
 async function readSaved(paths: AgentPaths): Promise<Saved | undefined> {
   const state = await readWireguardState(diskFiles, paths);
   if (!state) return undefined;
-  const publicKey = await readOwnKey(diskFiles, paths);
-  if (publicKey !== undefined) return { state, publicKey, link: new WireguardInterface(paths, publicKey) };
-  throw new PhotonError('invalid_config', 'the key is missing or damaged', { where: paths.wireguardKey, next: joinAgain });
+  const key = await readOwnKey(diskFiles, paths);
+  if (key === undefined)
+    throw new PhotonError('invalid_config', 'the key is missing or damaged', { where: paths.wireguardKey, next: repairMesh });
+  const publicKey = publicKeyOf(key);
+  return { state, publicKey, link: new WireguardInterface(paths, publicKey) };
 }
 
 /** photoncloud-agent wireguard: restores the mesh at a boot, before the store listens there. */
@@ -141,7 +150,8 @@ export class Wireguard implements Part {
     const served = {
       table: mode === 'off' ? undefined : table,
       listen,
-      streams: allowedStreams(snapshot),
+      // A deployer may name the port of any program in a route.
+      streams: listeningStreams(snapshot, (route) => state.open[route.protocol].includes(route.listen)),
       apis: controllers?.apis() ?? [],
     };
     const own = { ...state, relays: hostsOf(storeEndpoints()), open: openPorts({ ...served, address: state.address }) };

@@ -81,6 +81,8 @@ export class Joining {
   readonly #options: SigningOptions;
   readonly #signing: Signing;
   readonly #mutex = new KeyedMutex();
+  /** Machines that join a WireGuard mesh at once would all try the same address. */
+  readonly #ranges = new KeyedMutex();
   /** New waiting machines by address, so that one address cannot fill the list. */
   readonly #announced: FailureLimit;
 
@@ -112,9 +114,7 @@ export class Joining {
       ip,
       range: await this.#readRange(),
     };
-    // Machines that join a mesh at once would all try the same address.
-    const turn = facts.range ?? request.token ?? request.machine_id;
-    return this.#mutex.take(turn, () => this.#retryJoin(facts));
+    return this.#mutex.take(request.token ?? request.machine_id, () => this.#retryJoin(facts));
   }
 
   async #readRange(): Promise<string | undefined> {
@@ -136,7 +136,9 @@ export class Joining {
       const record = token === undefined ? await this.#admissionByOperator(facts) : await this.#admissionByToken(token);
       if (record === 'written') return { waitingKeySha256: facts.keySha256 };
       if (facts.range !== undefined && facts.request.wireguard_key === undefined) return { keyNeededFor: facts.range };
-      const joined = record && (await this.#admit(record, facts));
+      if (!record) continue;
+      const admit = (): Promise<Joined | undefined> => this.#admit(record, facts);
+      const joined = await (facts.range === undefined ? admit() : this.#ranges.take(facts.range, admit));
       if (joined) return { joined };
     }
     throw new PhotonError('conflict', `the records of this machine changed ${maxAttempts} times while it joined`);

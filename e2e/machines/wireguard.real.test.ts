@@ -4,13 +4,14 @@ import { after, afterEach, before, test } from 'node:test';
 import { setTimings } from '#e2e/harness/cluster.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { inNet } from '#e2e/hosts/net.ts';
-import { serviceOf } from '#e2e/scenarios/support.ts';
+import { type Manifest, serviceOf } from '#e2e/scenarios/support.ts';
 import type { Node, Peer } from '#model/generated.ts';
-import { type InstalledCluster, installCluster, joinCommand } from './cluster.ts';
+import { defaultDataDir, pathsOf } from '#model/node-files.ts';
+import { type InstalledCluster, installCluster, joinCommand, personOf } from './cluster.ts';
 import { busyboxImage } from './images.ts';
 import { type Machine, onAll } from './machine.ts';
 import { containerOf, directoryOf, holderOf, mustCtl } from './moving.ts';
-import { trustSsh } from './packages.ts';
+import { copyTo, trustSsh } from './packages.ts';
 
 let cluster: InstalledCluster;
 let first: Machine;
@@ -26,11 +27,21 @@ const on = (machine: Machine) => ({ placement: { constraints: [`name==${machine.
 const fetchFrom = async (machine: Machine, args: string): Promise<string> => (await machine.run(`curl -sk -m 3 ${args}`)).stdout;
 const connects = async (machine: Machine, host: string, port: number): Promise<boolean> =>
   (await machine.run(`timeout 3 bash -c '</dev/tcp/${host}/${port}'`)).code === 0;
+const device = '10.212.255.254';
 const allowedOn = (machine: Machine): Promise<string> => machine.must('wg show photoncloud0 allowed-ips');
 
-/** `web` on node-3 calls `back` on node-2. */
+/** `web` on node-3, which may call `back` on node-2. */
+function callers(ofWeb: Manifest = {}): Manifest[] {
+  const run = { image: busyboxImage, command: ['sh', '-c', 'echo behind NAT; trap exit TERM; httpd -f -p 8080 -h /www & wait'] };
+  return [
+    serviceOf('back', on(near), { image: busyboxImage }),
+    serviceOf('web', { ...on(far), ...ofWeb }, run),
+    { kind: 'MTLSPolicy', policy_id: 'web-back', environment: 'prod', source_service: 'web', target_service: 'back', access: 'allow' },
+  ];
+}
+
 async function call(): Promise<string> {
-  return far.must(`docker exec ${await containerOf(far, 'web')} wget -q -T 5 -O - http://back:8080/healthz`);
+  return far.must(`timeout 10 docker exec ${await containerOf(far, 'web')} wget -qO- http://back/healthz`);
 }
 
 /** Moves a machine into a network of its own, from which it can only dial out. At first, the router lets it reach only node-1. */
@@ -68,7 +79,7 @@ afterEach(async (t) => {
   await cluster?.explainFailure(t);
   if ('passed' in t && t.passed) return;
   for (const machine of cluster?.machines ?? [])
-    console.error(machine.name, await machine.run('wg; ip -brief address; nft list table inet photoncloud-wireguard').catch(String));
+    console.error(machine.name, await machine.must('wg; ip -brief address; nft list sets inet').catch(String));
 });
 after(() => cluster?.stop());
 
@@ -92,19 +103,14 @@ test('the controller assigns the addresses, and the store listens only in the me
 });
 
 test('a call, logs and a volume cross the sites, between two nodes that reach only the first', async () => {
-  const run = { image: busyboxImage, command: ['sh', '-c', 'echo behind NAT; trap exit TERM; httpd -f -p 8080 -h /www & wait'] };
   await cluster.admin.apply(
-    [
-      serviceOf('back', on(near), { image: busyboxImage }),
-      serviceOf('web', { ...on(far), routes: [{ host: 'web.example' }] }, run),
-      { kind: 'MTLSPolicy', policy_id: 'web-back', environment: 'prod', source_service: 'web', target_service: 'back', access: 'allow' },
-      { ...holderOf('files'), placement: { constraints: ['name in (node-2, node-3)'] } },
-    ],
+    [...callers({ routes: [{ host: 'web.example' }] }), { ...holderOf('files'), placement: { constraints: ['name in (node-2, node-3)'] } }],
     '--wait',
   );
   assert.equal(await waitFor('a call', call), 'ok\n');
   assert.doesNotMatch(await allowedOn(far), /10\.212\.0\.2/);
   assert.match(await ctl('logs', 'web'), /behind NAT/);
+  assert.match(await ctl('doctor', 'network'), /1380/);
 
   const [from, to] = (await containerOf(far, 'files')) ? [far, near] : [near, far];
   const sum = `cd ${directoryOf('files')}; sha256sum data`;
@@ -126,10 +132,14 @@ test('two nodes take the direct path once one can dial the other, and a node can
 });
 
 test('a device with wg-quick reaches the routes behind NAT and the dashboard, and nothing else, until it is deleted', async () => {
+  await far.must('systemd-run busybox httpd -f -p 2001');
+  const raw = { ...on(near), protocol: 'tcp', ports: { tcp: 8080 }, health: undefined, routes: [{ listen: 2000 }, { listen: 2001 }] };
+  await cluster.admin.apply([serviceOf('raw', raw, { image: busyboxImage })]);
   await laptop.write('/etc/wireguard/home.conf', await ctl('peer', 'add', 'laptop'), 0o600);
   await laptop.must('wg-quick up home >/tmp/up 2>&1 || { cat /tmp/up; false; }');
   const route = (): Promise<string> => fetchFrom(laptop, '-H "Host: web.example" http://10.212.0.3/healthz');
   await waitFor('the route', async () => (await route()) === 'ok\n');
+  await waitFor('the TCP route', async () => (await fetchFrom(laptop, 'http://10.212.0.3:2000/healthz')) === 'ok\n');
   assert.match(await fetchFrom(laptop, 'https://10.212.0.1:8443/'), /<title>PhotonCloud/);
 
   const closed = [
@@ -137,18 +147,21 @@ test('a device with wg-quick reaches the routes behind NAT and the dashboard, an
     ['10.212.0.1', 2379],
     ['10.212.0.2', 9102],
     ['10.212.0.3', 22],
+    // A route names this port, but another program has it.
+    ['10.212.0.3', 2001],
   ] as const;
   const reached = (from: Machine): Promise<boolean[]> => Promise.all(closed.map(([host, port]) => connects(from, host, port)));
-  assert.deepEqual(await reached(near), [true, true, true, true]);
-  assert.deepEqual(await reached(laptop), [false, false, false, false]);
-  assert.deepEqual(await Promise.all([connects(near, laptop.ip, 22), connects(near, '10.212.0.4', 22)]), [true, false]);
+  assert.deepEqual(await reached(near), [true, true, true, true, true]);
+  assert.deepEqual(await reached(laptop), [false, false, false, false, false]);
+  assert.deepEqual(await Promise.all([connects(near, laptop.ip, 22), connects(near, device, 22)]), [true, false]);
   await far.must('nft delete table inet photoncloud-wireguard');
   await waitFor('the rules', () => far.must('nft list table inet photoncloud-wireguard'));
 
   await ctl('peer', 'delete', 'laptop');
-  await waitFor('the end of its access', async () => !(await allowedOn(first)).includes('10.212.0.4'));
+  await waitFor('the end of its access', async () => !(await allowedOn(first)).includes(device));
   assert.equal(await route(), '');
   await laptop.must('wg-quick down home');
+  await ctl('delete', 'service', 'raw');
 });
 
 test('the mesh stays while the agent is stopped, and returns after a crash and after reboots without the store', async () => {
@@ -161,6 +174,10 @@ test('the mesh stays while the agent is stopped, and returns after a crash and a
   await far.must('ip link delete photoncloud0');
   await waitFor('a new interface', () => connects(far, '10.212.0.2', 22));
 
+  await far.write(
+    '/etc/systemd/system/photoncloud-wireguard.service.d/mtu.conf',
+    '[Service]\nExecStartPost=ip link set photoncloud0 mtu 1280\n',
+  );
   await first.cutPower();
   // node-2 cannot dial the recorded endpoint of node-3, and node-3 does not know that its session has ended.
   await near.cutPower();
@@ -174,33 +191,65 @@ test('the mesh stays while the agent is stopped, and returns after a crash and a
   assert.equal(await first.must('systemctl show --value --property=NRestarts photoncloud-chainfire'), '0\n');
   assert.equal(await waitFor('a call', call), 'ok\n');
   await waitFor('the logs', async () => /behind NAT/.test(await ctl('logs', 'web')));
+  assert.equal(await far.must('rm -r /etc/systemd/system/photoncloud-wireguard.service.d; cat /sys/class/net/photoncloud0/mtu'), '1280\n');
 });
 
-test('a deleted node leaves the mesh, and uninstall removes its interface', async () => {
-  await ctl('node', 'delete', far.name, '--force');
-  await waitFor('the others to drop it', async () => !`${await allowedOn(first)}${await allowedOn(near)}`.includes('10.212.0.3'));
-  await far.must('photoncloud-ctl uninstall --purge --yes');
-  assert.doesNotMatch(await far.must('ip link; nft list tables; ps -e; ls /etc/systemd/system'), /photoncloud|wireguard/);
+test('install repairs a first machine that has lost its list of peers', async () => {
+  await first.must(`systemctl stop photoncloud-agent photoncloud-wireguard; rm ${pathsOf(defaultDataDir).wireguard}`);
+  await first.must('photoncloud-ctl install --network wireguard');
+  await waitFor('the peers', () => connects(first, '10.212.0.3', 22));
 });
 
-test('a new machine restores the backup, and takes the place of the lost one in the mesh', async () => {
+test('a new machine restores the backup, and takes the place of the lost one in the mesh, also for a node behind NAT', async () => {
   await setTimings(cluster.admin.ctl, { lease_s: 15 });
   const key = /AGE-SECRET-KEY-1\w+/.exec(await ctl('cluster', 'recovery-key'))?.[0] ?? '';
   await ctl('cluster', 'backup', '/tmp/backup.age');
   await laptop.must('base64 -d >/tmp/backup.age', { input: await first.must('base64 /tmp/backup.age') });
   await first.cutPower();
-  await trustSsh(laptop, [near]);
+  await router.run(`nft add element ip router reached '{ ${laptop.ip} }'`);
+  await trustSsh(laptop, [near, far]);
+  await laptop.must(`sed -i 's/^${far.ip} /10.212.0.3 /' ~/.ssh/known_hosts`);
   await laptop.must('photoncloud-ctl install --restore /tmp/backup.age --no-ingress', { input: key });
+  const { stderr } = await laptop.run('photoncloud-ctl cluster reconnect');
+  assert.match(stderr, /Could not reconnect node\/node-3\./);
+  await far.must(stderr.trim().split('\n').at(-1) ?? '');
   await laptop.must('photoncloud-ctl cluster reconnect');
   assert.deepEqual(
     (await list<Peer>('peer', laptop)).map(({ address, endpoint }) => `${address} ${endpoint}`),
-    [`10.212.0.1 ${laptop.ip}`, `10.212.0.2 ${near.ip}`],
+    [`10.212.0.1 ${laptop.ip}`, `10.212.0.2 ${near.ip}`, '10.212.0.3 192.168.77.3'],
   );
-  await waitFor('node-2 to follow the new store', async () => (await near.run('curl -sf 127.0.0.1:9101/readyz')).code === 0);
+  for (const machine of [near, far])
+    await waitFor(`${machine.name} to follow the new store`, () => machine.must('curl -f 127.0.0.1:9101/readyz'));
+  await waitFor('the logs', async () => /behind NAT/.test(await laptop.must('photoncloud-ctl logs web')));
+});
+
+test('a deleted node leaves the mesh, and joins again with a new key', async () => {
+  const keyOfFar = (): Promise<string> => far.must('wg show photoncloud0 public-key');
+  const previous = await keyOfFar();
+  await laptop.must(`photoncloud-ctl node delete ${far.name} --force`);
+  await waitFor('the others to drop it', async () => !`${await allowedOn(laptop)}${await allowedOn(near)}`.includes(previous.trim()));
+  await far.must('systemctl stop photoncloud-agent');
+  await far.must(await laptop.must(`photoncloud-ctl node token create --node ${far.name} --replace`));
+  await waitFor('its return', () => connects(far, '10.212.0.1', 2379));
+  assert.notEqual(await keyOfFar(), previous);
+});
+
+test('a control plane of three machines in the mesh survives the loss of the first', async () => {
+  await copyTo(laptop, '/usr/bin/etcd', '/tmp/etcd');
+  await laptop.must(`sed -i 's/^${near.ip} /10.212.0.2 /' ~/.ssh/known_hosts`);
+  await waitFor('the direct path', async () => /10\.212\.0\.2/.test(await allowedOn(far)));
+  await laptop.must('PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl control-plane add node-2 node-3 --etcd /tmp/etcd --allow-old-etcd');
+  await laptop.cutPower();
+  await waitFor('a change', () => far.must('photoncloud-ctl node label node-2 lost=first'));
+  assert.match(await waitFor('a controller', () => near.must('photoncloud-ctl peer add phone')), /^Endpoint = /m);
+});
+
+test('uninstall removes the interface and its rules', async () => {
+  await onAll([near, far], (machine) => machine.must('photoncloud-ctl uninstall --purge --yes'));
+  assert.doesNotMatch(await far.must('ip link; nft list tables; ps -e; ls /etc/systemd/system'), /photoncloud|wireguard/);
 });
 
 test('a cluster uses an existing network by the name of its interface', async () => {
-  await onAll([near, laptop], (machine) => machine.must('photoncloud-ctl uninstall --purge --yes'));
   // As Tailscale configures its interface: one address of 100.64.0.0/10, an MTU of 1280, and routes in table 52.
   const [ofNear, ofFar] = await Promise.all([near, far].map((machine) => machine.must('umask 077; wg genkey | tee /root/key | wg pubkey')));
   const connect = (machine: Machine, own: string, other: string, peer: string): Promise<string> =>
@@ -216,5 +265,9 @@ test('a cluster uses an existing network by the name of its interface', async ()
     const nodes = (await list<Node>('node', near)).map(({ ip, joined_from: from, state }) => [ip, state, from ?? 'verified'].join(' '));
     return nodes.join() === '100.64.0.1 active verified,100.64.0.2 active verified';
   });
-  await near.must('photoncloud-ctl doctor network');
+  assert.match(await near.must('photoncloud-ctl doctor network'), /1280/);
+  await onAll([near, far], (machine) => near.must(`photoncloud-ctl node label ${machine.name} name=${machine.name}`));
+  await (await personOf(near, 'root', '/etc/photoncloud/config.toml')).apply(callers(), '--wait');
+  assert.equal(await waitFor('a call', call), 'ok\n');
+  assert.match(await near.must('photoncloud-ctl logs web'), /behind NAT/);
 });

@@ -143,6 +143,17 @@ test('a node shows its usage, and is drained only after the confirmation', async
   await page.locator('.page-head').getByText('Active').waitFor();
 });
 
+test('the peers of a WireGuard mesh are listed with the nodes, and a device can be deleted', async () => {
+  const device = { kind: 'Peer', address: '10.212.255.254', type: 'device', name: 'laptop', public_key: `${'b'.repeat(42)}A=` };
+  await apply(cluster, { ...device, via: '10.212.0.1' });
+  await visit('/nodes');
+  await page.getByText('dials 10.212.0.1').waitFor();
+  await checkAccessible(page);
+  await page.getByRole('row', { name: 'laptop' }).getByRole('button', { name: 'Delete' }).click();
+  await confirm('Delete');
+  assert.equal(await readRecord(cluster, `peers/${device.address}`), undefined);
+});
+
 test('a job runs, and shows its output as text', async () => {
   await apply(cluster, { kind: 'Job', name: 'report', run: { image: benchImage, command: ['/busybox', 'echo', '<b>12 orders</b>'] } });
   await visit('/jobs');

@@ -63,7 +63,7 @@ async function describeData(context: OpContext, service: string): Promise<string
   return places && `its data is kept, and used if the service is applied again: ${places}; ${toStartWithout}`;
 }
 
-/** Refuses to delete the cluster's meta record, a node that still has instances or data, or a grant without a confirmation. */
+/** Refuses to delete the cluster's meta record, a node that still has instances or data, its peer, or a grant without a confirmation. */
 async function checkMayGo(context: OpContext, kind: Kind, ids: readonly string[], found: Found): Promise<void> {
   if (kind === 'cluster') {
     throw new PhotonError('unsupported', 'without this record, agents and controllers freeze', {
@@ -75,6 +75,12 @@ async function checkMayGo(context: OpContext, kind: Kind, ids: readonly string[]
     throw new PhotonError('unsupported', 'without this record, the instances that use it stop', {
       where: nameOf(kind, ids),
       next: `To see them and revoke it: photoncloud-ctl grant revoke ${ids[0]}`,
+    });
+  }
+  if (found.ok && found.kind === 'peer' && found.entry.record.type === 'node') {
+    throw new PhotonError('unsupported', 'without this record, the node reaches no store, and must join again', {
+      where: nameOf(kind, ids),
+      next: `To remove the node from the cluster: photoncloud-ctl node leave ${found.entry.record.name}`,
     });
   }
   if (kind === 'node') await refuseNodeInUse(context, ids[0] ?? '', found);

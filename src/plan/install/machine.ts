@@ -7,7 +7,7 @@ import { defaultConfigFile } from '#model/node-files.ts';
 import type { Trouble } from '#plan/doctor/finding.ts';
 import type { DockerFacts, MachineFacts } from './facts.ts';
 import { freeRange, networkPools } from './ranges.ts';
-import { wireguardPort } from '#model/wireguard.ts';
+import { wireguardInterface, wireguardPort } from '#model/wireguard.ts';
 
 export type MachineChange =
   | { change: 'link_release' | 'disable_caddy_unit' | 'start_docker' | 'start_podman' }
@@ -154,7 +154,7 @@ function planFirewall(
   const pool = freeRange(networkPools, networks) ?? networkPools[0];
   if (firewall.name !== 'ufw') {
     if (configured.includes('photoncloud-agent')) return {};
-    const advice = `let it accept the TCP ports ${ports.join(', ')}, ${isInMesh ? `the UDP port ${wireguardPort}, ` : ''}and everything from ${pool}`;
+    const advice = `let it accept the TCP ports ${ports.join(', ')}, ${isInMesh ? `the UDP port ${wireguardPort}, packets that ${wireguardInterface} forwards, ` : ''}and everything from ${pool}`;
     return { troubles: [warning(`${firewall.name} is active, and keeps its rules: it may refuse other nodes and containers`, advice)] };
   }
   // The owner may have allowed a port only for some sources, or denied it.

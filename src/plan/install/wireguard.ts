@@ -3,7 +3,8 @@ import { installPorts } from '#model/installation.ts';
 import { wireguardPort } from '#model/wireguard.ts';
 import type { Trouble } from '#plan/doctor/finding.ts';
 import { type Subnet, subnetText } from '#plan/shared/subnet.ts';
-import { failure } from './machine.ts';
+import { othersOf, type WireguardState } from '#plan/wireguard/interface.ts';
+import { failure, warning } from './machine.ts';
 import { networkIn } from './ranges.ts';
 
 export interface WireguardFacts {
@@ -34,6 +35,14 @@ export function wireguardTroubles(facts: WireguardFacts, networks: readonly Subn
       ),
   ];
   return troubles.filter((trouble) => trouble !== false);
+}
+
+/** Of a machine that becomes a member of the store: a path through another member ends with that one. */
+export function memberTroubles(state: WireguardState | undefined): Trouble[] {
+  const relayed = (state ? othersOf(state) : []).filter(({ public_key: key, type }) => type === 'node' && state?.seen[key] === undefined);
+  if (relayed.length === 0) return [];
+  const names = relayed.map(({ name }) => name).join(', ');
+  return [warning(`it has no direct path to ${names}, and loses them with another member`, `let them dial its UDP port ${wireguardPort}`)];
 }
 
 /** For `[api]` of a controller in the mesh: machines join from outside. Agents ask the first name. */

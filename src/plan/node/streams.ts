@@ -46,7 +46,7 @@ function tableOf(snapshot: NodeSnapshot, { listen, port, protocol, service }: St
 }
 
 /** The routes that this node may open. */
-export function allowedStreams(snapshot: NodeSnapshot): StreamRoute[] {
+function allowedStreams(snapshot: NodeSnapshot): StreamRoute[] {
   return routesOf(snapshot).filter((route) => !obstacleOf(snapshot, route));
 }
 
@@ -73,6 +73,13 @@ export function servedStreams(snapshot: NodeSnapshot, previous: Readonly<Record<
     .filter((route) => !obstacleOf(snapshot, route) && isServed(route))
     .map((route) => [streamName(route), route.service] as const);
   return served.length > 0 ? Object.fromEntries(served) : undefined;
+}
+
+/** The routes of `servedStreams`. `wasServed`: the previous result. */
+export function listeningStreams(snapshot: NodeSnapshot, wasServed: (route: StreamRoute) => boolean): StreamRoute[] {
+  const routes = allowedStreams(snapshot);
+  const served = servedStreams(snapshot, Object.fromEntries(routes.filter(wasServed).map((route) => [streamName(route), route.service])));
+  return routes.filter((route) => served?.[streamName(route)] !== undefined);
 }
 
 /** Why routes are closed on this node. */

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ReleaseInfo } from '#model/installation.ts';
 import {
+  checkMeshFit,
   checkNoTrial,
   checkPackages,
   compareVersions,
@@ -70,4 +71,10 @@ test('a machine puts no text of its own into a script or onto the terminal', () 
 test('versions are ordered by their numbers, and a candidate precedes its release', () => {
   const ordered = ['0.9.0', '0.10.0', '1.0.0~rc1', '1.0.0~rc2', '1.0.0', '1.0.1'];
   assert.deepEqual(ordered.toReversed().sort(compareVersions), ordered);
+});
+
+test('only a cluster with a WireGuard mesh refuses version 1.0.0', () => {
+  assert.throws(() => checkMeshFit([release('1.0.0')], { network: 'wireguard' }), /1\.0\.0 has no WireGuard mesh/);
+  checkMeshFit([release('1.0.0')], {});
+  checkMeshFit([release('1.1.0')], { network: 'wireguard' });
 });

@@ -2,6 +2,7 @@
 // Guarantees: refuses before the first machine changes. A machine that lies can stop an upgrade, but chooses no release for another one.
 import { PhotonError } from '#model/errors.ts';
 import { formatMisfit } from '#model/format.ts';
+import type { ClusterMeta } from '#model/generated.ts';
 import { type Architecture, installPaths, isReleaseId, type ReleaseInfo, unitProgramNames, unitPrograms } from '#model/installation.ts';
 
 /** Prints what `readInstalled` reads. Changes nothing. */
@@ -82,6 +83,15 @@ export function checkFit({ format, version }: Pick<ReleaseInfo, 'format' | 'vers
   throw new PhotonError('invalid_argument', `PhotonCloud ${version} has format ${format}, but the cluster has format ${clusterFormat}`, {
     next: `Nothing was changed. ${misfit === 'too_old' ? 'Use a newer release: the format of a cluster never returns' : between}`,
   });
+}
+
+/** Throws `invalid_argument` if a release could not restore the cluster's WireGuard mesh at a boot. */
+export function checkMeshFit(releases: readonly Pick<ReleaseInfo, 'version'>[], { network }: Pick<ClusterMeta, 'network'>): void {
+  const old = releases.find(({ version }) => version.startsWith('1.0.'));
+  if (old && network === 'wireguard')
+    throw new PhotonError('invalid_argument', `PhotonCloud ${old.version} has no WireGuard mesh, but the cluster has one`, {
+      next: 'Nothing was changed. Use a newer release',
+    });
 }
 
 /** The machines that do not run the release yet; in reverse order if it is older than all. `releases`: one for each architecture. */

@@ -30,7 +30,8 @@ export function firstAddressOf(range: string): string {
 }
 
 /**
- * The record of a peer, and the revision that it replaces. A name keeps its address; a new one gets the lowest free one.
+ * The record of a peer, and the revision that it replaces. A name keeps its address. A new node gets the lowest free one, and a device
+ * the highest: a node with an outdated list must not mistake it for a deleted node.
  * Throws `invalid_argument` if another peer has the key, or the range is full.
  */
 export function assignAddress(range: string, { unreadable, valid }: Peers, peer: Omit<Peer, 'address'>): { record: Peer; expect: number } {
@@ -39,10 +40,14 @@ export function assignAddress(range: string, { unreadable, valid }: Peers, peer:
   if (valid.some((one) => one !== own && one.record.public_key === peer.public_key))
     throw new PhotonError('invalid_argument', 'another peer has this WireGuard key', { next: 'Create a new key' });
   if (own) return { record: { address: own.record.address, ...peer }, expect: own.modRevision };
-  const taken = new Set([...unreadable, ...valid.map(({ record }) => record.address)].map(numberOfAddress));
+  const taken = new Set(
+    [...unreadable, ...valid.flatMap(({ record }) => [record.address, record.via ?? record.address])].map(numberOfAddress),
+  );
   const { first = 0, size = 0 } = parseServiceRange(range) ?? {};
-  for (let number = first + 1; number < first + size - 1; number++)
+  for (let step = 1; step < size - 1; step++) {
+    const number = peer.type === 'node' ? first + step : first + size - 1 - step;
     if (!taken.has(number)) return { record: { address: addressOfNumber(number), ...peer }, expect: 0 };
+  }
   throw new PhotonError('invalid_argument', `the WireGuard range ${range} has no free address`, {
     next: 'Delete a node or a device that is gone: photoncloud-ctl peer list',
   });

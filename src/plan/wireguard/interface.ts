@@ -84,7 +84,7 @@ export function allowedAddresses(state: WireguardState, observed: ObservedPeers,
 
 /**
  * The arguments of `wg set`, a list for each peer that must change. Every node dials every other one: if either direction works, WireGuard
- * learns the other. `redial`: peers without a connection get the endpoint of their record again.
+ * learns the other. `redial`: peers without a connection change between the endpoint of their record and the last seen one.
  */
 export function planPeers(state: WireguardState, observed: ObservedPeers, nowMs: number, redial: boolean): string[][] {
   const allowed = allowedAddresses(state, observed, nowMs);
@@ -93,7 +93,8 @@ export function planPeers(state: WireguardState, observed: ObservedPeers, nowMs:
     const [addresses, found] = [allowed.get(key), observed.get(key)];
     if (!addresses) return [];
     const recorded = ip === undefined ? undefined : endpointAt(ip);
-    const endpoint = !found ? (state.seen[key] ?? recorded) : redial && !isConnected(found, nowMs) ? recorded : undefined;
+    const next = !found || found.endpoint === recorded ? (state.seen[key] ?? recorded) : recorded;
+    const endpoint = !found || (redial && !isConnected(found, nowMs)) ? next : undefined;
     const isSame = found && addresses.toSorted().join() === found.allowed.toSorted().join();
     const args = [
       ...(endpoint === undefined || endpoint === found?.endpoint ? [] : ['endpoint', endpoint]),
@@ -115,9 +116,14 @@ export function seenEndpoints(state: WireguardState, observed: ObservedPeers, no
   return Object.fromEntries(entries);
 }
 
-/** The state with the store's peers. A list without this node is of an emptied or a foreign store, and would cut the way to the right one. */
+/**
+ * The state with the store's peers. A list without this node is of an emptied or a foreign store, and would cut the way to the right one.
+ * A member of the store stays without its record too: no later change could reach this node.
+ */
 export function withPeers(state: WireguardState, peers: Peer[], unreadable: readonly string[], ownKey: string): WireguardState {
-  const kept = state.peers.filter(({ address }) => unreadable.includes(address));
+  const unlisted = state.relays.filter((relay) => !peers.some(({ address }) => address === relay));
+  const kept = state.peers.filter(({ address }) => unreadable.includes(address) || unlisted.includes(address));
   const all = [...peers, ...kept].sort(byAddress);
-  return all.some(({ address, public_key: key }) => address === state.address && key === ownKey) ? { ...state, peers: all } : state;
+  const isListed = peers.some(({ address, public_key: key }) => address === state.address && key === ownKey);
+  return isListed || unreadable.includes(state.address) ? { ...state, peers: all } : state;
 }

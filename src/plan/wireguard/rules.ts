@@ -1,8 +1,9 @@
 // Writes the packet filter of a node's WireGuard interface, for `nft -f`. Pure.
 // Guarantees: a peer that is no node reaches only the open ports, and gets only answers. No peer reaches an address outside the mesh
-// through this node, and no other network can use an address of the mesh as its source.
+// through this node, and no other network can use an address of the mesh as its source. WireGuard's own packets stay out of the tunnel,
+// in which they would circle.
 import type { IngressTable, StreamRoute } from '#model/generated.ts';
-import { wireguardInterface } from '#model/wireguard.ts';
+import { wireguardInterface, wireguardPort } from '#model/wireguard.ts';
 import { addressesOf } from '#plan/node/caddy.ts';
 import { isForwarding, othersOf, type WireguardState } from './interface.ts';
 
@@ -30,6 +31,7 @@ table ${table} {
     iifname != "lo" ip saddr ${range} drop
   }
   chain from_peers {
+    udp dport ${wireguardPort} drop
     ip daddr ${address} ip saddr @nodes accept
     ip daddr ${address} tcp dport @open_tcp accept
     ip daddr ${address} udp dport @open_udp accept
@@ -40,6 +42,7 @@ table ${table} {
   }
   chain outgoing {
     type filter hook postrouting priority mangle; policy accept;
+    oifname ${name} udp sport ${wireguardPort} drop
     oifname ${name} icmp type redirect drop
     oifname ${name} ip daddr != @nodes ct direction reply accept
     oifname ${name} ip daddr != @nodes drop
@@ -55,7 +58,7 @@ export interface Served {
   table: IngressTable | undefined;
   /** `caddy.listen`. */
   listen: readonly string[];
-  /** The TCP and UDP routes that the node may open. */
+  /** The TCP and UDP routes at which the sidecar listens. */
   streams: readonly Pick<StreamRoute, 'listen' | 'protocol'>[];
   /** URLs of the controllers. */
   apis: readonly string[];

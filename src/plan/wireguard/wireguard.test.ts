@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Entry } from '#model/entry.ts';
 import type { Peer } from '#model/generated.ts';
+import { memberTroubles } from '#plan/install/wireguard.ts';
 import { assignAddress } from './addresses.ts';
 import { allowedAddresses, firstState, type ObservedPeer, planPeers, seenEndpoints, withPeers } from './interface.ts';
 import { openPorts } from './rules.ts';
@@ -30,6 +31,10 @@ test('a new name gets the lowest free address, a known one keeps its own, and no
   assert.deepEqual([assign('new', 'k').record.address, assign('new', 'k').expect], [at(3), 0]);
   assert.deepEqual([assign('n4', 'k').record.address, assign('n4', 'k').expect], [at(4), 7]);
   assert.throws(() => assign('n4', 'k1'), /another peer has this WireGuard key/);
+  assert.equal(
+    assignAddress(range, { valid, unreadable: [] }, { type: 'device', name: 'n4', public_key: 'k' }).record.address,
+    '10.212.255.254',
+  );
   const unreadable = Array.from({ length: 14 }, (_, number) => at(number + 1));
   assert.throws(() => assignAddress('10.212.0.0/28', { valid: [], unreadable }, device), /no free address/);
 });
@@ -48,20 +53,53 @@ test('two members never relay through each other, and only the dialled node has 
   assert.ok(!Object.values(allowed(1, 2)).flat().includes(range));
 });
 
-test('a peer is first dialled where it was last seen, and at its recorded endpoint only without a connection', () => {
+test('whichever direct paths exist, and also with a lost member, each node reaches every other one', () => {
+  const all = [1, 2, 3, 4, 6].map(node);
+  const pairs = ['3 4', '3 6', '4 6'];
+  for (const lost of [0, 1, 2])
+    for (let direct = 0; direct < 2 ** pairs.length; direct++) {
+      const live = [1, 2, 3, 4, 6].filter((number) => number !== lost);
+      const hasPath = (a: number, b: number): boolean =>
+        a !== b && (Math.min(a, b) <= 2 || (direct & (2 ** pairs.indexOf([a, b].sort((x, y) => x - y).join(' ')))) !== 0);
+      // As WireGuard does, for the destination of a packet and for its source: the peer with the longest prefix.
+      const peerOf = (own: number, other: number): number => {
+        const observed = connected(...live.filter((one) => hasPath(own, one)));
+        const table = [...allowedAddresses(firstState(range, at(own), all, [at(1), at(2)]), observed, nowMs)];
+        const [key] =
+          table.find(([, cidrs]) => cidrs.includes(`${at(other)}/32`)) ?? table.find(([, cidrs]) => cidrs.includes(range)) ?? [];
+        return Number(key?.slice(1));
+      };
+      for (const from of live)
+        for (const to of live.filter((one) => one !== from)) {
+          const path = [from, ...new Set([peerOf(from, to), to])];
+          const isDelivered = path.slice(1).every((next, step) => {
+            const here = path[step] ?? 0;
+            return live.includes(next) && hasPath(here, next) && peerOf(here, to) === next && peerOf(next, from) === here;
+          });
+          assert.ok(isDelivered, `${path.join(' → ')} with the paths ${direct}, without ${lost}`);
+        }
+    }
+});
+
+test('a peer is first dialled where it was last seen, and without a connection in turn there and at its recorded endpoint', () => {
   const state = firstState(range, at(1), [node(1), node(3)], [at(1)]);
   state.seen = seenEndpoints(state, connected(3), nowMs);
   const plan = (observed: Map<string, ObservedPeer>, atMs: number): string => planPeers(state, observed, atMs, true).flat().join(' ');
   assert.equal(plan(new Map(), nowMs), `peer k3 endpoint 198.51.100.1:4000 allowed-ips ${at(3)}/32 persistent-keepalive 25`);
   assert.equal(plan(connected(3, 9), nowMs), `peer k9 remove peer k3 allowed-ips ${at(3)}/32`);
   assert.match(plan(connected(3), nowMs + 300_000), /endpoint 192\.0\.2\.3:51830/);
+  assert.match(
+    plan(new Map([['k3', { endpoint: '192.0.2.3:51830', allowed: [], handshakeMs: 0 }]]), nowMs),
+    /endpoint 198\.51\.100\.1:4000/,
+  );
 });
 
-test('a store without this node changes no peer, and an unreadable record keeps its peer', () => {
+test('a store without this node changes no peer, and a member of the store and a peer with an unreadable record stay', () => {
   const state = stateOf(3);
   assert.equal(withPeers(state, [], [], 'k3'), state);
   assert.equal(withPeers(state, [node(1), node(3)], [], 'another key'), state);
-  assert.deepEqual(withPeers(state, [node(3)], [at(1)], 'k3').peers, [node(1), node(3)]);
+  assert.deepEqual(withPeers(state, [node(3)], [at(4)], 'k3').peers, [node(1), node(2), node(3), node(4)]);
+  assert.equal(withPeers(stateOf(1), [node(3)], [], 'k1').peers, peers);
 });
 
 test('devices reach the TCP and UDP routes of a node, and a controller only on its own node', () => {
@@ -69,4 +107,11 @@ test('devices reach the TCP and UDP routes of a node, and a controller only on i
   const served = { table: undefined, listen: [':80'], streams, apis: [`https://${at(1)}:8443`] };
   assert.deepEqual(openPorts({ ...served, address: at(1) }), { tcp: [25, 8443], udp: [53] });
   assert.deepEqual(openPorts({ ...served, address: at(2), streams: [] }), { tcp: [], udp: [] });
+});
+
+test('a new member of the store gets a warning that names the nodes without a direct path', () => {
+  const troubles = (...numbers: number[]) =>
+    memberTroubles({ ...stateOf(3), seen: seenEndpoints(stateOf(3), connected(...numbers), nowMs) });
+  assert.match(troubles(1)[0]?.message ?? '', /no direct path to n2, n4,/);
+  assert.deepEqual([troubles(1, 2, 4), memberTroubles(undefined)], [[], []]);
 });

@@ -2,7 +2,7 @@
 // Guarantees: the private key is in no argument list and no error. No peer is added before the packet filter has its rules.
 import { createPrivateKey, createPublicKey, randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { PhotonError } from '#model/errors.ts';
 import type { AgentPaths } from '#model/node-files.ts';
 import { isWireguardKey, wireguardInterface as name, wireguardMtu, wireguardPort } from '#model/wireguard.ts';
@@ -21,6 +21,8 @@ const pkcs8Head = Buffer.from('302e020100300506032b656e04220420', 'hex');
 /** Docker and ufw drop forwarded packets, and an accept in another table does not override that. */
 const forwardRule = `FORWARD -i ${name} -o ${name} -m comment --comment photoncloud -j ACCEPT`.split(' ');
 const peersAtOnce = 500;
+/** WireGuard sends six handshakes in this time. */
+const redialEveryMs = 30_000;
 
 export const createWireguardKey = (): string => randomBytes(32).toString('base64');
 
@@ -29,20 +31,13 @@ export function publicKeyOf(privateKey: string): string {
   return createPublicKey(key).export({ format: 'der', type: 'spki' }).subarray(-32).toString('base64');
 }
 
-/** Undefined if this machine has no valid key. */
+/** The private key; undefined if this machine has no valid one. */
 export async function readOwnKey(files: Files, paths: Paths): Promise<string | undefined> {
   const key = (await files.read(paths.wireguardKey))?.trim();
-  return isWireguardKey(key) ? publicKeyOf(key) : undefined;
+  return isWireguardKey(key) ? key : undefined;
 }
 
-/** Returns the public key of this machine, and first creates the private one if it is missing. */
-export async function ensureOwnKey(files: Files, paths: Paths): Promise<string> {
-  const known = await readOwnKey(files, paths);
-  if (known !== undefined) return known;
-  const key = createWireguardKey();
-  await files.write(paths.wireguardKey, `${key}\n`, 0o600);
-  return publicKeyOf(key);
-}
+export const writeOwnKey = (files: Files, paths: Paths, key: string): Promise<void> => files.write(paths.wireguardKey, `${key}\n`, 0o600);
 
 /** Undefined if this machine is in no mesh. Throws `invalid_config` if the file is damaged: without it, the node reaches no store. */
 export async function readWireguardState(files: Files, paths: Paths): Promise<WireguardState | undefined> {
@@ -54,11 +49,10 @@ export async function readWireguardState(files: Files, paths: Paths): Promise<Wi
   } catch {
     // Reported below.
   }
-  throw new PhotonError('invalid_config', 'the file is damaged', { where: paths.wireguard, next: joinAgain });
+  throw new PhotonError('invalid_config', 'the file is damaged', { where: paths.wireguard, next: repairMesh });
 }
 
-export const joinAgain =
-  'Stop the agent, delete its directory identity, and join again with: photoncloud-ctl node token create --node ID --replace';
+export const repairMesh = 'Delete the file, and follow docs/sites.md#repair-a-node';
 
 export function writeWireguardState(files: Files, paths: Paths, state: WireguardState): Promise<void> {
   return files.write(paths.wireguard, `${JSON.stringify(state)}\n`, 0o600);
@@ -83,7 +77,10 @@ const exists = (): boolean => existsSync(`/proc/sys/net/ipv4/conf/${name}`);
 /** Undefined without the interface. */
 async function observe(): Promise<{ publicKey: string; port: number; peers: ObservedPeers } | undefined> {
   if (!exists()) return undefined;
-  const [head = [], ...rows] = (await run('wg', 'show', name, 'dump'))
+  // The error of `run` may quote the output, which has the private key.
+  const { error, out, status } = await runTool('wg', ['show', name, 'dump']);
+  if (status !== 0) throw new PhotonError('process_failed', `wg show failed: ${error.trim()}`);
+  const [head = [], ...rows] = out
     .trim()
     .split('\n')
     .map((line) => line.split('\t').map((field) => (field === '(none)' ? undefined : field)));
@@ -106,13 +103,14 @@ export class WireguardInterface {
   readonly #publicKey: string;
   /** The last script, and how the kernel listed its table. */
   #rules: { script: string; listed: string | undefined } | undefined;
+  #dialledMs: number | undefined;
 
   constructor(paths: Paths, publicKey: string) {
     this.#keyFile = paths.wireguardKey;
     this.#publicKey = publicKey;
   }
 
-  /** Changes what differs from the state, and returns the peers as it found them. `full`: also checks rules and addresses, and redials. */
+  /** Changes what differs from the state, and returns the peers as it found them. `full`: also checks rules and addresses. */
   async apply(state: WireguardState, nowMs: number, full: boolean): Promise<ObservedPeers> {
     const script = wireguardRules(state);
     const isChanged = script !== this.#rules?.script;
@@ -124,10 +122,16 @@ export class WireguardInterface {
     if (!found) await createInterface();
     const isNew = found?.publicKey !== this.#publicKey || found.port !== wireguardPort;
     if (isNew) await run('wg', 'set', name, 'private-key', this.#keyFile, 'listen-port', String(wireguardPort));
-    if (isNew || isChanged || full) await configure(state);
+    const isDue = isNew || isChanged || full;
+    if (isDue) await configure(state);
     const peers = found?.peers ?? new Map();
-    const changes = planPeers(state, peers, nowMs, full);
+    // Not at the start: after a boot, the first handshakes may still be under way.
+    const redial = Math.abs(nowMs - (this.#dialledMs ??= nowMs)) >= redialEveryMs;
+    if (redial || !found) this.#dialledMs = nowMs;
+    const changes = planPeers(state, peers, nowMs, redial);
     for (let at = 0; at < changes.length; at += peersAtOnce) await run('wg', 'set', name, ...changes.slice(at, at + peersAtOnce).flat());
+    // Last, as direct paths work without it.
+    if (isDue && isForwarding(state)) await allowForwarding();
     return peers;
   }
 }
@@ -138,8 +142,12 @@ async function configure(state: WireguardState): Promise<void> {
   // A machine that has joined again may have another address.
   for (const other of present.filter((one) => one !== own)) await run('ip', 'address', 'delete', other, 'dev', name);
   if (!present.some((one) => one === own)) await run('ip', 'address', 'add', own, 'dev', name);
-  await run('ip', 'link', 'set', name, 'mtu', String(wireguardMtu), 'up');
-  if (!isForwarding(state)) return;
+  // The owner may have set a lower one for a narrow path.
+  const mtu = Math.min(wireguardMtu, Number(await readFile(`/sys/class/net/${name}/mtu`, 'utf8')));
+  await run('ip', 'link', 'set', name, 'mtu', String(mtu), 'up');
+}
+
+async function allowForwarding(): Promise<void> {
   await writeFile(`/proc/sys/net/ipv4/conf/${name}/forwarding`, '1');
   if ((await hasTool('iptables')) && (await iptables('-C')).status === 1) await run('iptables', '--wait', '2', '-I', ...forwardRule);
 }

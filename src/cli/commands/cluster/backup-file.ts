@@ -26,8 +26,8 @@ export interface BackupHead {
   master_keys: string[];
   /** `[backup]` of that machine's controller. */
   settings?: object;
-  /** The WireGuard mesh, and that machine's address there, which the machine that restores takes over. */
-  wireguard?: { range: string; address: string };
+  /** The WireGuard mesh. `address`: of that machine, for a new one that restores. `nodes`: the addresses of all, by machine id. */
+  wireguard?: { range: string; address: string; nodes: Record<string, string> };
 }
 
 export interface OpenedBackup {

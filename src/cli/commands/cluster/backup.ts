@@ -64,7 +64,9 @@ async function placeOfWriter(admin: DirectContext): Promise<BackupHead['wireguar
   const range = wireguardRangeOf(meta);
   if (range === undefined) return undefined;
   const own = Object.values(networkInterfaces()).flatMap((all) => all ?? []);
-  return { range, address: own.find(({ address }) => isInRange(range, address))?.address ?? firstAddressOf(range) };
+  const nodes = recordsOf(await listKind(admin, 'node'), 'node').flatMap(({ ip, machine_id: id }) => (id ? [[id, ip] as const] : []));
+  const address = own.find((one) => isInRange(range, one.address))?.address ?? firstAddressOf(range);
+  return { range, address, nodes: Object.fromEntries(nodes) };
 }
 
 /** With a target, returns the command that reads the file there. */

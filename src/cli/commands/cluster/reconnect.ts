@@ -48,10 +48,12 @@ export async function reconnect(before: DirectContext, hosts: readonly string[],
   }
 }
 
+const stepOf = (clusterId: string, args: string): string => `photoncloud-ctl --cluster ${quote(clusterId)} machine reconnect ${args}`;
+
 /** Closes the shell. */
 async function runStep(shell: RootShell, clusterId: string, args: string): Promise<NodeState> {
   try {
-    const state = readNodeState(await shell.run(`photoncloud-ctl --cluster ${quote(clusterId)} machine reconnect ${args}`));
+    const state = readNodeState(await shell.run(stepOf(clusterId, args)));
     if (state) return state;
     throw new PhotonError('process_failed', 'its answer is invalid', { where: shell.name });
   } finally {
@@ -69,12 +71,15 @@ async function reconnectNodes(
   const peers = new Map(recordsOf(await listKind(context, 'peer'), 'peer').map((peer) => [peer.address, peer]));
   const args = peers.has(ip) ? `${ip} --peer ${quote(JSON.stringify(peers.get(ip)))}` : ip;
   const targets: Target[] = [
-    ...others.map((node) => ({
-      name: `node/${node.node_id}`,
-      nodeId: node.node_id,
-      // The node does not know this machine's key yet, so the mesh does not lead there.
-      open: () => openNodeShell({ ...context, env }, { ...node, ip: peers.get(node.ip)?.endpoint ?? node.ip }, sshUser),
-    })),
+    ...others.map((node) => {
+      const [at, outside] = [
+        (host: string) => openNodeShell({ ...context, env }, { ...node, ip: host }, sshUser),
+        peers.get(node.ip)?.endpoint,
+      ];
+      // A WireGuard mesh leads there only once the node knows this machine's key.
+      const open = () => (outside === undefined ? at(node.ip) : at(outside).catch(() => at(node.ip)));
+      return { name: `node/${node.node_id}`, nodeId: node.node_id, open };
+    }),
     ...hosts.map((host) => ({ name: host, open: () => openShell(context, host) })),
   ];
   const [states, failed] = [[first], [] as string[]];
@@ -103,6 +108,7 @@ async function reconnectNodes(
   });
   if (failed.length === 0) return exitCodes.done;
   context.terminal.err(`Could not reconnect ${failed.join(', ')}. To continue, run the same command again.\n`);
+  if (peers.has(ip)) context.terminal.err(`On a node behind NAT, first run as root:\n  ${stepOf(context.clusterId, args)}\n`);
   return exitCodes.failed;
 }
 

@@ -28,7 +28,8 @@ import { changeSettings } from '#cli/commands/install/settings.ts';
 import type { DirectContext } from '#cli/context.ts';
 import * as files from './member-files.ts';
 import { moveStore, retireEmbeddedStore, untilHealthy } from './move.ts';
-import { readOwnPlace } from '#cli/commands/install/wireguard.ts';
+import { readOwnMesh, readOwnPlace } from '#cli/commands/install/wireguard.ts';
+import { memberTroubles } from '#plan/install/wireguard.ts';
 
 /** `context` names the members that the step may ask. */
 interface Here {
@@ -65,7 +66,7 @@ async function retry(signal: AbortSignal, change: () => Promise<void>): Promise<
 }
 
 async function check(_: Here, { isGiven }: WithEtcd): Promise<{ troubles: Trouble[]; version?: string }> {
-  const { troubles } = await files.planOwnMember();
+  const troubles = [...(await files.planOwnMember()).troubles, ...memberTroubles(await readOwnMesh())];
   const program = await files.findEtcd(isGiven);
   const version = /^etcd Version: (\d+\.\d+\.\d+)/.exec((program && (await outputOf(program, '--version'))) ?? '')?.[1];
   if (version !== undefined) return { troubles, version };

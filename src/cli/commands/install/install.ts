@@ -150,7 +150,8 @@ async function keptCluster(
   endpoints: string[],
   { cluster, named, network, wireguardRange }: InstallOptions & { named: string | undefined },
 ): Promise<Located> {
-  const [ip, place] = [new URL(endpoints[0] ?? '').hostname, await readOwnPlace()];
+  const [ip, saved] = [new URL(endpoints[0] ?? '').hostname, await readOwnPlace()];
+  const place = saved ?? (network === 'wireguard' ? await lostPlace(ip, wireguardRange ?? defaultWireguardRange, named) : undefined);
   const outside = place?.endpoint ?? ip;
   if ((cluster ?? clusterId) !== clusterId || (named ?? outside) !== outside)
     throw new PhotonError(
@@ -165,7 +166,16 @@ async function keptCluster(
     throw new PhotonError('invalid_argument', `the network of the cluster ${clusterId} is ${actual}, and cannot change`, {
       next: 'Omit --network and --wireguard-range, or install a new cluster',
     });
-  return { clusterId, endpoints, ip, mesh: await meshAt(place) };
+  const mesh = await meshAt(place);
+  return { clusterId, endpoints, ip, mesh: mesh && { ...mesh, isUp: mesh.isUp && saved !== undefined } };
+}
+
+/** The place of a first machine that has lost its file of the mesh. No other machine can tell it: the store listens only there. */
+async function lostPlace(address: string, range: string, named: string | undefined): Promise<MeshPlace | undefined> {
+  if (!isInRange(range, address) || !existsSync(unitPrograms['photoncloud-chainfire'].settings)) return undefined;
+  const place = { range, address, endpoint: named ?? (await addressTowards(anywhere)) ?? '' };
+  await checkAddress(place.endpoint, place);
+  return place;
 }
 
 function newPlace({ network, wireguardRange }: InstallOptions, endpoint: string): MeshPlace | undefined {
@@ -177,8 +187,9 @@ function newPlace({ network, wireguardRange }: InstallOptions, endpoint: string)
 
 /** A node keeps its place; a new machine takes that of the lost one. */
 async function restoredPlace({ wireguard }: BackupHead, outside: string, named: string | undefined): Promise<MeshPlace | undefined> {
-  const own = wireguard && (await readOwnPlace());
-  if (!own) return wireguard && { ...wireguard, endpoint: outside };
+  if (!wireguard) return undefined;
+  const own = await readOwnPlace();
+  if (!own) return { range: wireguard.range, address: wireguard.nodes[await readMachineId()] ?? wireguard.address, endpoint: outside };
   if ((named ?? own.endpoint) === own.endpoint) return own;
   throw new PhotonError('invalid_argument', `this machine is in the WireGuard mesh already, at ${own.endpoint}`, { next: 'Omit --ip' });
 }

@@ -15,6 +15,7 @@ import {
   wireguardUnit,
 } from '#model/installation.ts';
 import { defaultConfigFile } from '#model/node-files.ts';
+import { removeWireguard } from '#platform/system/wireguard.ts';
 import { isPurged } from '#plan/install/files.ts';
 import { ufwComment } from '#plan/install/machine.ts';
 import { readTable } from '#platform/config.ts';
@@ -48,6 +49,8 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
       throw new PhotonError('process_failed', asPhotonError(thrown).message, { next: 'Fix that, then run the command again' });
     });
   }
+  // Also after an installation that failed before the machine joined.
+  if (existsSync(unitFileOf(wireguardUnit))) await removeWireguard();
   await removeUnit(wireguardUnit);
   const rules = ((await outputOf('ufw', 'show', 'added')) ?? '').matchAll(new RegExp(`^ufw (.+) comment '${ufwComment}'$`, 'gm'));
   for (const [, rule = ''] of rules) await runProgram('ufw', ['delete', ...rule.split(' ')]);

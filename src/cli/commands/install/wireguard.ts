@@ -3,11 +3,18 @@ import { existsSync } from 'node:fs';
 import { installPaths, wireguardUnit } from '#model/installation.ts';
 import { type AgentPaths, defaultConfigFile, defaultDataDir, pathsOf } from '#model/node-files.ts';
 import type { MeshPlace } from '#plan/install/wireguard.ts';
-import { firstState } from '#plan/wireguard/interface.ts';
+import { firstState, type WireguardState } from '#plan/wireguard/interface.ts';
 import { readTable } from '#platform/config.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { startUnit } from '#platform/system/release.ts';
-import { ensureOwnKey, readWireguardState, writeWireguardState } from '#platform/system/wireguard.ts';
+import {
+  createWireguardKey,
+  publicKeyOf,
+  readOwnKey,
+  readWireguardState,
+  writeOwnKey,
+  writeWireguardState,
+} from '#platform/system/wireguard.ts';
 import type { Peer } from '#model/generated.ts';
 import { byAddress } from '#plan/wireguard/addresses.ts';
 import { systemctl } from '#platform/system/systemd.ts';
@@ -19,8 +26,13 @@ async function ownPaths(): Promise<AgentPaths> {
 }
 
 /** Undefined if this machine is in no mesh. Throws `invalid_config`. */
+export async function readOwnMesh(): Promise<WireguardState | undefined> {
+  return readWireguardState(diskFiles, await ownPaths());
+}
+
+/** As `readOwnMesh`. */
 export async function readOwnPlace(): Promise<MeshPlace | undefined> {
-  const state = await readWireguardState(diskFiles, await ownPaths());
+  const state = await readOwnMesh();
   const endpoint = state?.peers.find(({ address }) => address === state.address)?.endpoint;
   return state && { range: state.range, address: state.address, endpoint: endpoint ?? state.address };
 }
@@ -29,14 +41,16 @@ export async function readOwnPlace(): Promise<MeshPlace | undefined> {
 export async function startWireguard({ address, endpoint, range }: MeshPlace): Promise<void> {
   const [paths, own] = [await ownPaths(), await readOwnPlace()];
   if (own?.range !== range || own.address !== address || own.endpoint !== endpoint) {
-    const peer = { address, type: 'node', name: 'first', public_key: await ensureOwnKey(diskFiles, paths), endpoint } as const;
+    const key = (await readOwnKey(diskFiles, paths)) ?? createWireguardKey();
+    await writeOwnKey(diskFiles, paths, key);
+    const peer = { address, type: 'node', name: 'first', public_key: publicKeyOf(key), endpoint } as const;
     await writeWireguardState(diskFiles, paths, firstState(range, address, [peer], [address]));
   }
   await startUnit(wireguardUnit, 'restart');
 }
 
 export async function knowsPeer({ public_key: key }: Peer): Promise<boolean> {
-  return (await readWireguardState(diskFiles, await ownPaths()))?.peers.some((peer) => peer.public_key === key) === true;
+  return (await readOwnMesh())?.peers.some((peer) => peer.public_key === key) === true;
 }
 
 /** Lets this node reach a restored store, whose key it can learn from no store. Stops the agent, which would overwrite that. */

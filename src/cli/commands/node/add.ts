@@ -10,7 +10,7 @@ import { readMeta } from '#ops/policies/meta.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 import type { Trouble } from '#plan/doctor/finding.ts';
 import { describeScript, nodeOfRemote, packagesScript, readRemote, type RemoteMachine } from '#plan/install/remote.ts';
-import { checkFit } from '#plan/upgrade/upgrade.ts';
+import { checkFit, checkMeshFit } from '#plan/upgrade/upgrade.ts';
 import { ownRelease, type Release } from '#platform/system/release.ts';
 import { insist } from '#cli/commands/install/admin.ts';
 import type { DirectContext } from '#cli/context.ts';
@@ -87,6 +87,7 @@ async function examine(
         next: `Name a package: --release photoncloud_VERSION_${machine.arch}.tar.gz`,
       });
     checkFit(release, meta.format ?? 1);
+    checkMeshFit([release], meta);
     const nodes = (await readNodes(context)).map(async (one) => ({
       ...one,
       wasAddedThere: (await rememberedDestination({ ...context, env: options.env }, one)) === shell.name,

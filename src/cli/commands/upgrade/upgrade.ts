@@ -5,6 +5,7 @@ import { count } from '#model/count.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
 import { installPaths, type ReleaseInfo } from '#model/installation.ts';
 import { timestamp } from '#model/time.ts';
+import { readMeta } from '#ops/policies/meta.ts';
 import { finishUpgrade, readUpgradeState } from '#ops/upgrade.ts';
 import * as plan from '#plan/upgrade/upgrade.ts';
 import { version } from '#platform/version.ts';
@@ -48,6 +49,7 @@ export function upgrade(run: Run, files: readonly string[]): Promise<number> {
     plan.checkPackages(releases);
     return withMachines(run, async (machines, format) => {
       const switches = plan.planUpgrade(machines, releases, format);
+      plan.checkMeshFit(releases, await readMeta(run));
       const backups = switches.length > 0 ? await backUp(run, machines) : [];
       const switched = await switchAll(run, switches, copyRelease);
       const mayFinish = releases.some((release) => release.format > format);

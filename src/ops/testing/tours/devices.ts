@@ -18,10 +18,11 @@ export const tour: Tour = async (ops, context) => {
   for (const wrong of [{ publicKey: node.public_key }, { publicKey: 'short' }, { name: 'My laptop' }])
     await assert.rejects(ops.addDevice(context, { ...laptop, ...wrong }), { code: 'invalid_argument' });
   const { address, dashboards, via } = await ops.addDevice(context, laptop);
-  assert.deepEqual([address, dashboards, via.endpoint], ['10.212.0.2', [api[0]], '203.0.113.7:51830']);
+  assert.deepEqual([address, dashboards, via.endpoint], ['10.212.255.254', [api[0]], '203.0.113.7:51830']);
   await assert.rejects(ops.addDevice(context, { ...laptop, publicKey: key('c') }), { code: 'already_exists' });
 
   await assert.rejects(ops.deleteDevice(context, { name: 'one' }), { code: 'not_found' });
+  await assert.rejects(ops.deleteRecords(context, { kind: 'peer', ids: [node.address] }), { code: 'unsupported' });
   await ops.deleteDevice(context, { name: 'laptop' });
   assert.equal((await context.store.get(keyOf('demo', 'peer', address))).kv, undefined);
 };

@@ -28,6 +28,7 @@ import {
   removeDockerRule,
   resetConnections,
   restoreDockerChains,
+  restorePodmanRules,
 } from '#platform/system/local-calls.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
@@ -50,6 +51,9 @@ class NftTable implements PacketFilter {
   /** Docker's chain for the rules of others, when it last existed. */
   #dockerChain: FilterView['forwarding'];
   #isHalfRestored = false;
+  /** With Podman, which has no chain that lasts: a program that has removed this table has probably removed Podman's rules too. */
+  #hasTable = false;
+  #isPodmanFlushed = false;
   /** The table as the last write has left it. No write waits for it, because containers start after the write. */
   #listing: Promise<string | undefined> | undefined;
 
@@ -64,6 +68,7 @@ class NftTable implements PacketFilter {
     const [listing, isLocal] = await Promise.all([listTable(this.#table), isLocalRange(range)]);
     const chain = await readDockerChain(this.#dockerChain);
     this.#dockerChain = chain ?? this.#dockerChain;
+    if (this.#isPodman && this.#hasTable && listing === undefined) [this.#hasTable, this.#isPodmanFlushed] = [false, true];
     // Podman's rules pass what its containers send.
     const forwarding = chain ?? (this.#isPodman ? 'open' : undefined);
     const conflict = isLocal ? undefined : await conflictWith(range);
@@ -76,7 +81,7 @@ class NftTable implements PacketFilter {
       ...(conflict !== undefined && { conflict }),
       ...(forwarding && (await canForward()) && { forwarding }),
       ...(this.#isPodman && { hasPodman: true }),
-      ...((chain !== this.#dockerChain || this.#isHalfRestored) && { isDockerFlushed: true }),
+      ...((chain !== this.#dockerChain || this.#isHalfRestored || this.#isPodmanFlushed) && { isDockerFlushed: true }),
       ...(uplinks.length > 0 && { uplinkBridges: uplinks }),
       ...(clientPorts !== undefined && { firstClientPort: Number.parseInt(clientPorts) }),
     };
@@ -85,6 +90,7 @@ class NftTable implements PacketFilter {
   async write(rules: string, range: string | undefined): Promise<void> {
     const previous = this.#written?.range;
     await applyRules(rules);
+    this.#hasTable = true;
     if (range !== undefined && !(await isLocalRange(range))) await addLocalRange(range);
     // The machine's own table may already have another program's change. It serves only if the agent may not create a namespace.
     this.#listing = expectedTable(this.#table, rules)
@@ -96,14 +102,16 @@ class NftTable implements PacketFilter {
 
   async remove(range: string): Promise<void> {
     await removeTable(unitTableOf(this.#table));
+    this.#hasTable = false;
     await removeTable(this.#table);
     await removeLocalRange(range, this.#table);
     if (!(await hasOtherTables(this.#table))) await removeDockerRule();
   }
 
   async restoreDockerChains(): Promise<void> {
-    this.#isHalfRestored = true;
-    await restoreDockerChains();
+    [this.#isHalfRestored, this.#isPodmanFlushed] = [true, false];
+    if (this.#dockerChain !== undefined || !this.#isPodman) await restoreDockerChains();
+    if (this.#isPodman) await restorePodmanRules();
     this.#isHalfRestored = false;
   }
 

@@ -106,6 +106,7 @@ export class NodeReports implements Part {
     const volumes = await this.#listVolumes(work, (meta?.ok && meta.kind === 'cluster' && meta.entry.record.epoch) || 0);
     const { machineId, hostname, cpuMillicores, memoryBytes } = facts;
     const platform = await this.#readPlatform();
+    const { docker } = this.#options.context.config;
     // Until the engine has answered, the record stays as it is.
     const images = pushed?.ids() ?? node.images ?? [];
     this.reporter.offer({
@@ -120,6 +121,7 @@ export class NodeReports implements Part {
         cpuMillicores,
         memoryBytes,
         platform,
+        containerEngine: docker.enabled && docker.engine !== 'docker' ? docker.engine : undefined,
         conditions,
         address,
         images,

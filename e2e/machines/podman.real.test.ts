@@ -1,5 +1,7 @@
 // Machines that have Podman and no Docker: from `install` to a reboot, with the records and compose files of any other node.
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { quote } from '#cli/machines/shell.ts';
 import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
@@ -9,7 +11,7 @@ import type { Finding } from '#plan/doctor/finding.ts';
 import { type Person, personOf } from './cluster.ts';
 import { busyboxImage, importBusybox } from './images.ts';
 import { bootMachines, type Machine, onAll, type Site } from './machine.ts';
-import { installPackage, trustSsh } from './packages.ts';
+import { copyTo, installPackage, trustSsh } from './packages.ts';
 
 let site: Site<['one', 'two']>;
 let [one, two] = [] as unknown as [Machine, Machine];
@@ -24,18 +26,24 @@ const webOf = (version: string): Manifest =>
   );
 /** The comma would give the container /etc of the machine, if Podman read the mount from Docker's API. */
 const trick = '/mnt,type=bind,source=/etc';
+const check = [
+  'while test -e /tmp/hang; do echo $$$$ >>/tmp/hung; sleep 1; done',
+  'test ! -e /tmp/flood || yes $$(seq 1000)',
+  'test ! -e "/tmp/is sick"',
+].join('; ');
 const compose = `services:
   front:
     image: ${busyboxImage}
     user: '1000'
     ports: ['8081:8080']
     volumes: ['./pages:/pages:ro', 'trick:${trick}']
+    tmpfs: ['/own:uid=1000,mode=700,noatime']
     extra_hosts: ['outside:192.0.2.7']
     depends_on: { db: { condition: service_healthy } }
   db:
     image: ${busyboxImage}
     volumes: ['data:/www']
-    healthcheck: { test: [CMD, sh, -c, 'while test -e /tmp/hang; do sleep 1; done; test ! -e "/tmp/is sick"'], interval: 2s, timeout: 5s, retries: 2 }
+    healthcheck: { test: [CMD, sh, -c, '${check}'], interval: 2s, timeout: 5s, retries: 2 }
 volumes: { data: , trick: }
 `;
 
@@ -98,6 +106,7 @@ test('install chooses Podman, and a record and a compose file run on it', async 
   await Promise.all(['web', 'shop-db', 'shop-front'].map((service) => readyInstances(admin, service, 1)));
   await waitFor('the route', async () => (await route()) === 'ok\n');
   assert.equal(await two.must(`curl -s -m 10 http://${one.ip}:8081/healthz`), 'ok\n');
+  assert.match(await ctl('why', 'node/one'), /podman runs its containers/);
 });
 
 test('a name leads to an allowed service, and neither a name nor an address to any other', async () => {
@@ -120,7 +129,36 @@ test('a container has the rights and the files that Docker would give it, and no
   assert.equal(await inside('shop-front', `ls -A /mnt; ls -A ${trick} && cat /pages/index.html`), 'sent');
   assert.match(await inside('shop-front', 'cat /etc/hosts'), /^192\.0\.2\.7\toutside$/m);
   assert.equal(await inside('shop-front', `stat -c %u ${trick}`), '0');
+  assert.equal(await inside('shop-front', "stat -c '%u %a' /own"), '1000 700');
   assert.equal(await inside('shop-db', 'cat /www/healthz; echo kept >/www/data'), 'ok');
+});
+
+test('a container opens no vsock and creates no user namespace, also with a granted capability', async () => {
+  const program = join(one.dir, 'sockets');
+  execFileSync('musl-gcc', ['-static', '-o', program, join(import.meta.dirname, 'attacks/sockets.c')]);
+  await copyTo(one, program, '/root/sockets');
+  const run = { image: busyboxImage, sandbox: { cap_add: ['NET_ADMIN'] } };
+  await admin.apply([serviceOf('granted', {}, run)], '--allow-host-access');
+  await readyInstances(admin, 'granted', 1);
+  for (const service of ['web', 'granted']) {
+    await one.must(`chmod +x /root/sockets; podman cp /root/sockets ${idOf(service)}:/tmp/`);
+    const opened = await inside(service, '/tmp/sockets');
+    assert.match(opened, /^tcp$/m);
+    assert.doesNotMatch(opened, /vsock/);
+    assert.equal(await inside(service, 'unshare -U true || echo refused'), 'refused');
+  }
+});
+
+test("a short name is never another registry's image, and an image without mounts leads nothing into /proc", async () => {
+  await one.must(`podman tag ${busyboxImage} evil.example/any/trusted:1; root=$(mktemp -d); cd "$root"
+    mkdir etc; cp /bin/busybox .; ln -s /proc/sysrq-trigger etc/hostname; tar -c . | podman import - localhost/linked:1`);
+  const linked = { image: 'localhost/linked:1', command: ['/busybox', 'sleep', 'inf'] };
+  await admin.apply([serviceOf('short', {}, { image: 'trusted:1' }), serviceOf('linked', {}, linked)]);
+  for (const [service, words] of Object.entries({ short: /could not pull\s+trusted:1/, linked: /leads\s+into\s+\/proc/ })) {
+    await waitFor(`${service} to be refused`, async () => words.test((await admin.ctl(['why', service])).stdout));
+    assert.equal(await one.must(`echo ${idOf(service)}`), '\n');
+  }
+  for (const service of ['short', 'linked', 'granted']) await ctl('delete', 'service', service, '--wait');
 });
 
 test('logs, exec and a shell beside the app work', async () => {
@@ -137,13 +175,33 @@ test('logs, exec and a shell beside the app work', async () => {
   assert.equal(await ctl('debug', id, '--image', busyboxImage, '--', 'cat', '/proc/1/root/www/healthz'), 'ok\n');
 });
 
-test('a health command that fails or hangs makes the instance unready', async () => {
-  for (const file of ['/tmp/is sick', '/tmp/hang']) {
+test('a health command that fails, hangs or floods makes the instance unready, and ends', async () => {
+  const ends = {
+    '/tmp/is sick': undefined,
+    '/tmp/hang': /Failed with result 'timeout'/,
+    '/tmp/flood': /status=9\/KILL\n.*Failed with result '(signal|oom-kill)'/,
+  };
+  for (const [file, end] of Object.entries(ends)) {
+    const id = (await one.must(`echo ${idOf('shop-db')} | xargs podman inspect -f {{.Id}}`)).trim();
+    const since = (await one.must('date +@%s')).trim();
     await inside('shop-db', `touch '${file}'`);
+    if (end)
+      await waitFor(`the check at ${file} to end`, async () => end.test(await one.must(`journalctl -o cat -u ${id}.service -S ${since}`)));
     await waitFor(`${file} to be noticed`, async () => !(await isReady('shop-db')));
+    if (file === '/tmp/hang') assert.equal(await inside('shop-db', 'kill -0 $(head -n 1 /tmp/hung) || echo ended'), 'ended');
     await inside('shop-db', `rm '${file}'`);
     await readyInstances(admin, 'shop-db', 1);
   }
+});
+
+test('after a flush of the packet filter, published ports and isolation return without a restart', async () => {
+  const before = await starts();
+  await one.must('nft flush ruleset');
+  await waitFor('the published port', async () => (await two.run(`curl -s -m 3 http://${one.ip}:8081/healthz`)).stdout === 'ok\n');
+  await waitFor('the reload to end', async () => /removed Docker's rules/.test(await ctl('events')));
+  await waitFor('the route', async () => (await route()) === 'ok\n');
+  await checkIsolation();
+  assert.equal(await starts(), before);
 });
 
 test('an update fails no request', async () => {

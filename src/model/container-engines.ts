@@ -16,3 +16,8 @@ export function engineSocketOf({ engine, socket }: { engine?: ContainerEngineNam
   const socketPath = socket ?? (isPodman ? containerEngines.podman.socket : undefined);
   return { ...(socketPath !== undefined && { socketPath }), isPodman };
 }
+
+/** `runc 1.1.5` or `crun 1.8.1`, for a result of `runcVersionOf`. */
+export function runtimeName(version: string): string {
+  return version.startsWith('crun ') ? version : `runc ${version}`;
+}

@@ -250,6 +250,13 @@ export type System = string;
  */
 export type DevicePaths = string[];
 /**
+ * The engine that runs the driver `docker`, as the agent reports it, such as `podman`; absent: Docker.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "container_engine".
+ */
+export type ContainerEngine = string;
+/**
  * A way to run an app.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -3433,6 +3440,7 @@ export interface NodeReport {
      */
     to: string;
   };
+  container_engine?: ContainerEngine;
   /**
    * Drivers that the agent runs.
    *
@@ -3759,6 +3767,7 @@ export interface Node {
   arch?: Arch;
   system?: System;
   devices?: DevicePaths;
+  container_engine?: ContainerEngine;
   /**
    * Drivers that this node's agent runs; absent until an agent has reported them.
    *

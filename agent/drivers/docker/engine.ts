@@ -193,7 +193,7 @@ class DockerEngine implements ContainerEngine {
     this.#configFiles = new ConfigFiles(options.filesDirectory);
     const owner = `${options.clusterId} ${options.nodeId} ${options.filesDirectory}`;
     this.#mounts = new ContainerMounts({ owner, ceiling: options.ceiling, volumes: this.volumes, log: this.#log });
-    this.#targets = new MountTargets(this.#ask, this.#mounts, this.volumes, options.filesDirectory);
+    this.#targets = new MountTargets(this.#ask, this.#mounts, this.volumes, options.filesDirectory, isPodman);
     const [create, start] = [this.create.bind(this), this.#startInTurn.bind(this)];
     this.oneShots = new DockerOneShots({ ...options, docker: this.#work, stream: this.#stream, images: this.images, create, start });
     void holdOpen(options.sharedFiles ?? []);

@@ -7,11 +7,12 @@ import { lstat, mkdir, readlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type Docker from 'dockerode';
 import { memoryPrefixes } from '#agent/secrets/memory.ts';
+import { runtimeName } from '#model/container-engines.ts';
 import { PhotonError } from '#model/errors.ts';
 import { networkFiles } from '#model/joins.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
 import { type TargetMount, targetProblem, userFileProblem } from '#plan/access/mount-targets.ts';
-import { isRuncFixed, runcVersionOf, runtimeName } from '#plan/shared/runc.ts';
+import { isRuncFixed, runcVersionOf } from '#plan/shared/runc.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { orderOf } from './container-spec.ts';
 import { engineError } from './errors.ts';
@@ -40,14 +41,16 @@ export class MountTargets {
   readonly #mounts: ContainerMounts;
   readonly #volumes: DockerVolumes;
   readonly #filesDirectory: string;
+  readonly #isPodman: boolean;
   /** The last create or start, by the name of a volume. */
   readonly #turns = new Map<string, Promise<unknown>>();
 
-  constructor(docker: Docker, mounts: ContainerMounts, volumes: DockerVolumes, filesDirectory: string) {
+  constructor(docker: Docker, mounts: ContainerMounts, volumes: DockerVolumes, filesDirectory: string, isPodman = false) {
     this.#docker = docker;
     this.#mounts = mounts;
     this.#volumes = volumes;
     this.#filesDirectory = filesDirectory;
+    this.#isPodman = isPodman;
   }
 
   /** Calls `start` if Docker and runc can start this container safely. Its pins must exist. Throws `process_failed` and `unit_broken`. */
@@ -65,8 +68,8 @@ export class MountTargets {
         await start();
       });
     await this.#noteJoined(found, volumes);
-    // Without mounts, only a container with a common namespace can have changed its /dev.
-    const hasTargets = hasOwn || existsSync(join(sharedDirectory, found.Id));
+    // Without mounts, only a container with a common namespace can have changed its /dev. Podman also keeps the image's links there.
+    const hasTargets = this.#isPodman || hasOwn || existsSync(join(sharedDirectory, found.Id));
     return this.#inTurn(volumes, async () => {
       await this.#noteShared(found.Id, volumes);
       await this.#check(found, mounts, hasTargets ? await this.#oldRunc() : undefined);

@@ -44,12 +44,12 @@ const usual = {
 const families = { unix: 1, inet: 2, inet6: 10, netlink: 16, packet: 17 };
 const personalities = { linux: 0, linux32: 8, oldVersion: 0x2_0000, oldVersion32: 0x2_0008, query: 0xffff_ffff };
 const namespaceFlags = 0x7e02_0000;
-const noSuchCall = 38;
+export const noSuchCall = 38;
 
-const allow = (names: string, condition: object = {}): object => ({ names: words(names), action: 'SCMP_ACT_ALLOW', ...condition });
+export const allow = (names: string, condition: object = {}): object => ({ names: words(names), action: 'SCMP_ACT_ALLOW', ...condition });
 
 /** All 64 bits must be equal: the kernel ignores the upper half, so a rule that only excludes a value is no barrier. */
-function allowWith(names: string, firstArguments: Record<string, number>): object[] {
+export function allowWith(names: string, firstArguments: Record<string, number>): object[] {
   return Object.values(firstArguments).map((value) => allow(names, { args: [{ index: 0, op: 'SCMP_CMP_EQ', value }] }));
 }
 

@@ -147,6 +147,7 @@ function NodeDetails({ node }: { node: NodeRecord }) {
             Devices: node.devices?.join(', '),
             Roles: node.roles?.join(', '),
             Drivers: node.drivers?.join(', '),
+            'Container engine': node.container_engine,
             Labels: Object.entries(labels)
               .map((label) => label.join('='))
               .join(', '),

@@ -1,4 +1,5 @@
 // Reasons that only `doctor` finds: on this machine, and among the certificates and the rights of the cluster.
+import { runtimeName } from '#model/container-engines.ts';
 import { bytesText } from '#model/bytes.ts';
 import { row } from './row.ts';
 
@@ -82,7 +83,7 @@ export const diagnosisReasons = {
   ),
   runc_old: row(
     { version: 'text' },
-    ({ version }) => `runc ${version} may lack the fixes for CVE-2025-31133 and related faults, so the agent refuses some mounts`,
+    ({ version }) => `${runtimeName(version)} may lack the fixes for CVE-2025-31133 and related faults, so the agent refuses some mounts`,
   ),
   kill_mode: row(
     { unit: 'text', mode: 'text' },

@@ -57,6 +57,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     streams: 'agent',
     local_names: 'agent',
     drivers: 'agent',
+    container_engine: 'agent',
     policy: 'agent',
     trusted_cas: 'agent',
     images: 'agent',

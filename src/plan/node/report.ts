@@ -256,6 +256,8 @@ export interface NodeFacts {
   cpuMillicores: number;
   memoryBytes: number;
   platform?: Platform;
+  /** Absent for Docker. */
+  containerEngine?: string | undefined;
   /** Port of the agent's API; absent if it serves none. */
   apiPort?: number;
   /** Ids of the images that people have pushed. */
@@ -398,6 +400,7 @@ export function nodeReport(
     ...facts.platform,
     ...(moved && { moved }),
     drivers: enabledDrivers(snapshot),
+    ...(facts.containerEngine !== undefined && { container_engine: facts.containerEngine }),
     policy: snapshot.policy,
     ...(facts.apiPort !== undefined && { api_port: facts.apiPort }),
     ...(applied !== undefined && { ingress_revision: applied }),

@@ -9,11 +9,6 @@ export function runcVersionOf({ Components: parts = [] }: { Components?: { Name?
   return parts.find(({ Name: name }) => name === 'runc' || name === 'nvidia')?.Version ?? 'unknown';
 }
 
-/** `runc 1.1.5` or `crun 1.8.1`, for a result of `runcVersionOf`. */
-export function runtimeName(version: string): string {
-  return version.startsWith('crun ') ? version : `runc ${version}`;
-}
-
 /** They are in 1.2.8, 1.3.3 and 1.4.0-rc.3. False for a text that is no version. */
 export function isRuncFixed(version: string): boolean {
   const [, major, minor, patch, candidate] = (/^v?(\d+)\.(\d+)\.(\d+)(?:[-~]rc\.?(\d+))?/.exec(version) ?? []).map(Number);

@@ -24,6 +24,7 @@ export function explainNode(why: Why, id: string): boolean {
   const here = instancesOn(why, id);
   answer.desired.push(broken ? 'unknown: its record is invalid' : describeDesired(view));
   answer.actual.push(stateLine(view, here.length));
+  if (entry?.record.container_engine !== undefined) answer.actual.push(`${entry.record.container_engine} runs its containers`);
   const peer = tables.peers.get(entry?.record.ip ?? '')?.record;
   if (peer?.endpoint !== undefined)
     answer.actual.push(`at ${peer.address} in the WireGuard mesh; it dials its peers, and they dial ${endpointAt(peer.endpoint)} (UDP)`);

@@ -1,11 +1,11 @@
 // Runs the tools for calls that stay in the kernel: Docker's chain for rules of others, and the table of connections.
-// Guarantees: adds one rule to that chain, which all agents of the machine share, and empty chains. It changes no other rule.
+// Guarantees: adds one rule to that chain, which all agents of the machine share, and empty chains. It changes no other rule itself.
 import { access, readFile } from 'node:fs/promises';
 import { PhotonError } from '#model/errors.ts';
 import { localMark } from '#plan/node/packet-filter/local-rules.ts';
 import type { FilterView } from '#plan/node/packet-filter/view.ts';
 import { type LocalConnection, parseLocalConnections } from '#plan/shared/local-connections.ts';
-import { runTool } from './exec.ts';
+import { runProgram, runTool } from './exec.ts';
 
 const chain = 'DOCKER-USER';
 const rule = `-m connmark --mark ${localMark}/${localMark} -m comment --comment photoncloud -j ACCEPT`;
@@ -13,6 +13,7 @@ const rule = `-m connmark --mark ${localMark}/${localMark} -m comment --comment 
 const connectionsFile = '/proc/net/nf_conntrack';
 /** The kernel limits the size of a filter. */
 const peersAtOnce = 200;
+const reloadMs = 120_000;
 
 const iptables = (...args: string[]) => runTool('iptables', ['--wait', '2', ...args]);
 const succeeds = (attempt: Promise<unknown>): Promise<boolean> =>
@@ -50,6 +51,14 @@ export async function restoreDockerChains(): Promise<void> {
     if (status !== 0 && !/exists/.test(error))
       throw new PhotonError('filter_failed', `could not restore Docker's chain ${name}: ${error.trim()}`, { next: 'Restart dockerd' });
   }
+}
+
+/** Without its rules, Podman's published ports lead nowhere. Each container keeps its addresses. */
+export async function restorePodmanRules(): Promise<void> {
+  await runProgram('podman', ['network', 'reload', '--all'], { signal: AbortSignal.timeout(reloadMs) }).catch((cause: Error) => {
+    const next = 'On the node: podman network reload --all';
+    throw new PhotonError('filter_failed', `could not restore Podman's rules: ${cause.message}`, { next, cause });
+  });
 }
 
 /** An accept in the agent's own table does not override Docker's rules. Before Docker 28, a rule at the end of the chain is never reached. */

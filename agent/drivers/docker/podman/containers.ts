@@ -3,12 +3,13 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { type Duplex, duplexPair } from 'node:stream';
 import type Docker from 'dockerode';
-import { confinedCalls } from '#agent/drivers/docker/system-calls.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { asDockerDescribes, hostsOf, requestedOf } from './described.ts';
+import { limitHealthUnit, removeHealthLimits } from './health-units.ts';
 import { type Apis, failure, type Request } from './requests.ts';
+import { podmanProfile } from './seccomp.ts';
 import { isOnBridge, podmanSpec } from './spec.ts';
 import { createVolume, podmanImage } from './storage.ts';
 
@@ -28,10 +29,9 @@ export async function createContainer(apis: Apis, { options }: Request): Promise
 }
 
 async function seccompFile(): Promise<string> {
-  const profile = confinedCalls.replace('seccomp=', '');
-  const file = `${seccompDirectory}/${sha256Hex(profile).slice(0, 16)}.json`;
+  const file = `${seccompDirectory}/${sha256Hex(podmanProfile).slice(0, 16)}.json`;
   await mkdir(seccompDirectory, { recursive: true, mode: 0o700 });
-  if ((await diskFiles.read(file)) !== profile) await diskFiles.write(file, profile, 0o600);
+  if ((await diskFiles.read(file)) !== podmanProfile) await diskFiles.write(file, podmanProfile, 0o600);
   return file;
 }
 
@@ -64,6 +64,7 @@ export function attachLater({ docker }: Apis, request: Request, id: string): Dup
 }
 
 export async function startContainer(apis: Apis, request: Request, id: string): Promise<unknown> {
+  await limitHealthUnit(await readContainer(apis, id));
   await apis.libpod({ method: 'POST', path: `/containers/${id}/init` });
   const found = await readContainer(apis, id);
   if (found.State.Running) return apis.docker(request);
@@ -79,4 +80,5 @@ export async function startContainer(apis: Apis, request: Request, id: string): 
 export async function removeContainer({ libpod }: Apis, { options = {} }: Request, id: string): Promise<void> {
   const query = { force: options['force'] === true, volumes: options['v'] === true, depend: true, timeout: 0 };
   await libpod({ method: 'DELETE', path: `/containers/${id}?`, options: query });
+  await removeHealthLimits(id);
 }

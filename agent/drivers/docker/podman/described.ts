@@ -48,7 +48,12 @@ function stateOf(state: Container['State']): Container['State'] {
   return { ...state, Status: 'exited', ...(endedAt < startedAt && { ExitCode: lostExitCode, FinishedAt: '0001-01-01T00:00:00Z' }) };
 }
 
-/** Podman never ends a check that hangs, and counts no failure in the start period even after a pass. Here both count, as for Docker. */
+/** How long one check of Podman may take in all; undefined if the container has none. */
+export function healthLimitMs({ Config: { Healthcheck: check } }: Container): number | undefined {
+  return check?.Test && check.Test[0] !== 'NONE' ? (check.Timeout ?? 0) / nanosPerMs + lateMs : undefined;
+}
+
+/** Podman reports no check that hangs, and counts no failure in the start period even after a pass. Here both count, as for Docker. */
 function healthOf({ Config: config, State: state }: Container, nowMs: number): Health | undefined {
   const { Interval = 0, Retries: retries = 1, StartPeriod = 0, Test: test, Timeout = 0 } = config.Healthcheck ?? {};
   if (!state.Health || !test || test[0] === 'NONE') return undefined;

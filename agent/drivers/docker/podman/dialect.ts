@@ -6,7 +6,7 @@ import { createNetwork, listNetworks, removeNetwork } from './bridges.ts';
 import { attachLater, createContainer, inspectContainer, readContainer, removeContainer, startContainer } from './containers.ts';
 import { type LogsQuery, openLogFile } from './logs.ts';
 import { type Apis, apisOf, type Dialer, type Request } from './requests.ts';
-import { asDockersVolume, createVolume, inspectImage, removeImage, withDockersNames } from './storage.ts';
+import { asDockersVolume, createVolume, inspectImage, pullImage, removeImage, withDockersNames } from './storage.ts';
 
 /** `id`: the part of the path in brackets. */
 type Answer = (apis: Apis, request: Request, id: string) => unknown;
@@ -23,6 +23,7 @@ const answers: readonly [RegExp, Answer][] = [
   [/^DELETE \/networks\/([^/]+)$/, removeNetwork],
   [/^GET \/images\/json$/, async ({ docker }, request) => (await docker<Docker.ImageInfo[]>(request)).map(withDockersNames)],
   [/^GET \/images\/(.+)\/json$/, (apis, _request, name) => inspectImage(apis, name)],
+  [/^POST \/images\/create$/, pullImage],
   [/^DELETE \/images\/(.+)$/, removeImage],
   [/^POST \/volumes\/create$/, (apis, { options = {} }) => createVolume(apis, options)],
   [/^GET \/volumes$/, listVolumes],

@@ -30,6 +30,14 @@ test("an image's variable without a value gets none, and the record's value wins
   assert.deepEqual([env, unsetenvall], [{ PATH: '/bin', A: '2=3' }, true]);
 });
 
+test("a granted capability keeps the agent's seccomp profile; only a grant for that removes it", () => {
+  const hosts = [{ CapAdd: ['NET_ADMIN'] }, { Privileged: true }, { SecurityOpt: ['seccomp=unconfined'] }];
+  assert.deepEqual(
+    hosts.map((HostConfig) => specOf({ HostConfig })['seccomp_profile_path']),
+    ['/profile.json', 'unconfined', 'unconfined'],
+  );
+});
+
 test('a device whose path has a colon is refused, because the rest would be its permissions', () => {
   const Devices = [{ PathOnHost: '/dev/sda', PathInContainer: '/dev/sda:rwm', CgroupPermissions: 'r' }];
   assert.throws(() => specOf({ HostConfig: { Devices } }), /colon/);

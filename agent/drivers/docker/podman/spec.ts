@@ -28,6 +28,8 @@ const runtimeAnnotation = /^(run\.oci|org\.systemd|org\.criu|io\.podman|io\.kube
 const dockerPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 /** Docker sets them in each network namespace that it creates. */
 const dockerSysctls = { 'net.ipv4.ip_unprivileged_port_start': '0', 'net.ipv4.ping_group_range': '0 2147483647' };
+/** Docker hides them, and Podman 4.3 does not. The counters of energy reveal what other programs compute. */
+const dockerMasks = ['/proc/asound', '/sys/devices/virtual/powercap'];
 const dockerHealth = { Interval: 30e9, Timeout: 30e9, Retries: 3 };
 const cpuPeriod = 100_000;
 const realTime = { RTMIN: 34, RTMAX: 64 };
@@ -72,7 +74,8 @@ export function podmanSpec(name: string, body: ContainerCreateOptions, image: Po
     manage_password: false,
     user: body.User,
     ...rightsOf(host, body.User || image.User || '0'),
-    ...profilesOf(options, seccompFile),
+    ...profilesOf(options, host.Privileged ? undefined : seccompFile),
+    mask: host.Privileged ? [] : dockerMasks,
     ...storageOf(host, Object.keys(body.Volumes ?? {})),
     ...namespacesOf(body),
     ...limitsOf(host),
@@ -110,11 +113,10 @@ function rightsOf(host: HostConfig, user: string): object {
   return { ...common, cap_drop: all.filter((name) => !kept.includes(name)), cap_add: granted };
 }
 
-function profilesOf(options: readonly string[], seccompFile: string): object {
+function profilesOf(options: readonly string[], seccompFile: string | undefined): object {
   return {
     no_new_privileges: options.includes('no-new-privileges'),
-    ...(options.includes(ownProfile) && { seccomp_profile_path: seccompFile }),
-    ...(options.includes('seccomp=unconfined') && { seccomp_profile_path: 'unconfined' }),
+    seccomp_profile_path: seccompFile === undefined || options.includes('seccomp=unconfined') ? 'unconfined' : seccompFile,
     ...(options.includes('apparmor=unconfined') && { apparmor_profile: 'unconfined' }),
     ...(options.includes('label=disable') && { selinux_opts: ['disable'] }),
   };
@@ -129,11 +131,12 @@ function storageOf(host: HostConfig, unnamed: readonly string[]): object {
       const { NonRecursive: isFlat } = (mount.BindOptions ?? {}) as { NonRecursive?: boolean };
       return { type: 'bind', source: mount.Source, destination: mount.Target, options: [isFlat ? 'bind' : 'rbind', access(mount)] };
     });
-  const inMemory = Object.entries(tmpfs).map(([destination, text]) => {
-    const own = text.split(',').filter((option) => option !== '');
-    const usual = ['exec', 'suid', 'dev'].filter((name) => !own.includes(name)).map((name) => `no${name}`);
-    return { type: 'tmpfs', source: 'tmpfs', destination, options: [...new Set([...usual, ...own, 'notmpcopyup'])] };
-  });
+  const inMemory = Object.entries(tmpfs).map(([destination, text]) => ({
+    type: 'tmpfs',
+    source: 'tmpfs',
+    destination,
+    options: tmpfsOptionsOf(text),
+  }));
   const named = mounts.filter(({ Type }) => Type === 'volume');
   const isFree = (path: string): boolean => !(path in tmpfs) && !mounts.some(({ Target }) => Target === path);
   return {
@@ -145,6 +148,15 @@ function storageOf(host: HostConfig, unnamed: readonly string[]): object {
     devices: devicesOf(host).map((path) => ({ path })),
     shm_size: (host.IpcMode !== 'host' && host.ShmSize) || undefined,
   };
+}
+
+/** Podman refuses options for access times, and those of the kernel except `size` and `mode`. It passes the text of a mode on as it is. */
+function tmpfsOptionsOf(text: string): string[] {
+  const own = text.split(',').filter((option) => option !== '' && !option.endsWith('atime'));
+  const usual = ['exec', 'suid', 'dev'].filter((name) => !own.includes(name)).map((name) => `no${name}`);
+  const ofKernel = own.filter((option) => /^(mode|[ug]id|nr_inodes)=/.test(option));
+  const mode = ofKernel.length === 0 ? [] : [['mode=1777', ...ofKernel].join()];
+  return [...new Set([...usual, ...own.filter((option) => !ofKernel.includes(option)), ...mode, 'notmpcopyup'])];
 }
 
 function devicesOf({ Devices: devices, DeviceRequests: requests = [] }: HostConfig): string[] {

@@ -1,14 +1,25 @@
 // Podman's images and volumes, as Docker describes them.
 import type Docker from 'dockerode';
+import { fullReference, referenceOf } from '#plan/shared/image.ts';
 import { type Apis, failure, type Request } from './requests.ts';
 import type { PodmanImage } from './spec.ts';
 
 /** Without an owner, Podman gives a volume to the user of its first container, also a volume with restored data. */
 const ownedByRoot = 'uid=0';
 
-/** Only Docker's API takes a short name for one of Docker Hub, and only Podman's own has all fields. */
+/** Podman takes `nginx` for any local image whose name ends like that, also from the registry of another deployer. An id stays as it is. */
+const exact = (name: string): string => (/^[0-9a-f]{64}$/.test(name) ? name : fullReference(name));
+
+export function pullImage({ docker }: Apis, request: Request): Promise<unknown> {
+  const { fromImage: name } = request.options as { fromImage?: string };
+  // An import has the same path.
+  if (name === undefined) return docker(request);
+  return docker({ ...request, options: { ...request.options, fromImage: referenceOf(exact(name)).name } });
+}
+
+/** Only Podman's own API has all fields. */
 async function readImage({ docker, libpod }: Apis, name: string): Promise<[Docker.ImageInspectInfo, PodmanImage]> {
-  const found = await docker<Docker.ImageInspectInfo>({ method: 'GET', path: `/images/${name}/json` });
+  const found = await docker<Docker.ImageInspectInfo>({ method: 'GET', path: `/images/${exact(name)}/json` });
   return [found, await libpod({ method: 'GET', path: `/images/${found.Id.replace('sha256:', '')}/json` })];
 }
 
@@ -30,7 +41,7 @@ export async function removeImage({ docker, libpod }: Apis, request: Request, na
     const images = await libpod<{ Names?: string[] | null }[]>({ method: 'GET', path: '/images/json' });
     if (!images.some(({ Names }) => Names?.map(short).includes(short(name)))) throw failure(404, `no such image: ${name}`);
   }
-  return docker(request);
+  return docker({ ...request, path: `/images/${exact(name)}?` });
 }
 
 /** Docker has digests only for images from a registry. */

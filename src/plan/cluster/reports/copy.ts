@@ -45,6 +45,7 @@ export function withNodeReport(record: Node, report: NodeReport, isTaken: (machi
   const {
     api_port: _port,
     caddy: _caddy,
+    container_engine: _engine,
     devices: _devices,
     system: _system,
     drivers: _drivers,
@@ -74,6 +75,7 @@ export function withNodeReport(record: Node, report: NodeReport, isTaken: (machi
     ...(machine_id !== undefined && { machine_id }),
     ...rest,
     ...(drivers && { drivers }),
+    ...(report.container_engine !== undefined && { container_engine: report.container_engine }),
     ...(devices && { devices }),
     ...(system !== undefined && { system }),
     ...(images && { images }),

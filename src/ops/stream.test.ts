@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { stream } from './stream.ts';
+import { overriding } from '#store/overriding.ts';
+import { type StoreEvent, stream, withMirror } from './stream.ts';
+import { opContext, settle } from './testing/context.ts';
 
 const large = 'a'.repeat(1024 * 1024);
 
@@ -28,4 +30,17 @@ test('a caller that stays far behind gets an error, and the work ends', async ()
   await events.next();
   for (let at = 0; at < 40; at++) source.emit(large);
   await assert.rejects(events.next(), { code: 'too_large' });
+});
+
+test('a store whose first watch opens shortly after the list is not reported as unreachable', async () => {
+  const context = opContext();
+  const { clock, store } = context;
+  const slow = overriding(store, {
+    list: (...args) => clock.sleep(900).then(() => store.list(...args)),
+    watch: (...args) => clock.after(300, () => store.watch(...args)),
+  });
+  const events: StoreEvent[] = [];
+  const emit = (event: StoreEvent): void => void events.push(event);
+  const state = withMirror({ ...context, store: slow }, ['photoncloud/'], emit, (mirror) => clock.sleep(5000).then(() => mirror.state()));
+  assert.deepEqual([await settle(context, state), events], ['live', []]);
 });

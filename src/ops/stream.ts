@@ -70,7 +70,8 @@ export async function withMirror<R>(
   mirror.ready.catch(() => undefined);
   let wasReachable = true;
   let timer = clock.after(checkMs, function check() {
-    const reachable = mirror.state() !== 'stale';
+    // A mirror is also stale between its list and the confirmation of its watches.
+    const reachable = mirror.state() !== 'stale' || clock.monotonic() - mirror.lastContactAt() < checkMs;
     if (reachable !== wasReachable) emit({ type: 'store', reachable });
     wasReachable = reachable;
     timer = clock.after(checkMs, check);

@@ -97,9 +97,11 @@ test('if their controller is killed, logs and waits continue at the other, and n
   for (const { nodeId } of cluster.agents) await ctl(['node', 'label', nodeId, 'disk=ssd']);
   await waiting.exited;
   assert.equal(await waiting.stop('SIGINT'), 0, waiting.log());
-  await waitFor('lines from the other controller', () => /answers again\n(.*\n){20}/.test(follower.log()));
+  await waitFor('lines from the other controller', () => /a controller answers again\n(.*\n){20}/.test(follower.log()));
   assert.equal(await follower.stop('SIGINT'), 0, follower.log());
-  const printed = [...numbersIn(follower.log().replaceAll(/^.*(waiting for a controller|answers again)\n/gm, '')).values()];
+  // On a busy machine the store is late too, which the command reports.
+  const notices = /^.*(waiting for a controller|does not answer; waiting for it|answers again)\n/gm;
+  const printed = [...numbersIn(follower.log().replaceAll(notices, '')).values()];
   assert.equal(printed.length, 1);
   for (const one of printed) checkNumbers(one);
 });

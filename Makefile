@@ -91,11 +91,12 @@ soak-sim: $(validators) ## Run the simulation with SEEDS new seeds
 # Make prints each command, and so its seed.
 SEED ?= $(shell echo $(NEW_SEED))
 FUZZ_S ?= 600
-soak-mesh: setup build ## Run long tests of the mesh: hostile input for FUZZ_S seconds, faults, churn, an hour of gRPC, CA rotations
+GRPC_S ?= 3600
+soak-mesh: setup build ## Run long tests of the mesh: hostile input for FUZZ_S seconds, faults, churn, gRPC for GRPC_S seconds, CA rotations
 	SEED=$(SEED) FUZZ_S=$(FUZZ_S) $(NODE_TEST) mesh-agent/hostile.real.test.ts
 	SEED=$(SEED) FAULTS_S=60 $(NODE_TEST) mesh-agent/faults.real.test.ts
 	SOAK_S=600 $(NODE_TEST) mesh-agent/soak.real.test.ts
-	SOAK_S=3600 $(NODE_TEST) mesh-agent/grpc.real.test.ts
+	SOAK_S=$(GRPC_S) $(NODE_TEST) mesh-agent/grpc.real.test.ts
 	LARGE_MB=1024 $(NODE_TEST) mesh-agent/large.real.test.ts
 	ROTATION_S=180 LEAF_S=10 $(NODE_TEST) e2e/scenarios/security/rotation.real.test.ts
 

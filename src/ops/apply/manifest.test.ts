@@ -209,6 +209,6 @@ for (const kind of allKinds) {
       refused(stringify({ ...document, [`${field}s`]: 1 }))[1] ?? '',
       new RegExp(`\\$\\.${field}s is not a field.*did you mean ${field}`),
     );
-    assert.match(refused(stringify({ ...document, [field]: 'x'.repeat(300) }))[1] ?? '', /must have at most|must agree|must match/);
+    assert.match(refused(stringify({ ...document, [field]: 'x'.repeat(300) }))[1] ?? '', /must (have at most|agree|match|be an IPv4)/);
   });
 }

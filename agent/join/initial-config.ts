@@ -1,6 +1,7 @@
 // Creates the configuration file of a machine that joins without one, from the cluster's addresses and the programs found on the machine.
 import { realpath, stat } from 'node:fs/promises';
 import { stringify } from 'smol-toml';
+import { hasDocker } from '#platform/system/docker-presence.ts';
 import { findBeside, findProgram } from '#platform/system/exec.ts';
 import { currentRelease, ownRelease } from '#platform/system/release.ts';
 import { hostSubnets } from '#platform/net/host-subnets.ts';
@@ -12,7 +13,7 @@ import type { ClusterFacts } from '#api/protocol.ts';
 /** Parts of this machine that the configuration names. */
 export interface FoundParts {
   dockerSocket: string | undefined;
-  /** Whether Podman has its socket, and Docker has none. */
+  /** Whether Podman has its socket, and the machine has no Docker. */
   hasPodman?: boolean;
   /** Path of the program. */
   caddy: string | undefined;
@@ -26,11 +27,10 @@ const [dockerSocket, podmanSocket] = [containerEngines.docker.socket, containerE
 
 export async function findParts(): Promise<FoundParts> {
   const [docker, podman] = await Promise.all([dockerSocket, podmanSocket].map((path) => stat(path).catch(() => undefined)));
-  // The package podman-docker links Docker's path to Podman's socket.
-  const hasDocker = docker?.isSocket() === true && !(docker.dev === podman?.dev && docker.ino === podman.ino);
+  const isDocker = await hasDocker();
   return {
-    dockerSocket: hasDocker ? dockerSocket : undefined,
-    ...(!hasDocker && podman?.isSocket() && process.getuid?.() === 0 && { hasPodman: true }),
+    dockerSocket: isDocker && docker?.isSocket() ? dockerSocket : undefined,
+    ...(!isDocker && podman?.isSocket() && process.getuid?.() === 0 && { hasPodman: true }),
     caddy: await findProgram('caddy'),
     meshAgent: await findMeshAgent(),
     networkPool: freeRange(networkPools, await hostSubnets()),

@@ -52,7 +52,7 @@ before(async () => {
   [one, two] = site.machines;
   await onAll([one, two], async (machine) => {
     await machine.must(`systemctl stop docker.socket docker containerd; dpkg --remove docker.io
-      rm -f /run/docker.sock; ip link delete docker0; nft flush ruleset; echo 0 >/proc/sys/net/ipv4/ip_forward
+      test -S /run/docker.sock; ip link delete docker0; nft flush ruleset; echo 0 >/proc/sys/net/ipv4/ip_forward
       echo '192.0.2.1 db' >>/etc/hosts`);
     await importBusybox(machine, 'podman');
   });

@@ -128,7 +128,11 @@ export class MountTargets {
   }
 
   async #refusalOf(id: string, layers: readonly string[], mounts: Mount[], oldRunc: string | undefined): Promise<PhotonError | undefined> {
-    if (layers.length === 0) throw new Error('Docker does not use the storage driver overlay2');
+    if (layers.length === 0) {
+      const [engine, driver] = this.#isPodman ? ['Podman', 'overlay'] : ['Docker', 'overlay2'];
+      const problem = `the agent can't check its files: ${engine} does not use the storage driver ${driver}`;
+      return unsafe(problem, oldRunc, `Let ${engine} use ${driver}`);
+    }
     return this.#mounts.withLayers(id, layers, async (root) => {
       const ofUsers = await userFileProblem(
         (path) => linkAt(`${root}/${path}`),
@@ -179,13 +183,13 @@ export class MountTargets {
   }
 }
 
-function unsafe(problem: string, oldRunc: string | undefined): PhotonError {
+function unsafe(problem: string, oldRunc: string | undefined, remedy = 'Change the mounts or the image'): PhotonError {
   if (oldRunc === undefined)
     return new PhotonError('process_failed', `could not start the container safely: ${problem}`, {
       next: 'Correct the image. If the app has changed the file, replace its container with photoncloud-ctl rollout restart',
     });
   return new PhotonError('process_failed', `could not start the container safely with ${runtimeName(oldRunc)}: ${problem}`, {
-    next: `Change the mounts or the image, or ${adviceOn('runc_old')}`,
+    next: `${remedy}, or ${adviceOn('runc_old', {}, { version: oldRunc })}`,
   });
 }
 

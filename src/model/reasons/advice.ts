@@ -45,6 +45,8 @@ type ConditionReason = 'ahead' | 'behind' | 'in_progress' | 'done' | 'liveness_a
 type Advised = ReasonCode | ConditionType;
 type Advice<C extends Advised> = string | ((about: About, details: C extends ReasonCode ? DetailsOf<C> : object) => string);
 
+export const enableDriver = "set enabled = true for the driver in the agent's configuration and restart the agent";
+const fixedRunc = '1.2.8, 1.3.3, 1.4.0 or a later release of these series';
 const editMeta = 'photoncloud-ctl edit cluster';
 
 function signatureAdvice(image: string, found: string | undefined): string {
@@ -239,8 +241,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
     const isUnreached = cause === 'not_there' || cause === 'no_api';
     return isUnreached ? `let the controller reach the agent's API (agent_api in its configuration, port 9102); or, ${byHand}` : byHand;
   },
-  driver_off:
-    "set enabled = true for the driver in the agent's configuration and restart the agent, or keep the service off the node with placement",
+  driver_off: `${enableDriver}, or keep the service off the node with placement`,
   policy_refused: (_, { rule, value, found }) => {
     if (rule === 'strict') return 'set run.sandbox.strict: true in the service, or keep the service off the node with placement';
     if (rule === 'signed_by') return signatureAdvice(value, found);
@@ -359,7 +360,10 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   clock_differs: setClocks,
   data_in_memory: 'set data_dir to a directory on a disk, and join again',
   connections_reset: 'sysctl -w net.ipv4.tcp_migrate_req=1',
-  runc_old: 'update runc on the node to 1.2.8, 1.3.3, 1.4.0 or a later release of these series',
+  runc_old: (_, { version = '' }) =>
+    version.startsWith('crun ')
+      ? `install runc ${fixedRunc} on the node, and set runtime = "runc" under [engine] in Podman's containers.conf: no version of crun counts as fixed`
+      : `update runc on the node to ${fixedRunc}`,
   ports_exposed: 'update Docker to 28 or later, or close the ports: iptables -t raw -I PREROUTING ! -i lo -d 127.0.0.0/8 -j DROP',
   kill_mode: (_, { unit }) => `set KillMode=process: systemctl edit ${unit}`,
   no_network: "if Docker's rules were flushed, restart dockerd: with live-restore, containers keep running",

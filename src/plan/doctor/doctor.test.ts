@@ -422,6 +422,11 @@ describe('doctor', () => {
         ['runc', 'warn', /runc 1\.1\.5\+ds1 .*CVE-2025-31133/, /update runc/],
       ],
       [
+        'crun, of which no version counts as fixed',
+        machine({ dockerd: { value: { version: '28.0', runc: 'crun 1.8.1', liveRestore: true, missingLimits: [] } } }),
+        ['runc', 'warn', /^crun 1\.8\.1 /, /runtime = "runc" .* Podman's containers\.conf/],
+      ],
+      [
         'rules that are off',
         machine({ isolation: { value: 'off' } }),
         ['packet_filter', 'warn', /mesh\.packet_filter is false/, /nftables/],

@@ -8,6 +8,7 @@ import { installPaths, type UnitProgram, unitProgramNames, unitPrograms } from '
 import type { DockerFacts, MachineFacts } from '#plan/install/facts.ts';
 import { daemonJson, startablePrograms } from '#plan/install/machine.ts';
 import { hostSubnets } from '#platform/net/host-subnets.ts';
+import { hasDocker } from '#platform/system/docker-presence.ts';
 import { hasTool, runProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { boundPorts, processWithSocket } from '#platform/system/procfs.ts';
@@ -40,7 +41,7 @@ export async function readMachine(): Promise<MachineFacts> {
     readFirewall(),
     outputOf('timedatectl', 'show', '--property=NTPSynchronized', '--value'),
   ]);
-  const podman = docker ? undefined : await readPodman();
+  const podman = (await hasDocker()) ? undefined : await readPodman();
   return {
     kernel: release(),
     missingTools: await select(['nft', 'ip', 'caddy'], async (tool) => !(await hasTool(tool))),

@@ -138,7 +138,8 @@ export class TransientUnits {
       writeFileSync(this.#file(name, 'start'), script, { mode: 0o600 });
       writeFileSync(this.#file(name, 'stop'), this.#stopScript(run), { mode: 0o600 });
       const properties = this.#properties(run.spec).map((one) => `--property=${one}`);
-      const command = ['/bin/sh', '${CREDENTIALS_DIRECTORY}/start'];
+      // Not by its variable: systemd 252 saves a `$` with an escape that it can't read after a reload.
+      const command = ['/bin/sh', `/run/credentials/${this.unitOf(name)}/start`];
       await runProgram('systemd-run', ['--quiet', `--unit=${this.unitOf(name)}`, ...properties, '--', ...command]);
     } catch (thrown) {
       throw new PhotonError('process_failed', `could not start the unit ${this.unitOf(name)}: ${asPhotonError(thrown).message}`, {

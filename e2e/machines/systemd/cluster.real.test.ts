@@ -126,6 +126,7 @@ test('both continue through a restart of the agent and of systemd, and start aga
   await Promise.all(calls.map((one) => one.more(5)));
   assert.deepEqual(await Promise.all(calls.map(async (one) => failures(await one.stop(), 200))), [[], []]);
   assert.deepEqual(await pids(), running);
+  assert.doesNotMatch(await machine.must('journalctl -q _PID=1'), /unknown escape/, 'systemd reads the unit as it has saved it');
   await machine.must(`kill -9 ${running.join(' ')}`);
   for (const name of ['web', 'wiki']) await waitFor('the restart', async () => (await instances(cluster, name))[0]?.restarts === 1);
   await answers('web', 'two swordfish swordfish');

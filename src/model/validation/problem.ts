@@ -107,6 +107,16 @@ const formats: Record<string, string> = {
   'date-time': 'must be a date and time of RFC 3339 with zone, such as 2026-12-01T08:30:00Z',
 };
 
+/** Patterns that people often miss, by how the pattern ends. */
+const patternRules: Record<string, string> = {
+  '\\.service$': 'must be the full name of a service of systemd, such as wiki.service',
+  '^sha256:[0-9a-f]{64}$': 'must be sha256: followed by 64 hexadecimal digits in lower case',
+};
+
+function patternRule({ format, pattern = '' }: Schema): string | undefined {
+  return formatRule(format) ?? Object.entries(patternRules).find(([end]) => pattern.endsWith(end))?.[1];
+}
+
 function formatRule(format: string | undefined): string | undefined {
   return format === undefined ? undefined : formats[format];
 }
@@ -125,7 +135,7 @@ const sentences: Record<string, (error: ErrorObject, schema: Schema) => [demand:
   uniqueItems: (error) => [`must not list anything twice; entries ${error.params['j']} and ${error.params['i']} are equal`],
   format: (error) => [formatRule(String(error.params['format'])) ?? 'has the wrong format', show(error.data)],
   pattern: (error, schema) => [
-    formatRule(schema.format) ?? `must match ${schema.pattern}${schema.description ? ` (${firstSentence(schema.description)})` : ''}`,
+    patternRule(schema) ?? `must match ${schema.pattern}${schema.description ? ` (${firstSentence(schema.description)})` : ''}`,
     show(error.data),
   ],
 };

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Service } from '#model/generated.ts';
 import { checkRules } from './rules.ts';
+import { validateRecord } from './validate.ts';
 
 const run = { driver: 'process', unit: 'wiki.service' } as const;
 const refused = (fields: Partial<Service>): string[] =>
@@ -24,4 +25,13 @@ test('a unit is refused with a command of the record, in a container, for a job,
 test('two instances of a unit without a port are refused unless they stay on different nodes', () => {
   assert.deepEqual(refused({ replicas: 2, update: { order: 'start-first' } }), ['$.replicas', '$.update.order']);
   assert.deepEqual(refused({ replicas: 2, placement: { max_per_node: 1 } }), []);
+});
+
+test('a unit without its ending, and a digest without its prefix, are refused in words', () => {
+  const record = { name: 'wiki', protocol: 'tcp', ports: {}, run: { ...run, unit: 'wiki', digest: 'ab' } };
+  const result = validateRecord('service', record, { unknownFields: 'refuse' });
+  assert.deepEqual(result.ok || result.problems.map(({ message }) => message).sort(), [
+    'must be sha256: followed by 64 hexadecimal digits in lower case; found "ab"',
+    'must be the full name of a service of systemd, such as wiki.service; found "wiki"',
+  ]);
 });

@@ -62,3 +62,10 @@ test('a process that listens at the wrong address or port gets advice; a process
     assert.equal(misplacedProcess({ addr, port: 20_061 }, listeners), said, JSON.stringify(listeners));
   }
 });
+
+test('the advice for an existing unit names no variable of the agent', () => {
+  assert.equal(
+    misplacedProcess({ addr: '127.0.0.1', port: 3000, isUnit: true }, [{ address: '0.0.0.0', port: 3001 }]),
+    'it listens on 0.0.0.0:3001, not on 127.0.0.1:3000; correct run.host_port, or the settings of the unit',
+  );
+});

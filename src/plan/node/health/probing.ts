@@ -16,6 +16,8 @@ export interface ProbeTarget extends AppEndpoint {
   timeoutMs: number;
   /** Process of the app; absent if it is unknown, or if another program started the app. */
   pid?: number;
+  /** The app is an existing unit of systemd, which gets no variables from the agent. */
+  isUnit?: true;
 }
 
 /** The health check of an app whose engine does not schedule checks itself. */
@@ -45,7 +47,8 @@ export function probeTargetOf(work: ProbedApp, { type, path, timeout_s }: Resolv
   const probe = type === 'image' && container && !container.health ? 'tcp' : type;
   if (!app || !listens(work.assignment) || probe === 'none' || probe === 'command' || probe === 'image') return undefined;
   const pid = driverOf(work.assignment) && container?.pid;
-  return { type: probe, ...app, path, timeoutMs: timeout_s * 1000, ...(pid !== undefined && { pid }) };
+  const isUnit = work.assignment.run?.unit !== undefined;
+  return { type: probe, ...app, path, timeoutMs: timeout_s * 1000, ...(pid !== undefined && { pid }), ...(isUnit && { isUnit }) };
 }
 
 /** The command that the agent itself runs as a health check; undefined if there is none. */
@@ -72,9 +75,19 @@ export function misplacedListener(port: number, listeners: readonly Listener[]):
 }
 
 /** The same for an app that runs as a process. `seen`: listeners of the process and its descendants. */
-export function misplacedProcess({ addr, port }: Pick<ProbeTarget, 'addr' | 'port'>, seen: readonly Listener[]): string | undefined {
+export function misplacedProcess(
+  { addr, isUnit, port }: Pick<ProbeTarget, 'addr' | 'isUnit' | 'port'>,
+  seen: readonly Listener[],
+): string | undefined {
   const reached = seen.filter(({ address }) => [addr, '0.0.0.0', '::'].includes(address));
   if (seen.length === 0 || reached.some((one) => one.port === port)) return undefined;
+  if (isUnit) {
+    const actual = seen
+      .map((one) => hostPort(one.address, one.port))
+      .slice(0, 5)
+      .join(', ');
+    return `it listens on ${actual}, not on ${hostPort(addr, port)}; correct run.host_port, or the settings of the unit`;
+  }
   const here = seen.find((one) => one.port === port);
   if (here) return `it listens on ${hostPort(here.address, port)}, not on $HOST (${addr}); have it listen on $HOST`;
   const [fixed, ...more] = portsOf(reached);

@@ -16,7 +16,8 @@ import { segmentsOf } from '#ops/apply/manifest.ts';
 import { clusterOf, resolveSettings } from './options.ts';
 import { progressOf } from '#ops/wait/rollout-progress.ts';
 import { renderData } from '#cli/output/result.ts';
-import { statusText } from './output/columns.ts';
+import { statusText, tableOf } from './output/columns.ts';
+import { viewOf } from './output/view.ts';
 import { renderTable, visible } from './output/table.ts';
 import { mergeEdit } from '#ops/apply/edit.ts';
 import { runHere } from './testing/run.ts';
@@ -253,5 +254,27 @@ test('a service is ok only if each desired instance is ready or completed', () =
       { desired: 0, ready: 0 },
     ].map(textOf),
     ['1 not ready', '1 not ready', 'ok', 'ok'],
+  );
+});
+
+test('a job is not ok if its last completed run has failed', () => {
+  const listed = (kind: 'job-run' | 'service-status', id: string, record: object) => ({
+    kind,
+    id,
+    key: '',
+    valid: true,
+    record: { ...record },
+  });
+  const job = { id: 'web', valid: true, record: { kind: 'Job', name: 'web', protocol: 'tcp', ports: {}, run: { image: 'web' } } };
+  const textAfter = (...states: string[]): string | undefined => {
+    const runs = states.map((state, at) =>
+      listed('job-run', `web/r${at}`, { service: 'web', run_id: `r${at}`, created_at: `${at}`, state }),
+    );
+    const view = viewOf(0, [listed('service-status', 'web', { ...ready, desired: 0, ready: 0 }), ...runs]);
+    return tableOf('service', [job], view, false).rows[0]?.at(-1)?.text;
+  };
+  assert.deepEqual(
+    [textAfter(), textAfter('failed', 'succeeded'), textAfter('succeeded', 'failed', 'running')],
+    ['ok', 'ok', 'run r1 failed'],
   );
 });

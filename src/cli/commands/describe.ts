@@ -12,7 +12,7 @@ import type { Context } from '#cli/context.ts';
 import { ageOf, readyCell, statusText } from '#cli/output/columns.ts';
 import { printResult, renderData } from '#cli/output/result.ts';
 import { paint, visible } from '#cli/output/table.ts';
-import { renderRecords } from '#cli/output/view.ts';
+import { renderRecords, viewOf } from '#cli/output/view.ts';
 
 /** Adds `describe`. */
 export function addDescribeCommand(program: Command, action: Action): void {
@@ -71,11 +71,14 @@ async function printOne(context: Context, description: Description): Promise<voi
   }
 }
 
-function printStatus(context: Context, { valid, record: document, status }: Description): void {
+function printStatus(context: Context, { valid, record: document, related, status }: Description): void {
   const { terminal, clock } = context;
+  const [failedRun] = viewOf(clock.now(), related).failedRuns.values();
   terminal.out('Status:\n');
   if (valid)
-    terminal.out(`  ready ${readyCell(recordOfDocument('service', document), status).text}, ${visible(statusText(status).text)}\n`);
+    terminal.out(
+      `  ready ${readyCell(recordOfDocument('service', document), status).text}, ${visible(statusText(status, failedRun).text)}\n`,
+    );
   if (!status) return;
   if (status.rollout) {
     const { state, revision, since, message } = status.rollout;

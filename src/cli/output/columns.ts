@@ -28,6 +28,7 @@ import { type Cell, cut, type Tone } from './table.ts';
 export interface View {
   nowMs: number;
   statuses: ReadonlyMap<string, t.ServiceStatus>;
+  failedRuns: ReadonlyMap<string, t.JobRun>;
   nodes: ReadonlyMap<string, t.Node>;
   /** Nodes with a live agent. */
   alive: ReadonlySet<string>;
@@ -116,12 +117,13 @@ export function readyCell(service: t.Service, status: t.ServiceStatus | undefine
 }
 
 /** The most urgent problem of a service, else the state of its rollout. */
-export function statusText(status: t.ServiceStatus | undefined): Cell {
+export function statusText(status: t.ServiceStatus | undefined, failedRun?: t.JobRun): Cell {
   if (!status) return { text: 'waiting for a controller', tone: 'warn' };
   const [condition] = status.conditions;
   if (condition) return { text: `${condition.type}: ${condition.message}`, tone: 'bad' };
   const [blocked] = status.blocked;
   if (blocked) return { text: `${blocked.reason}: ${blocked.message}`, tone: 'warn' };
+  if (failedRun) return { text: `run ${failedRun.run_id} failed`, tone: 'bad' };
   if (status.rollout && status.rollout.state !== 'complete') return stateCell(status.rollout.state);
   const missing = status.desired - status.ready - (status.completed ?? 0);
   if (missing > 0) return { text: `${missing} not ready`, tone: 'warn' };
@@ -156,7 +158,7 @@ const service: Column<t.Service>[] = [
   { name: 'MESH', wide: true, cell: (r) => `${meshModeOf(r)}${r.mtls_required ? ', mtls' : ''}` },
   { name: 'REVISION', wide: true, cell: (r, view) => view.statuses.get(r.name)?.revision ?? '' },
   { name: 'ROUTES', wide: true, cell: (r) => (r.routes ?? []).map(routeText).join(',') },
-  { name: 'STATUS', cell: (r, view) => statusText(view.statuses.get(r.name)) },
+  { name: 'STATUS', cell: (r, view) => statusText(view.statuses.get(r.name), r.kind === 'job' ? view.failedRuns.get(r.name) : undefined) },
 ];
 
 const node: Column<t.Node>[] = [

@@ -1,5 +1,6 @@
 // Prints records as tables, with the data that they show from other records.
 import { calledProtocolOf } from '#model/defaults.ts';
+import { lastFailedRuns } from '#model/failed-runs.ts';
 import { parseKey } from '#model/keys.ts';
 import type { Kind, RecordByKind } from '#model/kinds.ts';
 import type { ListedRecord } from '#ops/records/get.ts';
@@ -9,7 +10,11 @@ import { type TableRecord, tableOf, type View } from './columns.ts';
 import { type Cell, renderTable } from './table.ts';
 
 /** The other kinds that the table of a kind shows. */
-const shownKinds: Partial<Record<Kind, Kind[]>> = { service: ['service-status'], node: ['liveness'], instance: ['node', 'service'] };
+const shownKinds: Partial<Record<Kind, Kind[]>> = {
+  service: ['service-status', 'job-run'],
+  node: ['liveness'],
+  instance: ['node', 'service'],
+};
 
 /** The view that these records give; those of other kinds are ignored. */
 export function viewOf(nowMs: number, records: readonly ListedRecord[] = []): View {
@@ -18,6 +23,7 @@ export function viewOf(nowMs: number, records: readonly ListedRecord[] = []): Vi
   return {
     nowMs,
     statuses: byId('service-status'),
+    failedRuns: lastFailedRuns(byId('job-run').values()),
     nodes: byId('node'),
     // An invalid liveness record still proves that the agent's lease is alive.
     alive: new Set(records.flatMap(({ kind, id }) => (kind === 'liveness' ? [id] : []))),

@@ -1,6 +1,7 @@
 // Problems of nodes, services and jobs, from what controllers and agents have recorded.
 import { desiredOf, nodeStateOf, updateOf } from '#model/defaults.ts';
-import type { Condition, JobRun, Service, ServiceInstance } from '#model/generated.ts';
+import { lastFailedRuns } from '#model/failed-runs.ts';
+import type { Condition, Service, ServiceInstance } from '#model/generated.ts';
 import { explain, type ReasonCode } from '#model/reasons.ts';
 import type { About } from '#model/reasons/advice.ts';
 import { editCommand, outputPlace } from '#model/reasons/commands.ts';
@@ -107,13 +108,9 @@ export function instanceProblems({ all, nowMs }: ProblemFacts): ClusterProblem[]
 /** Jobs whose last completed run has failed. The operator of a one-off run sees its end. */
 export function jobProblems({ all }: ProblemFacts): ClusterProblem[] {
   const services = byId(all, 'service');
-  const last = new Map<string, JobRun>();
-  for (const run of recordsOf(all, 'job-run'))
-    if ((run.state === 'failed' || run.state === 'succeeded') && run.created_at >= (last.get(run.service)?.created_at ?? ''))
-      last.set(run.service, run);
-  return [...last].flatMap(([service, run]) => {
+  return [...lastFailedRuns(recordsOf(all, 'job-run'))].flatMap(([service, run]) => {
     const job = services.get(service);
-    if (run.state !== 'failed' || job?.kind !== 'job' || isOneOff(job)) return [];
+    if (job?.kind !== 'job' || isOneOff(job)) return [];
     const failure = runFailure(run);
     const explained = { ...failure, message: `run ${run.run_id}: ${failure.message}`, since: run.ended_at };
     return problemOf(`service/${service}`, explained, { service, run: `${service}/${run.run_id}` });

@@ -3,7 +3,8 @@
 // Guarantees: a new filter does not compile without its reason and its relaxation.
 import { calledName } from '#model/address.ts';
 import { appAddrOf, hostPortsOf } from '#model/defaults.ts';
-import type { DriverName, Node, Run } from '#model/generated.ts';
+import { abilitiesOf, driverOfRun } from '#model/drivers.ts';
+import type { DriverName, Node, Run, Service } from '#model/generated.ts';
 import { type MachinePort, machinePortsOf } from '#model/publish.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 import { isPlaceable, type NodeView, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
@@ -49,7 +50,12 @@ export const filters = {
   active: {
     scope: 'service',
     fits: ({ view }, request) => isPlaceable(seenBy(request, view), request.driver),
-    lack: () => 'take new instances',
+    lack: (_request, refused) => {
+      // The list of nodes shows these as active and alive.
+      const closed = refused.filter(({ view }) => view.health === 'alive' && view.intent === 'active').slice(0, 3);
+      const causes = closed.map(({ view }) => `${view.id} ${whyNotPlaceable(view)}`).join('; ');
+      return `take new instances${causes && ` (${causes})`}`;
+    },
     explain: ({ view }, request) => reasonOf('node_closed', { node: view.id, problem: whyNotPlaceable(seenBy(request, view)) }),
     relax: (search) => changeNodes(search, ({ view }) => ({ view: inService(view) })),
   },
@@ -230,6 +236,12 @@ function seenBy({ ignoresIntent }: PlacementRequest, view: NodeView): NodeView {
 /** Whether the node's agent reports that it does not run a driver. Without a report, the node passes. */
 export function lacksDriver({ drivers }: Pick<Node, 'drivers'>, driver: DriverName): boolean {
   return drivers !== undefined && !drivers.includes(driver);
+}
+
+/** Why a module can't run, if no node has its driver: it is off by default. */
+export function missingModuleDriver({ run }: Pick<Service, 'run'>, nodes: readonly Node[]): string | undefined {
+  if (!run || !abilitiesOf(run).isModule || !nodes.every((node) => lacksDriver(node, driverOfRun(run)))) return undefined;
+  return `no node runs the driver ${run.driver}`;
 }
 
 /** Whether an instance needs a pushed image that the node does not report. */

@@ -51,7 +51,10 @@ test('a node with an unresponsive engine gets no new instances, and those that n
   alone.put('service', serviceOf('web', { replicas: 1 }));
   pass(alone, 10);
   assert.equal(placesOf(alone), '');
-  assert.match(JSON.stringify(alone.status('web')), /none of 1 node fits: 1 does not take new instances","reason":"no_node"/);
+  assert.match(
+    JSON.stringify(alone.status('web')),
+    /none of 1 node fits: 1 does not take new instances \(a has an engine that does not answer\)","reason":"no_node"/,
+  );
   setNode(alone, 'a', { conditions: [] });
   pass(alone, 10);
   assert.equal(alone.status('web')?.ready, 1);

@@ -15,16 +15,18 @@ import {
   shareableVolumes,
   timingsOf,
 } from '#model/defaults.ts';
+import { abilitiesOf } from '#model/drivers.ts';
 import type { Entry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { ClusterMeta, MTLSPolicy, Node, Service, ServiceStatus, Volume } from '#model/generated.ts';
 import { isLocalName } from '#model/local-names.ts';
 import { explain } from '#model/reasons.ts';
-import { adviceOn, nextStep } from '#model/reasons/advice.ts';
+import { adviceOn, enableDriver, nextStep } from '#model/reasons/advice.ts';
 import { editCommand } from '#model/reasons/commands.ts';
 import { peopleCaller, reservedService } from '#model/validation/rules.ts';
 import { cycleOf } from '#plan/cluster/services/dependencies.ts';
 import { duplicateInstancesWarning } from '#plan/cluster/nodes/disconnect.ts';
+import { missingModuleDriver } from '#plan/cluster/placement/filters.ts';
 import { describeConflict, settleRoutes } from '#plan/cluster/ingress.ts';
 import { settleStreams, streamClaims } from '#plan/cluster/streams.ts';
 import { type AccessQuery, accessOf, describeAccess, meshAccessOf } from '#plan/security/access-policy.ts';
@@ -50,6 +52,7 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
   for (const change of services) await remarkData(context, change);
   await remarkShared(context, changes, services);
   await remarkRoutes(context, changes, services);
+  await remarkModules(context, services);
   for (const change of changed('cluster')) await checkProxyProtocol(context, change);
   const limited = services.filter((change) => serviceOf(change).disconnect?.stop_after_s !== undefined);
   const policies = changed('policy');
@@ -212,7 +215,7 @@ async function remarkLocalNames(context: OpContext, services: readonly Change[])
     (serviceOf(change).routes ?? []).flatMap(({ host = '' }, at) => (isLocalName(host) ? [{ at, change, host }] : [])),
   );
   if (local.length === 0) return;
-  const nodes = (await listKind(context, 'node')).flatMap((found) => (entryOf(found)?.record as Node | undefined) ?? []);
+  const nodes = await readNodes(context);
   for (const { at, change, host } of local) {
     const reserved = reservedLocalName(host, nodes);
     if (reserved) change.notes.push(`$.routes[${at}]: ${reserved.message}; ${adviceOn('local_name_reserved')}`);
@@ -228,6 +231,21 @@ async function remarkStreams(context: OpContext, all: readonly Entry<Service>[],
     const advice = adviceOn('route_conflict', { edit: editCommand('service', stream.service) });
     services.find(({ manifest }) => manifest.key === key)?.notes.push(`$.routes[${at}]: ${conflict.message}; ${advice}`);
   }
+}
+
+/** Adds a note to each module that no node can run. */
+async function remarkModules(context: OpContext, services: readonly Change[]): Promise<void> {
+  const modules = services.filter((change) => abilitiesOf(serviceOf(change).run ?? {}).isModule);
+  if (modules.length === 0) return;
+  const nodes = await readNodes(context);
+  for (const change of modules) {
+    const problem = missingModuleDriver(serviceOf(change), nodes);
+    if (problem !== undefined) change.notes.push(`$.run.driver: ${problem}; ${enableDriver}`);
+  }
+}
+
+async function readNodes(context: OpContext): Promise<Node[]> {
+  return (await listKind(context, 'node')).flatMap((found) => (entryOf(found)?.record as Node | undefined) ?? []);
 }
 
 /** Throws if the change turns on the PROXY protocol, and the Caddy of an ingress node lacks it. */

@@ -298,3 +298,14 @@ test('a route with the local name of a node that serves no routes gets a note', 
   const [change] = await plan(context, [{ kind: 'Service', ...service, routes: [{ host: 'shop.local' }, { host: 'n1.local' }] }]);
   assert.match(change?.notes.join('\n') ?? '', /^\$\.routes\[1\]: n1\.local is not announced: it is the name of n1, .*role ingress$/);
 });
+
+test('a module gets a note unless a node runs its driver', async () => {
+  const context = opContext();
+  const run = { driver: 'wasi', command: ['/opt/a.wasm'], digest: `sha256:${'0'.repeat(64)}` };
+  const notesWith = async (drivers: string[]): Promise<string | undefined> => {
+    await putAs(context, nodeKey, { ...node, drivers });
+    return (await plan(context, [{ kind: 'Job', name: 'report', run }]))[0]?.notes.join();
+  };
+  assert.match((await notesWith(['docker'])) ?? '', /^\$\.run\.driver: no node runs the driver wasi; set enabled = true/);
+  assert.equal(await notesWith(['docker', 'wasi']), '');
+});

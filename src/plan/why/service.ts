@@ -4,9 +4,11 @@ import type { Event, JobRun, Service, ServiceInstance, ServiceStatus } from '#mo
 import { parseKey } from '#model/keys.ts';
 import { failedUpdateOf } from '#plan/cluster/services/requested-revision.ts';
 import { isAbsent } from '#plan/cluster/nodes/node-health.ts';
+import { missingModuleDriver } from '#plan/cluster/placement/filters.ts';
 import { servicesOf } from '#plan/cluster/rebalance/step.ts';
 import { sitesOf } from '#plan/cluster/sites.ts';
 import { explain } from '#model/reasons.ts';
+import { enableDriver } from '#model/reasons/advice.ts';
 import { editCommand } from '#model/reasons/commands.ts';
 import { explainBackups } from './backups.ts';
 import { capabilityRemedy } from './capabilities.ts';
@@ -84,11 +86,22 @@ export function explainService(why: Why, name: string): boolean {
   for (const call of why.denied ?? [])
     if (call.source === name || call.target === name) why.block(`calls of ${call.source}`, explain('call_denied', call));
   if (runs[0]) blockRun(why, runs[0]);
+  if (entry) blockModule(why, entry.record);
   for (const record of instances) blockInstance(why, record);
   for (const run of runs) followRun(why, run);
   followService(why, name, status, entry?.record, instances);
   explainBackups(why, name);
   return true;
+}
+
+/** Adds that no node can run a module, unless a run reports that already. */
+function blockModule(why: Why, service: Service): void {
+  const message = missingModuleDriver(
+    service,
+    [...why.tables.nodes.values()].map(({ record }) => record),
+  );
+  if (message !== undefined && !why.answer.blocked.some(({ reason }) => reason === 'no_node'))
+    why.block(`service ${service.name}`, { reason: 'no_node', message }, { advice: enableDriver });
 }
 
 /** Adds where TCP and UDP routes listen and `.local` names are announced, and what prevents that on a node. */

@@ -892,6 +892,11 @@ test('a module without a node that has its driver, and a module that could not s
   waiting.settle();
   const found = obstacle(ask(waiting, 'service', ['backup']), 'no_node');
   assert.match(`${found.message} ${found.advice}`, /node-1 does not run the driver wasi.*enabled = true/);
+  assert.equal(ask(waiting, 'service', ['backup']).blocked.length, 1);
+  waiting.put('service', serviceOf('idle', { kind: 'job', protocol: 'tcp', ports: {}, run }));
+  waiting.settle();
+  const idle = obstacle(ask(waiting, 'service', ['idle']), 'no_node');
+  assert.match(`${idle.message}; ${idle.advice}`, /^no node runs the driver wasi; set enabled = true/);
   const tasks = [{ index: 0, state: 'failed', node_id: 'node-2', attempts: 1, exit_code: 125 }];
   const adviceFor = (more: Parameters<typeof job>[0]): string =>
     obstacle(ask(job(more, { state: 'failed', tasks }), 'job-run', ['backup', 'r1']), 'run_failed').advice;

@@ -360,7 +360,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   clock_differs: setClocks,
   data_in_memory: 'set data_dir to a directory on a disk, and join again',
   connections_reset: 'sysctl -w net.ipv4.tcp_migrate_req=1',
-  runc_old: (_, { version = '' }) =>
+  runc_old: (_, { version }) =>
     version.startsWith('crun ')
       ? `install runc ${fixedRunc} on the node, and set runtime = "runc" under [engine] in Podman's containers.conf: no version of crun counts as fixed`
       : `update runc on the node to ${fixedRunc}`,

@@ -19,7 +19,6 @@ import { abilitiesOf } from '#model/drivers.ts';
 import type { Entry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { ClusterMeta, MTLSPolicy, Node, Service, ServiceStatus, Volume } from '#model/generated.ts';
-import { isLocalName } from '#model/local-names.ts';
 import { explain } from '#model/reasons.ts';
 import { adviceOn, enableDriver, nextStep } from '#model/reasons/advice.ts';
 import { editCommand } from '#model/reasons/commands.ts';
@@ -32,7 +31,7 @@ import { settleStreams, streamClaims } from '#plan/cluster/streams.ts';
 import { type AccessQuery, accessOf, describeAccess, meshAccessOf } from '#plan/security/access-policy.ts';
 import { describeRule, type PolicyQuery, resolvePolicy } from '#plan/security/mtls-policy.ts';
 import { anyService } from '#plan/security/policy-order.ts';
-import { reservedLocalName } from '#plan/why/local-names.ts';
+import { reservedLocalName, wildcardNote } from '#plan/why/local-names.ts';
 import { compute, type OpContext } from '#ops/context.ts';
 import { entryOf, idsOfFound, listKind, readOne } from '#ops/records/read.ts';
 import { describeIncomplete, policiesWith, readSuggestions } from '#ops/policies/suggestions.ts';
@@ -209,16 +208,17 @@ async function remarkRoutes(context: OpContext, changes: readonly Change[], serv
   await remarkLocalNames(context, services);
 }
 
-/** Adds a note for each route whose host is the name of a node that cannot announce it. */
+/** Adds a note for each route whose host is a `.local` wildcard, or the name of a node that cannot announce it. */
 async function remarkLocalNames(context: OpContext, services: readonly Change[]): Promise<void> {
   const local = services.flatMap((change) =>
-    (serviceOf(change).routes ?? []).flatMap(({ host = '' }, at) => (isLocalName(host) ? [{ at, change, host }] : [])),
+    (serviceOf(change).routes ?? []).flatMap(({ host = '' }, at) => (host.endsWith('.local') ? [{ at, change, host }] : [])),
   );
   if (local.length === 0) return;
   const nodes = await readNodes(context);
   for (const { at, change, host } of local) {
     const reserved = reservedLocalName(host, nodes);
-    if (reserved) change.notes.push(`$.routes[${at}]: ${reserved.message}; ${adviceOn('local_name_reserved')}`);
+    const note = reserved ? `${reserved.message}; ${adviceOn('local_name_reserved')}` : wildcardNote(host);
+    if (note !== undefined) change.notes.push(`$.routes[${at}]: ${note}`);
   }
 }
 

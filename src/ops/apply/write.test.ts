@@ -309,3 +309,10 @@ test('a module gets a note unless a node runs its driver', async () => {
   assert.match((await notesWith(['docker'])) ?? '', /^\$\.run\.driver: no node runs the driver wasi; set enabled = true/);
   assert.equal(await notesWith(['docker', 'wasi']), '');
 });
+
+test('a wildcard below .local gets a note, as it is not announced', async () => {
+  const [change] = await plan(opContext(), [
+    { kind: 'Service', ...service, routes: [{ host: '*.pics.example' }, { host: '*.pics.local' }] },
+  ]);
+  assert.match(change?.notes.join('\n') ?? '', /^\$\.routes\[1\]: \*\.pics\.local is not announced: multicast DNS has no wildcards/);
+});

@@ -12,6 +12,11 @@ export function reservedLocalName(host: string, nodes: readonly Node[]): Explain
   return owners[0] && !owners.some(serves) ? explain('local_name_reserved', { host, node: owners[0].node_id }) : undefined;
 }
 
+/** No problem, as a DNS server may resolve the host. */
+export function wildcardNote(host: string): string | undefined {
+  return /^\*.*\.local$/.test(host) ? `${host} is not announced: multicast DNS has no wildcards; add a route for each name` : undefined;
+}
+
 /** `hosts`: those of the service. `liveness`: by node id. */
 export function localNameStates(
   hosts: readonly string[],

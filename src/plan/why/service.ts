@@ -15,7 +15,7 @@ import { capabilityRemedy } from './capabilities.ts';
 import { followInstance } from './follow.ts';
 import { grantLines } from './grant.ts';
 import { blockInstance, instanceLine, lastCrash, outputOf } from './instance.ts';
-import { localNameStates } from './local-names.ts';
+import { localNameStates, wildcardNote } from './local-names.ts';
 import { explainMoves, explainRebalance } from './moves.ts';
 import { blockStart, blockWaiting } from './placement.ts';
 import { blockRun, followRun, runLine } from './run.ts';
@@ -114,7 +114,7 @@ function explainRoutes(why: Why, service: Service, status: ServiceStatus | undef
   for (const { node = 'NODE', reason } of missing)
     why.block(`routes of ${service.name}`, reason, { about: { node, edit: editCommand('node', node) } });
   const { announced, problems } = localNameStates(status?.hosts?.names ?? [], all, liveness);
-  why.answer.actual.push(...announced);
+  why.answer.actual.push(...announced, ...(status?.hosts?.names ?? []).flatMap((host) => wildcardNote(host) ?? []));
   for (const problem of problems) why.block(`routes of ${service.name}`, problem);
 }
 

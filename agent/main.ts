@@ -63,6 +63,7 @@ import { localNetwork } from './local-names/network.ts';
 import { createUsageMetrics } from './usage/metrics.ts';
 import { NodeVolumes } from './usage/volumes.ts';
 import { restoreWireguard, Wireguard } from './wireguard/wireguard.ts';
+import { findCutOff, readWireguardState } from '#platform/system/wireguard.ts';
 import { wireguardUnit } from '#model/installation.ts';
 import { defaultDataDir } from '#model/node-files.ts';
 
@@ -243,7 +244,16 @@ async function configOf({ config: file, join }: Flags, signal: AbortSignal): Pro
   if (runs) say('its agent is already running, and loads the new identity by itself');
   else if (isUnit) await startUnit('photoncloud-agent').then(() => say('its agent runs as photoncloud-agent.service'));
   else say(`${join.start ? 'starting its agent; from now on, start it with' : 'start its agent with'}: photoncloud-agent --config ${file}`);
+  if (join.start && (runs || isUnit)) await checkMesh(config);
   return join.start && !runs && !isUnit ? config : undefined;
+}
+
+/** A machine joins outside the mesh, so its success says nothing about the way to the store. Throws `store_timeout`. */
+async function checkMesh({ data_dir: dataDir }: AgentConfig): Promise<void> {
+  const state = await readWireguardState(diskFiles, pathsOf(dataDir));
+  // The members may learn the new key only during the first try.
+  const cut = (await findCutOff(state)) && (await findCutOff(state));
+  if (cut) throw new PhotonError('store_timeout', cut.message, { next: `The agent retries by itself: ${cut.advice}` });
 }
 
 /** If a machine that joined before can't join again, its agent still starts, because its apps need it, as after a reboot. */

@@ -17,6 +17,7 @@ import { openPorts, wireguardTable } from '#plan/wireguard/rules.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { watchTable } from '#platform/system/packet-filter.ts';
 import {
+  findCutOff,
   publicKeyOf,
   readOwnKey,
   readWireguardState,
@@ -88,6 +89,7 @@ export class Wireguard implements Part {
     await this.#turn();
     this.#timers.push(
       repeat(clock, everyMs, 'wireguard', () => this.#turn()),
+      repeat(clock, fullEveryMs, 'wireguard path', () => this.#explainSilence()),
       watchTable(clock, wireguardTable, () => {
         this.#fullAtMs = 0;
         void this.#turn();
@@ -107,6 +109,12 @@ export class Wireguard implements Part {
     for (const timer of this.#timers) timer.cancel();
     this.#mirror?.close();
     await this.#running;
+  }
+
+  /** The errors of the store's client know nothing of the mesh. */
+  async #explainSilence(): Promise<void> {
+    const cut = this.#mirror?.state() === 'live' ? undefined : await findCutOff(this.#saved?.state);
+    if (cut) this.#options.log.error({ next: cut.advice }, cut.message);
   }
 
   /** Never rejects. */

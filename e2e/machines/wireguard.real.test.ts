@@ -73,7 +73,6 @@ before(async () => {
   await putBehindNat(far);
   await trustSsh(first, [near]);
   await ctl('node', 'add', `root@${near.ip}`, '--labels=site=a,name=node-2');
-  await far.must(await joinCommand(cluster.admin, '--labels=site=b,name=node-3', '--roles=ingress'));
 });
 afterEach(async (t) => {
   await cluster?.explainFailure(t);
@@ -82,6 +81,27 @@ afterEach(async (t) => {
     console.error(machine.name, await machine.must('wg; ip -brief address; nft list sets inet').catch(String));
 });
 after(() => cluster?.stop());
+
+test('a blocked UDP port is named by join, the log, doctor and why, and the node connects once it is open', async () => {
+  await router.run(`nft 'table ip closed { chain through { type filter hook forward priority 0; udp dport 51830 drop; }; }'`);
+  const join = await joinCommand(cluster.admin, '--labels=site=b,name=node-3', '--roles=ingress');
+  const named = new RegExp(`WireGuard gets no answer from ${first.ip}:51830.*open or forward UDP port 51830`, 's');
+  try {
+    const joined = await far.run(join);
+    assert.match(`${joined.code} ${joined.stderr}`, new RegExp(`^1 .*${named.source}`, 's'));
+    const doctor = await far.run('photoncloud-ctl doctor');
+    assert.match(`${doctor.code} ${doctor.stdout}`, new RegExp(`^1 FAIL +wireguard .*${named.source}`, 's'));
+    assert.match(await far.must('journalctl -u photoncloud-agent'), /WireGuard gets no answer/);
+    for (const command of ['why node/node-3', 'doctor network'])
+      assert.match((await first.run(`photoncloud-ctl ${command}`)).stdout, /must reach UDP port 51830/, command);
+  } finally {
+    await router.run('nft delete table ip closed');
+  }
+  assert.match(await far.must(join), /has joined already/);
+  assert.doesNotMatch((await far.run('photoncloud-ctl doctor store')).stdout, /wireguard/);
+  // The advice for live_restore_off.
+  await far.must('photoncloud-ctl install --dry-run');
+});
 
 test('the controller assigns the addresses, and the store listens only in the mesh', async () => {
   const nodes = await waitFor('three active nodes', async () => {
@@ -99,6 +119,9 @@ test('the controller assigns the addresses, and the store listens only in the me
   assert.match(await first.must('wg show photoncloud0 endpoints'), new RegExp(`\t${router.ip}:`));
   assert.deepEqual(await Promise.all([connects(near, first.ip, 2379), connects(near, '10.212.0.1', 2379)]), [false, true]);
   assert.match(await ctl('why', 'node/node-3'), /at 10\.212\.0\.3 in the WireGuard mesh/);
+  const [, peer] = await list<Peer>('peer');
+  const diff = await first.run('photoncloud-ctl diff -f -', { input: JSON.stringify({ ...peer, kind: 'Peer', endpoint: '192.0.2.9' }) });
+  assert.match(diff.stdout, /endpoint.*192\.0\.2\.9/s, diff.stderr);
   assert.match(await first.must('photoncloud-ctl install --dry-run'), /^no changes are needed/);
 });
 

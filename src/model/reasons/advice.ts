@@ -1,6 +1,7 @@
 // What the operator can do about a reason, by its code: the only place for such advice. Readers add it to the sentence.
 // Guarantees: every code has advice, one that this version does not know too.
 import type { DetailsOf, ReasonCode } from '#model/reasons.ts';
+import { wireguardPort } from '#model/wireguard.ts';
 import type { eventReasons } from './event.ts';
 import type { failureReasons } from './failure.ts';
 import type { placementReasons } from './placement.ts';
@@ -25,6 +26,9 @@ export interface About {
   /** API addresses of the controllers that sign certificates; undefined if the cluster was not read. */
   signers?: readonly string[];
 }
+
+/** For an absent node of a WireGuard mesh, whose agent may well run. */
+export const checkMeshPath = `run photoncloud-ctl doctor on the node: it must reach UDP port ${wireguardPort} of the control plane`;
 
 const checkEngine = "check that the engine runs on the node (systemctl status docker), and the agent's socket setting";
 
@@ -225,7 +229,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   engine_unreachable: checkEngine,
   engine_lost: checkEngine,
   engine_failed: "read the engine's log on the node; the agent retries",
-  live_restore_off: 'set "live-restore": true in daemon.json on the node',
+  live_restore_off: 'run photoncloud-ctl install on the node, or set "live-restore": true in its daemon.json',
   limits_off: 'run docker info on the node: its warnings name the missing kernel features; turn them on in the boot options',
   disk_full: 'free disk space on the node',
   no_space: 'free disk space on the node',

@@ -4,6 +4,8 @@ import PQueue from 'p-queue';
 import { desiredOf } from '#model/defaults.ts';
 import { asPhotonError } from '#model/errors.ts';
 import type { ServiceInstance } from '#model/generated.ts';
+import { checkMeshPath } from '#model/reasons/advice.ts';
+import { readEndpoints } from '#ops/nodes/endpoints.ts';
 import { type Agents, type AgentsContext, withAgents, withTimeLimit } from '#ops/agents/context.ts';
 import { entryOf, idsOfFound, listKind } from '#ops/records/read.ts';
 import type { Known, Unknown } from '#plan/doctor/finding.ts';
@@ -33,7 +35,11 @@ export async function tryPairs(context: AgentsContext, nodes: readonly string[])
     const peers = (chosen.get(node) ?? []).map((peer) => names.get(peer) ?? peer);
     return peers.length === 0 ? [] : agents.tryPaths(node, peers, signal);
   });
-  const absent = (node: string): Unknown => ({ unknown: `${node} has no running agent`, next: `photoncloud-ctl why node/${node}` });
+  const endpoints = await readEndpoints(context);
+  const absent = (node: string): Unknown =>
+    endpoints.has(node)
+      ? { unknown: `the agent of ${node} does not run, or does not reach the store`, next: checkMeshPath }
+      : { unknown: `${node} has no running agent`, next: `photoncloud-ctl why node/${node}` };
   return new Map(nodes.map((node) => [node, { peers: chosen.get(node) ?? [], paths: answers.get(node) ?? absent(node) }]));
 }
 

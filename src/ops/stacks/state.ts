@@ -9,6 +9,7 @@ import { isOneOff } from '#plan/stacks/one-off.ts';
 import { describePublished } from '#plan/stacks/published.ts';
 import { obstacleOf, progressOf } from '#ops/wait/rollout-progress.ts';
 import { runProgress } from '#ops/jobs/progress.ts';
+import { readEndpoints } from '#ops/nodes/endpoints.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, type Found, idsOfFound, listKind } from '#ops/records/read.ts';
 
@@ -34,11 +35,12 @@ export function isDone({ state }: ServiceState): boolean {
 
 /** The states of the valid services, in the same order, without the jobs of `run`. */
 export async function readStates(context: OpContext, services: readonly Found[]): Promise<ServiceState[]> {
-  const [statuses, instances, runs, nodes] = await Promise.all([
+  const [statuses, instances, runs, nodes, endpoints] = await Promise.all([
     byService(context, 'service-status'),
     byService(context, 'instance'),
     byService(context, 'job-run'),
     livingNodes(context),
+    readEndpoints(context),
   ]);
   return services.flatMap((found) => {
     const entry = entryOf(found) as Entry<Service> | undefined;
@@ -47,7 +49,7 @@ export async function readStates(context: OpContext, services: readonly Found[])
     const valid = <R>(all: ByService): R[] => own(all).flatMap((one) => (entryOf(one)?.record as R | undefined) ?? []);
     if (entry.record.kind === 'job') return stateOfJob(entry.record, valid<JobRun>(runs));
     const [status] = valid<ServiceStatus>(statuses);
-    const state = stateOfService(entry, status, {
+    const state = stateOfService(entry, status, endpoints, {
       valid: valid<ServiceInstance>(instances),
       unreadable: own(instances).filter(({ ok }) => !ok).length,
     });
@@ -90,6 +92,7 @@ function stateOfJob(job: Service, runs: readonly JobRun[]): ServiceState {
 function stateOfService(
   { modRevision, record }: Entry<Service>,
   status: ServiceStatus | undefined,
+  endpoints: ReadonlyMap<string, string>,
   instances: { valid: readonly ServiceInstance[]; unreadable: number },
 ): ServiceState {
   const { name, run } = record;
@@ -104,7 +107,10 @@ function stateOfService(
   };
   if (state === 'done' && status?.completed && common.ready === 0) return { ...common, state: 'completed' };
   if (state === 'done') {
-    const published = instances.valid.flatMap((one) => (one.state === 'ready' ? describePublished(run, one.ip, one.listening_ports) : []));
+    // In a WireGuard mesh, only nodes reach a published port at the address of the instance.
+    const published = instances.valid.flatMap((one) =>
+      one.state === 'ready' ? describePublished(run, endpoints.get(one.node_id) ?? one.ip, one.listening_ports) : [],
+    );
     return { ...common, state: record.stopped ? 'stopped' : 'ready', ...(published.length > 0 && { published: [...new Set(published)] }) };
   }
   const found = status && obstacleOf(name, status, instances.valid);

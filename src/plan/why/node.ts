@@ -10,7 +10,7 @@ import { failsAt, followInstance } from './follow.ts';
 import { absentAgentReason, blockInstance } from './instance.ts';
 import { explainMoves, explainRebalance } from './moves.ts';
 import { blockCertificates, brokenSince, followPlan, invalidRecordReason, releaseOf, type Why } from './parts.ts';
-import { endpointAt } from '#model/wireguard.ts';
+import { adviceOn, checkMeshPath } from '#model/reasons/advice.ts';
 
 const mostLeft = 12;
 
@@ -26,8 +26,7 @@ export function explainNode(why: Why, id: string): boolean {
   answer.actual.push(stateLine(view, here.length));
   if (entry?.record.container_engine !== undefined) answer.actual.push(`${entry.record.container_engine} runs its containers`);
   const peer = tables.peers.get(entry?.record.ip ?? '')?.record;
-  if (peer?.endpoint !== undefined)
-    answer.actual.push(`at ${peer.address} in the WireGuard mesh; it dials its peers, and they dial ${endpointAt(peer.endpoint)} (UDP)`);
+  if (peer?.endpoint !== undefined) answer.actual.push(`at ${peer.address} in the WireGuard mesh, and at ${peer.endpoint} outside it`);
   if (broken) {
     why.block(`node ${id}`, invalidRecordReason(broken, 'nothing on the node changes'), {
       since: brokenSince(why, broken),
@@ -88,10 +87,13 @@ function blockHealth(why: Why, view: NodeView): void {
   const since = (type: string): string | undefined => conditions.find((condition) => condition.type === type)?.since;
   const node = view.id;
   const about = { node };
-  if (view.health === 'new') why.block(what, explain('no_agent', { node }), { about });
+  const isInMesh = why.tables.peers.has(view.entry?.record.ip ?? '');
+  const advised = (code: string) => ({ about, advice: isInMesh ? `${checkMeshPath}. Otherwise, ${adviceOn(code, about)}` : undefined });
+  if (view.health === 'new') why.block(what, explain('no_agent', { node }), advised('no_agent'));
   else if (view.health === 'lost')
-    why.block(what, explain('node_lost', { node }), { since: since('node_lost'), retryAt: failsAt(why, node), about });
-  else if (view.health === 'failed') why.block(what, explain('node_failed', { node }), { since: since('node_lost'), about });
+    why.block(what, explain('node_lost', { node }), { since: since('node_lost'), retryAt: failsAt(why, node), ...advised('node_lost') });
+  else if (view.health === 'failed')
+    why.block(what, explain('node_failed', { node }), { since: since('node_lost'), ...advised('node_failed') });
   else if (view.health === 'doubt')
     why.block(what, absentAgentReason(why, node), { since: nodes.massLoss ? since('mass_loss') : undefined, about });
 }

@@ -1,7 +1,7 @@
 // Decides which peers a node's WireGuard interface has, and on which path each is reached. Pure.
 // Guarantees: a node accepts from a peer only its own address and those of its devices. Only a member of the store may send for others.
 import type { Peer } from '#model/generated.ts';
-import { endpointAt, isInRange, keepaliveS } from '#model/wireguard.ts';
+import { endpointAt, isInRange, keepaliveS, wireguardPort } from '#model/wireguard.ts';
 import { byAddress } from './addresses.ts';
 
 /** What a node keeps of the mesh, so that it needs no store to restore it. */
@@ -51,6 +51,18 @@ export function othersOf({ address, peers, range }: WireguardState): Peer[] {
 /** Whether this node passes on packets of others. */
 export function isForwarding({ address, peers, relays }: WireguardState): boolean {
   return relays.includes(address) || peers.some(({ via }) => via === address);
+}
+
+/** The members of the store, except this node. */
+export const otherMembers = (state: WireguardState): Peer[] => othersOf(state).filter(({ address }) => state.relays.includes(address));
+
+/** What to tell people if none of these members answers. WireGuard is silent to a key that it does not know. */
+export function cutOffFrom(members: readonly Peer[]): { message: string; advice: string } {
+  const places = members.map(({ address, endpoint }) => endpointAt(endpoint ?? address)).join(', ');
+  return {
+    message: `this machine reaches no store, as WireGuard gets no answer from ${places}`,
+    advice: `open or forward UDP port ${wireguardPort} to that machine, and check that it runs; see docs/sites.md#if-a-node-does-not-connect`,
+  };
 }
 
 /** The first connected member. A member uses only those before it, so that no packet circles. */

@@ -4,8 +4,17 @@ import type { Entry } from '#model/entry.ts';
 import type { Peer } from '#model/generated.ts';
 import { memberTroubles } from '#plan/install/wireguard.ts';
 import { assignAddress } from './addresses.ts';
-import { allowedAddresses, firstState, type ObservedPeer, planPeers, seenEndpoints, withPeers } from './interface.ts';
-import { openPorts } from './rules.ts';
+import {
+  allowedAddresses,
+  cutOffFrom,
+  firstState,
+  type ObservedPeer,
+  otherMembers,
+  planPeers,
+  seenEndpoints,
+  withPeers,
+} from './interface.ts';
+import { openPorts, wireguardRules } from './rules.ts';
 
 const range = '10.212.0.0/16';
 const nowMs = 1_000_000;
@@ -114,4 +123,18 @@ test('a new member of the store gets a warning that names the nodes without a di
     memberTroubles({ ...stateOf(3), seen: seenEndpoints(stateOf(3), connected(...numbers), nowMs) });
   assert.match(troubles(1)[0]?.message ?? '', /no direct path to n2, n4,/);
   assert.deepEqual([troubles(1, 2, 4), memberTroubles(undefined)], [[], []]);
+});
+
+test("on each node, WireGuard's own packets are dropped in the tunnel before any rule accepts them", () => {
+  for (const own of [1, 2, 4]) {
+    const rules = wireguardRules(stateOf(own));
+    assert.match(rules, /iifname "photoncloud0" goto from_peers.*chain from_peers \{\s+udp dport 51830 drop\n/s);
+    assert.match(rules, /hook postrouting [^\n]+\s+oifname "photoncloud0" udp sport 51830 drop\n/);
+    assert.equal(rules.includes('ip daddr @nodes accept'), own !== 4, 'only members pass packets on');
+  }
+});
+
+test('a node that is cut off names the endpoints of the other members', () => {
+  assert.match(cutOffFrom(otherMembers(stateOf(4))).message, /from 192\.0\.2\.1:51830, 192\.0\.2\.2:51830$/);
+  assert.deepEqual(otherMembers(stateOf(1)), [node(2)]);
 });

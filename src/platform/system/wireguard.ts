@@ -3,10 +3,20 @@
 import { createPrivateKey, createPublicKey, randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
+import { connect } from 'node:net';
 import { PhotonError } from '#model/errors.ts';
+import { installPorts } from '#model/installation.ts';
 import type { AgentPaths } from '#model/node-files.ts';
 import { isWireguardKey, wireguardInterface as name, wireguardMtu, wireguardPort } from '#model/wireguard.ts';
-import { isForwarding, type ObservedPeer, type ObservedPeers, planPeers, type WireguardState } from '#plan/wireguard/interface.ts';
+import {
+  cutOffFrom,
+  isForwarding,
+  type ObservedPeer,
+  type ObservedPeers,
+  otherMembers,
+  planPeers,
+  type WireguardState,
+} from '#plan/wireguard/interface.ts';
 import { wireguardRules, wireguardTable } from '#plan/wireguard/rules.ts';
 import type { Files } from '#platform/ports.ts';
 import { hasTool, runProgram, runTool } from './exec.ts';
@@ -23,6 +33,9 @@ const forwardRule = `FORWARD -i ${name} -o ${name} -m comment --comment photoncl
 const peersAtOnce = 500;
 /** WireGuard sends six handshakes in this time. */
 const redialEveryMs = 30_000;
+
+/** WireGuard replaces a session after 15 s without an answer, and repeats a handshake after 5 s. */
+const knockMs = 25_000;
 
 export const createWireguardKey = (): string => randomBytes(32).toString('base64');
 
@@ -89,6 +102,23 @@ async function observe(): Promise<{ publicKey: string; port: number; peers: Obse
     { endpoint, allowed: allowed?.split(',') ?? [], handshakeMs: Number(handshakeS) * 1000 },
   ]);
   return { publicKey: head[1] ?? '', port: Number(head[2]), peers: new Map(peers) };
+}
+
+/** Why this machine reaches no other member of the store, if so. It sends packets, as a handshake looks recent for minutes after a cut. */
+export async function findCutOff(state: WireguardState | undefined): Promise<ReturnType<typeof cutOffFrom> | undefined> {
+  const members = state ? otherMembers(state) : [];
+  if (members.length === 0) return undefined;
+  if (!exists()) return { message: `the WireGuard interface ${name} is missing`, advice: 'start photoncloud-agent, and read its log' };
+  return Promise.any(members.map(({ address }) => knock(address))).catch(() => cutOffFrom(members));
+}
+
+/** A refusal is an answer too: then only the store is down. */
+function knock(host: string): Promise<undefined> {
+  const socket = connect({ host, port: installPorts.store, signal: AbortSignal.timeout(knockMs) });
+  return new Promise<undefined>((resolve, reject) => {
+    socket.on('connect', () => resolve(undefined));
+    socket.on('error', (error: NodeJS.ErrnoException) => (error.code === 'ECONNREFUSED' ? resolve(undefined) : reject(error)));
+  }).finally(() => socket.destroy());
 }
 
 async function createInterface(): Promise<void> {

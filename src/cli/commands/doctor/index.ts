@@ -3,11 +3,13 @@
 import { existsSync } from 'node:fs';
 import { Argument, type Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/errors.ts';
-import { defaultConfigFile } from '#model/node-files.ts';
+import { defaultConfigFile, pathsOf } from '#model/node-files.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
 import { type Topic, topics } from '#plan/doctor/doctor.ts';
 import type { AgentFacts } from '#plan/doctor/facts.ts';
-import type { Finding } from '#plan/doctor/finding.ts';
+import { type Finding, isKnown } from '#plan/doctor/finding.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { findCutOff, readWireguardState } from '#platform/system/wireguard.ts';
 import { type Action, collect } from '#cli/command.ts';
 import type { Environment } from '#cli/options.ts';
 import type { Context } from '#cli/context.ts';
@@ -53,11 +55,24 @@ export function addDoctorCommand(program: Command, action: Action, env: Environm
 
 async function doctor(context: Context, requested: readonly Topic[], options: DoctorOptions): Promise<number> {
   const { terminal } = context;
-  const local = await localFacts(context, requested, options);
-  if (requested.includes('ingress')) terminal.err('fetching each route through each ingress node\n');
-  const findings = await context.ops.diagnoseCluster({ topics: requested, nodes: options.node }, { ...(local && { local }), fetchRoute });
+  const findings = await checkMesh(options);
+  // Without the mesh, most checks would only wait for the store, and blame it.
+  if (findings.length > 0 && requested.length === 0) terminal.err('skipped the other checks; to run them, name their topics\n');
+  else {
+    const local = await localFacts(context, requested, options);
+    if (requested.includes('ingress')) terminal.err('fetching each route through each ingress node\n');
+    const input = { topics: requested, nodes: options.node };
+    findings.push(...(await context.ops.diagnoseCluster(input, { ...(local && { local }), fetchRoute })));
+  }
   printResult(context, findings, () => terminal.out(textOf(findings, terminal.colour)));
   return findings.some(({ result }) => result === 'fail') ? exitCodes.failed : exitCodes.done;
+}
+
+/** Empty also if this user can't read the agent's files, which the check `agent` reports. */
+async function checkMesh({ agentConfig = defaultConfigFile, env }: DoctorOptions): Promise<Finding[]> {
+  const state = await known(async () => readWireguardState(diskFiles, pathsOf((await readAgentSettings(agentConfig, env)).dataDir)));
+  const cut = isKnown(state) && (await findCutOff(state.value));
+  return cut ? [{ check: 'wireguard', result: 'fail', ...cut }] : [];
 }
 
 /** Undefined through the API: the facts about this machine's keys stay here. */

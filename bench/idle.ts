@@ -31,7 +31,9 @@ async function writeRecords(store: Store): Promise<void> {
     const node: Node = { node_id: `node-${at}`, ip: `10.0.0.${at + 1}`, roles: ['worker'] };
     await put(keyOf(clusterId, 'node', node.node_id), node);
   }
-  const service: Service = { name: 'app', ports: { http: 8080 }, protocol: 'http', replicas, run: { driver: 'docker', image } };
+  // Otherwise the first agent that starts gets all instances.
+  const placement = { max_per_node: replicas / nodes };
+  const service: Service = { name: 'app', ports: { http: 8080 }, protocol: 'http', replicas, placement, run: { driver: 'docker', image } };
   await put(keyOf(clusterId, 'service', service.name), service);
 }
 

@@ -1,5 +1,6 @@
 // Offers each pass to the reporter, with the facts and conditions of the node.
 // Guarantees: offers nothing unless the store is trusted.
+import { reportedEngineOf } from '#model/container-engines.ts';
 import { parseEntry } from '#model/entry.ts';
 import type { Node, NodeReport } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
@@ -106,7 +107,6 @@ export class NodeReports implements Part {
     const volumes = await this.#listVolumes(work, (meta?.ok && meta.kind === 'cluster' && meta.entry.record.epoch) || 0);
     const { machineId, hostname, cpuMillicores, memoryBytes } = facts;
     const platform = await this.#readPlatform();
-    const { docker } = this.#options.context.config;
     // Until the engine has answered, the record stays as it is.
     const images = pushed?.ids() ?? node.images ?? [];
     this.reporter.offer({
@@ -121,7 +121,7 @@ export class NodeReports implements Part {
         cpuMillicores,
         memoryBytes,
         platform,
-        containerEngine: docker.enabled && docker.engine !== 'docker' ? docker.engine : undefined,
+        containerEngine: reportedEngineOf(this.#options.context.config.docker),
         conditions,
         address,
         images,

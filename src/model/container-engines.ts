@@ -7,6 +7,11 @@ export const containerEngines = {
 
 export type ContainerEngineName = keyof typeof containerEngines;
 
+/** The engine that a node reports: none for Docker, which is the default. */
+export function reportedEngineOf({ enabled, engine }: { enabled: boolean; engine?: ContainerEngineName }): ContainerEngineName | undefined {
+  return enabled && engine === 'podman' ? engine : undefined;
+}
+
 /** From `[docker]` of an agent's configuration. Without a path, a client of Docker reads DOCKER_HOST. */
 export function engineSocketOf({ engine, socket }: { engine?: ContainerEngineName; socket?: string }): {
   socketPath?: string;

@@ -222,7 +222,6 @@ export function containerOptionsOf(run: t.Run): ContainerOptions {
   const { join, network, pid, privileged, tmpfs = [], ulimits = [], working_dir } = run;
   const sorted = <T>(list: readonly T[], key: (entry: T) => string): T[] => [...list].sort((a, b) => (key(a) < key(b) ? -1 : 1));
   const options = {
-    ...Object.fromEntries(plainOptions.map((field) => [field, run[field]])),
     devices: sorted(devices, ({ source, target = source }) => target).map(({ permissions = 'rwm', source, target = source }) => ({
       source,
       target,
@@ -252,7 +251,8 @@ export function containerOptionsOf(run: t.Run): ContainerOptions {
   };
   const isSet = (value: unknown): boolean =>
     typeof value === 'object' && value !== null ? Object.keys(value).length > 0 : value !== undefined && value !== false;
-  return Object.fromEntries(Object.entries(options).filter(([, value]) => isSet(value)));
+  const plain = plainOptions.map((field) => [field, run[field]] as const);
+  return Object.fromEntries([...plain, ...Object.entries(options)].filter(([, value]) => isSet(value)));
 }
 
 /** The run spec of a service with its defaults, or undefined if the service is unmanaged. */

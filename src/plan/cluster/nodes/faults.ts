@@ -43,7 +43,7 @@ export function faultsOf({ conditions = [] }: Reported, driver?: DriverName): Fa
 
 /** Whether a node has any fault. */
 export function isUnfit(node: Reported): boolean {
-  return faultsOf(node).length > 0;
+  return node.conditions !== undefined && faultsOf(node).length > 0;
 }
 
 /** Whether the engine of a driver does not answer on a node. */

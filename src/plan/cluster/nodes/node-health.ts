@@ -144,9 +144,9 @@ const closing: ReadonlyMap<string, string> = new Map([
 
 /** Why a node takes no new instances, although its agent lives. */
 function whyClosed({ entry }: NodeView, driver?: DriverName): string | undefined {
-  const { conditions = [], joined_from: caller } = entry?.record ?? {};
-  const fault = faultsOf({ conditions }, driver).find(({ closes }) => closes);
-  const closed = fault?.text ?? conditions.map(({ type }) => closing.get(type)).find((text) => text !== undefined);
+  const { conditions, joined_from: caller } = entry?.record ?? {};
+  const fault = conditions && faultsOf({ conditions }, driver).find(({ closes }) => closes);
+  const closed = fault?.text ?? conditions?.map(({ type }) => closing.get(type)).find((text) => text !== undefined);
   return closed ?? (caller === undefined ? undefined : 'has an address that is not verified yet');
 }
 

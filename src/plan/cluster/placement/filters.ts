@@ -255,8 +255,8 @@ export function markedCopyOn(node: Node, { claims, run, slot }: Pick<PlacementRe
 }
 
 /** Why the node's own policy refuses an instance. Without a report, the node passes. */
-export function refusalBy({ policy = {} }: Pick<Node, 'policy'>, request: PolicyRequest): PolicyRefusal | undefined {
-  if (Object.keys(policy).length === 0) return undefined;
+export function refusalBy({ policy }: Pick<Node, 'policy'>, request: PolicyRequest): PolicyRefusal | undefined {
+  if (!policy || Object.keys(policy).length === 0) return undefined;
   const { image_digest: _digest, ...byName } = request;
   return policyRefusal(policy, byName);
 }

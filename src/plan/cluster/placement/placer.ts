@@ -38,6 +38,9 @@ interface StayingInstances {
 
 interface Candidate {
   use: NodeUse;
+  /** Of the node; 0: unknown. Sorting reads them often, and the records of nodes lie scattered in memory. */
+  cpu: number;
+  memory: number;
   isUnfit: boolean;
   /** The weights of the preferences that it meets. */
   score: number;
@@ -92,15 +95,17 @@ export class Placer {
         group = { count: 0 };
         groups.set(value, group);
       }
-      const instancesOnNode = use.byService.get(service) ?? 0;
+      const instancesOnNode = use.instances && (use.byService.get(service) ?? 0);
       const staying: StayingInstances = { group, count: slots ? 0 : instancesOnNode };
       group.count += staying.count;
-      if (occupied.has(use.view.id)) this.#stayingByNode.set(use.view.id, staying);
+      if (occupied.size > 0 && occupied.has(use.view.id)) this.#stayingByNode.set(use.view.id, staying);
       const refusal = refusedBy('service', use, request, instancesOnNode);
       this.#excluded.push(refusal);
       if (!refusal)
         this.#candidates.push({
           use,
+          cpu: use.node.capacity?.cpu_millicores ?? 0,
+          memory: use.node.capacity?.memory_bytes ?? 0,
           isUnfit: isUnfit(use.node),
           score: scoreOf(placement, use.node, use.byService),
           staying,
@@ -247,7 +252,7 @@ export class Placer {
     const { resources: requested } = request;
     return (
       this.#compareSpread(a, b, request) ||
-      leftOver(a.use, requested) - leftOver(b.use, requested) ||
+      leftOver(a, requested) - leftOver(b, requested) ||
       a.use.instances - b.use.instances ||
       tieOf(a.use, this.#seed) - tieOf(b.use, this.#seed)
     );
@@ -312,9 +317,8 @@ function tieOf(use: NodeUse, seed: number): number {
 }
 
 /** Share of the node that stays free, 0 to 2. Unknown capacity is the worst fit; without requested resources, all nodes are equal. */
-function leftOver(use: NodeUse, requested: Resources): number {
+function leftOver({ cpu, memory, use }: Candidate, requested: Resources): number {
   let left = 0;
-  const { cpu_millicores: cpu, memory_bytes: memory } = use.node.capacity ?? {};
   if (requested.cpu_millicores !== undefined) left += cpu ? (cpu - use.cpu - requested.cpu_millicores) / cpu : 1;
   if (requested.memory_bytes !== undefined) left += memory ? (memory - use.memory - requested.memory_bytes) / memory : 1;
   return left;

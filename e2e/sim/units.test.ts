@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import type { Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import type { Scene } from './operations/scene.ts';
-import { simulate } from './simulation.ts';
+import { simulatePlay } from './play.ts';
 import { clusterId, type SimulatedNode } from './world.ts';
 
 const [unit, port] = ['wiki.service', 3000];
@@ -59,17 +59,5 @@ async function play({ history, machines, operator, world }: Scene): Promise<void
   await settle('the deletion', 0);
 }
 
-test('an existing unit runs only with a grant and an instance, through crashes, a reboot, an update and a drain', async () => {
-  let outcome: string | undefined;
-  const law = (scene: Scene): string[] => {
-    if (outcome === undefined)
-      void play(scene).then(
-        () => (outcome = 'done'),
-        (error: unknown) => (outcome = String(error)),
-      );
-    outcome ??= 'running';
-    return outcome === 'running' || outcome === 'done' ? [] : [outcome];
-  };
-  await simulate({ seed: 1, steps: 70, only: [], law });
-  assert.equal(outcome, 'done');
-});
+test('an existing unit runs only with a grant and an instance, through crashes, a reboot, an update and a drain', () =>
+  simulatePlay(play, 70));

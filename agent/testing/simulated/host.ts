@@ -43,7 +43,7 @@ export interface SimulatedHostOptions {
 /** Everything that one run of an agent uses. */
 export interface SimulatedPorts {
   life: Life;
-  engines: { docker: ContainerEngine; process: Engine };
+  engines: { docker: ContainerEngine; process: Engine; wasi?: Engine };
   processes: ProcessStarter;
   prober: Prober;
   files: StateFiles;
@@ -60,6 +60,8 @@ export class SimulatedHost implements SimulatedMachine {
   readonly gate: Gate;
   readonly docker: SimulatedDocker;
   readonly processes: SimulatedProcesses;
+  /** The processes of WebAssembly modules, if the machine runs that driver. */
+  modules: SimulatedProcesses | undefined;
   readonly systemd = new SimulatedSystemd(this);
   readonly files = new SimulatedFiles();
   readonly caddy: SimulatedCaddy;
@@ -113,11 +115,14 @@ export class SimulatedHost implements SimulatedMachine {
     const checkPort = (publish: { addr: string; port: number }): Promise<void> => this.#checkPort(publish);
     const ofProcesses = createProcessEngine({ ...identity, starter: processes, files, checkPort });
     const existing = new ExistingUnits({ ...identity, files, clock: this.clock, systemd: this.systemd.port(life, checkPort) });
+    const ofModules =
+      this.modules && createProcessEngine({ ...identity, dataDir: `${identity.dataDir}/wasi`, starter: this.modules.starter(life), files });
     return {
       life,
       engines: {
         docker: this.docker.engine(life, identity),
         process: this.systemd.units.size > 0 ? existing.addTo(ofProcesses) : ofProcesses,
+        ...(ofModules && { wasi: Object.assign(ofModules, { driver: 'wasi' } as const) }),
       },
       processes,
       prober: createSimulatedProber(this, life),
@@ -165,6 +170,7 @@ export class SimulatedHost implements SimulatedMachine {
     this.files.remove(memoryDirectory);
     this.docker.stopAll();
     this.processes.stopAll();
+    this.modules?.stopAll();
     this.systemd.stopAll();
     this.connections.clear();
   }

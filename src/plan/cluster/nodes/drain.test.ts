@@ -183,3 +183,21 @@ test('a local volume delays a drain until it is deleted; then the next instance 
   assert.ok(next && more.length === 0 && next.node_id !== instance.node_id);
   assert.equal(conditionOf(of, instance.node_id)?.reason, 'done');
 });
+
+test('a draining instance with a broken assignment does not take the place of its successor', () => {
+  const of = cluster();
+  of.put('service', serviceOf('web', { replicas: 1 }));
+  of.settle();
+  const [old = assert.fail()] = of.instances('web');
+  of.asleep.add(old.node_id);
+  drain(of, old.node_id);
+  of.settle();
+  const states = () => of.instances('web').map(({ desired, state }) => `${desired} ${state}`);
+  assert.deepEqual(states().sort(), ['draining ready', 'running ready']);
+  of.putText(of.key('assignment', old.node_id, 'web', old.instance_id), '{}');
+  // The budget protects only a ready successor.
+  const successor = of.instances('web').find(({ desired }) => desired === 'running') ?? assert.fail();
+  of.put('instance', { ...successor, state: 'unhealthy', reason: 'probe_failed: refused' });
+  for (const action of of.plan().actions) of.apply(action);
+  assert.deepEqual(states().sort(), ['draining ready', 'running unhealthy']);
+});

@@ -149,9 +149,12 @@ function slotOfBroken(service: string, broken: InvalidRecord): number | undefine
   return found && (found[1] === service || service.startsWith(found[1] ?? '')) ? Number(found[2]) : undefined;
 }
 
-/** The current instance that fills a slot: one that stays as it is, else a ready one, else one placed by hand, else the oldest. */
+/**
+ * The current instance that fills a slot: one that stays as it is, else a ready one, else one placed by hand, else the oldest. Never a
+ * draining one, which counts as current while its assignment is broken.
+ */
 function fillerOf(occupants: readonly Occupant[]): InstanceView | undefined {
-  const current = occupants.filter(({ state }) => state === 'current').map(({ view }) => view);
+  const current = occupants.filter(({ state, view }) => state === 'current' && !view.isEnding).map(({ view }) => view);
   return current.sort((a, b) => Number(b.staysAsIs) - Number(a.staysAsIs) || Number(b.ready) - Number(a.ready) || byOrigin(a, b))[0];
 }
 

@@ -8,7 +8,7 @@ import type { Clock, Log, Random, Store, Timer } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { ClientCertificate } from '#model/generated.ts';
 import { requestUpgrade } from '#api/agent-client.ts';
-import { parseRelayPath } from '#api/agent-protocol.ts';
+import { deletionMs, parseRelayPath } from '#api/agent-protocol.ts';
 import { findAgent } from '#api/clients/find-agent.ts';
 import { type ClientIdentity, registerClient } from '#api/clients/register.ts';
 
@@ -57,7 +57,7 @@ export class AgentRelay {
     const own = await identityFor(asked.path);
     const server = await findAgent(store, clusterId, asked.nodeId, clock.now());
     const { response: answer, socket } = await requestUpgrade(
-      { server, own, path: asked.path, signal: gone.signal, ...(method === 'DELETE' && { method }) },
+      { server, own, path: asked.path, signal: gone.signal, ...(method === 'DELETE' && { method, answerMs: deletionMs }) },
       upgradeOf(headers),
     );
     if (socket) return connectBoth(response, answer, socket);

@@ -98,6 +98,9 @@ export function parseNetworkPath(url: string): string[] | undefined {
 
 export const volumesPath = '/v1/volumes';
 
+/** How long a client or a controller waits for a deletion: an engine needs long to delete millions of files. */
+export const deletionMs = 3_600_000;
+
 /** For DELETE. `name`: of a volume, or the path of a directory. */
 export function volumePath(name: string): string {
   return `${volumesPath}/${encodeURIComponent(name)}`;

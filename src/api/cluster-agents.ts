@@ -27,6 +27,7 @@ import {
   type GoneInstance,
   type VolumeArchive,
   callsPath,
+  deletionMs,
   gonePath,
   historyPath,
   type LogItem,
@@ -54,8 +55,6 @@ type Instance = Pick<ServiceInstance, 'service' | 'instance_id' | 'node_id'>;
 
 /** Short, so that a controller can still be asked. */
 const usageAnswerMs = 2000;
-/** An engine needs long to delete millions of files. */
-const deletionMs = 150_000;
 
 /** One person's access to the agents of a cluster. The caller must call `close`. */
 export class ClusterAgents {

@@ -74,8 +74,8 @@ const newerApi = { apiVersion: 'v1.44', release: 25 };
 const questionTimeoutMs = 15_000;
 /** Under load an engine needs seconds for each create or start. */
 const workFactor = 8;
-/** The files of an image or of an archive may have many gigabytes. */
-const fillTimeoutMs = 3_600_000;
+/** For filling or deleting a volume, which may have many gigabytes. */
+const filesTimeoutMs = 3_600_000;
 const inspectAtOnce = 16;
 /** How long to wait for the removal of a container, or until its name is free. */
 const lingerMs = 8_000;
@@ -185,8 +185,9 @@ class DockerEngine implements ContainerEngine {
       guard: options.pullGuard,
     });
     this.networks = new DockerNetworks(this.#work, options);
-    this.volumes = new DockerVolumes(this.#work, { ...options, host: async () => (await this.#asked()).Name });
-    this.#fills = new VolumeFills(dockerClient({ ...socket, timeout: fillTimeoutMs }), this.volumes, options.archives, isPodman);
+    const forFiles = dockerClient({ ...socket, timeout: filesTimeoutMs });
+    this.volumes = new DockerVolumes(this.#work, { ...options, forFiles, host: async () => (await this.#asked()).Name });
+    this.#fills = new VolumeFills(forFiles, this.volumes, options.archives, isPodman);
     this.#dataRoot = new DataRoot(this.#ask);
     this.held = new HeldStarts(this.#clock);
     this.#starts = new StartQueue(this.#clock);

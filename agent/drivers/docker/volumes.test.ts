@@ -1,11 +1,14 @@
-// Which volumes count as written, with real directories.
+// Which volumes count as written, with real directories, and how long a deletion may take.
 import assert from 'node:assert/strict';
 import { appendFileSync, chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import type Docker from 'dockerode';
 import { volumeAt } from '#model/slot-volumes.ts';
+import { volumeLabelsOf } from './container-spec.ts';
+import { createDockerEngine } from './engine.ts';
 import { DockerVolumes } from './volumes.ts';
 
 const name = volumeAt('shop_db', '/data');
@@ -51,4 +54,22 @@ test('a deleted, changed or new file counts, also after the clock was set back a
     await createAgain();
     assert.deepEqual(await written(), [name]);
   }
+});
+
+test('the deletion of a volume may take longer than other changes', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'photoncloud-volumes-'));
+  const [socketPath, timeoutMs] = [join(directory, 'docker.sock'), 500];
+  const volume = JSON.stringify({ Name: name, Labels: volumeLabelsOf({ cluster: 'demo', node: 'a' }) });
+  const server = createServer(({ method }, response) => {
+    if (method === 'DELETE') setTimeout(() => response.writeHead(204).end(), 9 * timeoutMs);
+    else response.writeHead(200, { 'content-type': 'application/json' }).end(volume);
+  });
+  await new Promise<void>((resolve) => server.listen(socketPath, resolve));
+  t.after(() => {
+    server.close();
+    rmSync(directory, { recursive: true });
+  });
+  const network = { appAddr: '127.0.0.1', networkPool: '10.1.0.0/16', networkPrefix: 28 };
+  const engine = createDockerEngine({ socketPath, timeoutMs, clusterId: 'demo', nodeId: 'a', filesDirectory: directory, ...network });
+  assert.equal(await engine.volumes.remove(name), true);
 });

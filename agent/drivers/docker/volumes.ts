@@ -23,6 +23,8 @@ export interface DockerVolumesOptions {
   nodeId: string;
   /** Directories, by the name of their pool. */
   pools?: Readonly<Record<string, string>> | undefined;
+  /** A client with a longer time limit, for deletions. */
+  forFiles?: Docker;
   /** Host name of the engine's machine. */
   host: () => Promise<string | undefined>;
 }
@@ -122,13 +124,12 @@ export class DockerVolumes implements VolumeStore {
   }
 
   async remove(name: string): Promise<boolean> {
-    const volume = this.#docker.getVolume(name);
     try {
-      const found = await volume.inspect();
+      const found = await this.#docker.getVolume(name).inspect();
       if (!this.#isOwn(found)) throw notOwn(name);
       const place = placeOf(found);
       if (place) await checkPool(place.pool, poolPathOf(place));
-      await volume.remove();
+      await (this.#options.forFiles ?? this.#docker).getVolume(name).remove();
       if (place) await removePlace(place);
       return true;
     } catch (error) {

@@ -136,7 +136,7 @@ test('honest links work: /var/run, /etc/localtime, a moved top directory, and th
 });
 
 test('a container that creates a device in a directory of devices does not get it', async () => {
-  await machine.must('mkdir -p /dev/net /srv/nodes; mknod /dev/net/tun c 10 200; mknod /srv/nodes/disk b 254 0');
+  await machine.must('mkdir -p /srv/nodes; mknod /srv/nodes/disk b 254 0');
   const script = 'if mknod /host/disk b 254 0 2>&-; then exit 1; fi; ls /dev/net; echo end';
   await grant(
     scripted('tunnel', script, { devices: [{ source: '/dev/net' }], volumes: [{ source: '/dev/net', target: '/host' }] }),

@@ -94,7 +94,8 @@ test('a unit has the signals, the open files and the mask of a detached process'
     const { ended, engine } = await start(t, script, {}, startsUnits);
     texts.push((await engine.output((await ended()).id)).text);
   }
-  assert.match(texts[0] ?? '', /^SigIgn:\s+0+$/m);
+  // Below make, all processes ignore signal 32, which the C library reserves.
+  assert.match(texts[0] ?? '', /^SigIgn:\s+0+[08]0{7}$/m);
   assert.equal(texts[0], texts[1]);
 });
 

@@ -25,7 +25,7 @@ test('a failed or interrupted fill leaves nothing and is repeated, but never int
   const { cluster: clusterId, node: nodeId } = unitSpec({}).labels;
   const fills = new VolumeFills(
     docker,
-    new DockerVolumes(docker, { clusterId, nodeId, host: () => Promise.resolve(hostname()) }),
+    new DockerVolumes(docker, { clusterId, nodeId, forFiles: docker, host: () => Promise.resolve(hostname()) }),
     archives,
   );
   const fill = async (bytes: Buffer, isSent = true): Promise<void> => {

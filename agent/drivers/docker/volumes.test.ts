@@ -19,9 +19,11 @@ async function filledVolume(t: TestContext) {
   t.after(() => rmSync(top, { recursive: true }));
   const path = join(top, '_data');
   const listVolumes = () => Promise.resolve({ Volumes: existsSync(path) ? [{ Name: name, Mountpoint: path, Labels: {} }] : [] });
-  const volumes = new DockerVolumes({ listVolumes } as unknown as Docker, {
+  const docker = { listVolumes } as unknown as Docker;
+  const volumes = new DockerVolumes(docker, {
     clusterId: 'demo',
     nodeId: 'a',
+    forFiles: docker,
     host: () => Promise.resolve(hostname()),
   });
   const written = (): Promise<string[]> => volumes.withData(() => true);

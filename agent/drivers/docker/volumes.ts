@@ -24,7 +24,7 @@ export interface DockerVolumesOptions {
   /** Directories, by the name of their pool. */
   pools?: Readonly<Record<string, string>> | undefined;
   /** A client with a longer time limit, for deletions. */
-  forFiles?: Docker;
+  forFiles: Docker;
   /** Host name of the engine's machine. */
   host: () => Promise<string | undefined>;
 }
@@ -129,7 +129,7 @@ export class DockerVolumes implements VolumeStore {
       if (!this.#isOwn(found)) throw notOwn(name);
       const place = placeOf(found);
       if (place) await checkPool(place.pool, poolPathOf(place));
-      await (this.#options.forFiles ?? this.#docker).getVolume(name).remove();
+      await this.#options.forFiles.getVolume(name).remove();
       if (place) await removePlace(place);
       return true;
     } catch (error) {

@@ -1,7 +1,7 @@
 // Answers of a node that an attacker controls.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, createServer as createTcpServer } from 'node:net';
 import { after, before, test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { createServer, type Server, type TLSSocket } from 'node:tls';
@@ -62,6 +62,19 @@ test('a node that does not answer, or does not end its refusal, delays the calle
     answer = 'HTTP/1.1 403 Forbidden\r\nContent-Length: 100\r\n\r\n{';
     assert.equal(await lateFailure(ask), 'policy_refused: the agent answered 403: it gave no reason');
   }
+});
+
+test('a long time limit for the response does not extend that of the handshake', async (context) => {
+  context.mock.timers.enable({ apis: ['setTimeout'] });
+  const silent = createTcpServer((socket) => {
+    socket.on('error', () => undefined).resume();
+    context.mock.timers.tick(3_600_000);
+  }).listen(0, '127.0.0.1');
+  context.after(() => silent.close());
+  await once(silent, 'listening');
+  const { port } = silent.address() as AddressInfo;
+  const items = readItems({ ...request, server: { ...request.server, port }, answerMs: 3_600_000 });
+  await assert.rejects(items.next(), /timed out after 10 s/);
 });
 
 test('the reason of a refusal cannot change the terminal', async () => {

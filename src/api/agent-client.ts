@@ -42,7 +42,7 @@ export interface AgentRequest {
   method?: 'DELETE' | undefined;
   path: string;
   signal: AbortSignal;
-  /** Time limit of the connection, and then of the beginning of the response; default 10 s. */
+  /** Time limit of the beginning of the response; default 10 s. It may also shorten the limit of the connection, but not extend it. */
   answerMs?: number;
 }
 
@@ -214,7 +214,8 @@ function openSocket(
       if ('rootPem' in certificates || (leaf && certificates.includes(fingerprintSha256(leaf)))) resolve(socket);
       else socket.destroy(new Error('the server there does not have the certificate of the node'));
     });
-    const inTime = systemClock.deadline(limitMs, () => socket.destroy(timeoutError(limitMs)));
+    const connectMs = Math.min(limitMs, answerMs);
+    const inTime = systemClock.deadline(connectMs, () => socket.destroy(timeoutError(connectMs)));
     const stop = (): void => void socket.destroy();
     signal.addEventListener('abort', stop, { once: true });
     socket.on('error', reject);

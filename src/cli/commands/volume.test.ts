@@ -56,3 +56,11 @@ test('delete needs --force, and names what it deleted', async () => {
   assert.equal(await ctl(context, 'volume', 'delete', 'old', '--force'), 0);
   assert.equal(context.printed.out, 'volume old on n2 deleted\n');
 });
+
+test('a deletion that takes long says what it waits for', async (t) => {
+  const context = testContext();
+  const agents = await putVolumes(context);
+  t.mock.method(agents, 'deleteVolume', () => context.clock.advance(5000));
+  assert.equal(await ctl({ ...context, openAgents: agents.openAgents }, 'volume', 'delete', 'old', '--force'), 0);
+  assert.match(context.printed.err, /^waiting for the nodes/);
+});

@@ -55,7 +55,10 @@ export function addVolumeCommands(program: Command, action: Action): void {
     .option('--force', 'confirm that the data is deleted for good', false)
     .action(
       action(async (context, name, { force, node }) => {
-        printResult(context, await context.ops.deleteVolume({ name, node, force }), (deleted) => {
+        // Agents report no progress of a deletion.
+        const notice = context.clock.after(5000, () => context.terminal.err('waiting for the nodes; a large volume takes minutes\n'));
+        const deleting = context.ops.deleteVolume({ name, node, force }).finally(() => notice.cancel());
+        printResult(context, await deleting, (deleted) => {
           for (const { node_id: id } of deleted) context.terminal.out(`volume ${name} on ${id} deleted\n`);
         });
         return exitCodes.done;

@@ -15,11 +15,17 @@ let page: Page;
 const file = '/var/lib/docker/volumes/notes/_data/note';
 
 const table = (name: string) => page.getByRole('table', { name, exact: true });
+const verifiedRow = (kept: number) =>
+  table('backups')
+    .getByRole('row')
+    .filter({ has: page.getByRole('cell', { name: String(kept), exact: true }) })
+    .getByText('Verified', { exact: true });
 const ctl = (command: string) => cluster.first.must(`photoncloud-ctl ${command}`);
 
-async function act(label: string): Promise<void> {
+async function act(label: string, beforeConfirming?: () => Promise<void>): Promise<void> {
   await page.getByRole('button', { name: label, exact: true }).click();
   await checkAccessible(page);
+  await beforeConfirming?.();
   await page.getByRole('dialog').getByRole('button', { name: label, exact: true }).click();
   await page.getByRole('dialog').waitFor({ state: 'detached' });
 }
@@ -60,17 +66,22 @@ test('a move shows its progress and can be cancelled; another one leaves an outd
   await cluster.first.must(`test ! -e ${file}`);
 });
 
-test('a backup shows that it is verified, and its restore returns the data', async () => {
+test('a backup shows that it is verified, and a restore returns the data of the backup that its dialog showed', async () => {
   const node = cluster.machine(2);
   await page.getByText('No backups yet').waitFor();
   await node.must('mkdir /srv/backups');
   await ctl('backup target add disk /srv/backups');
   await cluster.admin.apply([{ ...(JSON.parse(await ctl('get service notes -o json')) as object), backup: {} }]);
+  // The first backup starts by itself.
+  await verifiedRow(1).waitFor();
   await act('Back up');
-  await table('backups').getByText('Verified', { exact: true }).waitFor();
+  await verifiedRow(2).waitFor();
   await waitFor('both ages', async () => (await table('volumes').locator('time').count()) === 2);
-  await node.must(`echo second >${file}`);
-  await act('Restore');
+  await act('Restore', async () => {
+    await node.must(`echo second >${file}`);
+    await ctl('backup run notes');
+    await verifiedRow(3).waitFor();
+  });
   await waitFor('the restore', async () => (await table('moves').getByText('Done', { exact: true }).count()) === 2);
   assert.equal((await node.must(`cat ${file}`)).trim(), 'first');
   await checkAccessible(page);

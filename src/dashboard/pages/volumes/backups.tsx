@@ -61,7 +61,13 @@ function Actions(backups: Backups) {
   const [chosen, setChosen] = useState<string>();
   const { snapshots, stack } = backups;
   const [slots, snapshot] = [slotOf(backups), chosen ?? snapshots[0]?.id];
-  const common = (note: string) => ({ stack, changes: [{ subject: `backups of ${slots}`, action: 'update', notes: [note] }] as const });
+  const common = (note: string) => ({
+    stack,
+    changes: [{ subject: `backups of ${slots}`, action: 'update', notes: [note] }] as const,
+    // A backup that ends while the dialog is open must not replace the one that the person has seen.
+    onOpen: () => setChosen(snapshot),
+    onClose: () => setChosen(undefined),
+  });
   const choice = (
     <Field label="Backup">
       <select value={snapshot} onChange={({ target }) => setChosen(target.value)}>

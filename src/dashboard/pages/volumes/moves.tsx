@@ -77,6 +77,9 @@ export function StartMove({ name, from }: { name: string; from: string }) {
       input={{ name, to }}
       changes={[{ subject: `volume/${name}`, action: 'update', differences: [{ path: 'node_id', before: from, after: to }], notes }]}
       command={ctl('volume', 'move', name, '--to', to)}
+      // A node that becomes active while the dialog is open must not replace the one that the person has seen.
+      onOpen={() => setChosen(to)}
+      onClose={() => setChosen(undefined)}
     >
       <Field label="To node">
         <select value={to} onChange={({ target }) => setChosen(target.value)}>

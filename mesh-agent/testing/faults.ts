@@ -16,13 +16,15 @@ const first = 500;
 const instrumented = /(?:mesh-agent|src\/http2)\/(?!testing\/)[^?]*(?<!-validator|\.test)\.ts$/;
 /** The first line of a block, in which a statement can be inserted: not so in a `switch`. */
 const block = /^(?!.*\bswitch \().*(?:\)|=>|\belse|\btry)\s*\{$/;
-const assignment = /^\s*this\.#?\w+ = \w+;$/;
+/** Beginnings of a block that cannot throw: a plain assignment, and the way to a retry, whose work has faults of its own. */
+const cannotThrow = /^\s*(?:this\.#?\w+ = \w+;|\w+\.\w+ = undefined;|(?:try \{\s*)?(?:\/\/.*\s*)?retryOnce\()/;
 
 function prepared(source: string, place: string): string {
   const lines = stripTypeScriptTypes(source).split('\n');
   const call = (line: string, at: number): string =>
-    // A constructor that only assigns its parameters cannot throw.
-    block.test(line) && !assignment.test(lines[at + 1] ?? '') ? `${line} globalThis.fault('${place}:${at + 1}');` : line;
+    block.test(line) && !cannotThrow.test(lines.slice(at + 1, at + 4).join('\n'))
+      ? `${line} globalThis.fault('${place}:${at + 1}');`
+      : line;
   return lines.map(call).join('\n');
 }
 

@@ -144,21 +144,21 @@ export class Connection implements Carrier {
     // On the client side the user sets the deadline.
     const giveUp = this.#isServer ? this.#after(this.limits.prefaceMs, late) : (): void => undefined;
     const end = (): void => void socket.destroy();
-    const closed = (): void => {
+    const tell = (): void => {
       giveUp();
-      retryOnce(what, () => {
-        this.#abandon({ code: errors.cancel, by: 'connection', isUnprocessed: false, message: 'the connection closed' });
-        this.#user.onClose();
-      });
+      this.#abandon({ code: errors.cancel, by: 'connection', isUnprocessed: false, message: 'the connection closed' });
+      this.#user.onClose();
     };
+    // The event comes only once, and a user who misses it would wait for ever.
+    const closed = contain(what, this, () => retryOnce(what, tell));
     socket.on('error', end);
     socket.on('end', end);
-    socket.once('close', contain(what, this, closed));
+    socket.once('close', closed);
     socket.on(
       'data',
       contain(what, this, (bytes: Buffer) => this.#read(bytes)),
     );
-    if (socket.destroyed) setImmediate(contain(what, this, closed));
+    if (socket.destroyed) setImmediate(closed);
   }
 
   #after(ms: number, run: () => void): () => void {

@@ -31,11 +31,11 @@ async function act(label: string, beforeConfirming?: () => Promise<void>): Promi
 }
 
 before(async () => {
-  cluster = await installCluster({ name: 'dashboard', machines: [{}, {}] });
-  await ctl('node cordon node-2');
+  cluster = await installCluster({ name: 'dashboard', machines: [{}, {}, {}] });
+  for (const node of ['node-2', 'node-3']) await ctl(`node cordon ${node}`);
   const run = { image: busyboxImage, init: true, command: ['sleep', '3600'], volumes: [{ source: 'notes', target: '/data' }] };
   await cluster.admin.apply([{ name: 'notes', run }], `--wait=${patienceMs / 1000}s`);
-  await ctl('node uncordon node-2');
+  await ctl('node uncordon node-3');
   await cluster.first.must(`echo first >${file}; head -c 20M /dev/urandom >${file}.large`);
   browser = await startBrowser({ host: cluster.first.ip, address: cluster.first.ip });
   page = await browser.open((JSON.parse(await ctl('dashboard -o json')) as { url: string }).url);
@@ -52,14 +52,17 @@ after(async () => {
   await cluster?.stop();
 });
 
-test('a move shows its progress and can be cancelled; another one leaves an outdated copy, which can be deleted', async () => {
-  await ctl('volume move notes --to node-2 --bandwidth 10K --detach');
+test('a move shows its progress and can be cancelled; another one goes to the node that its dialog showed, and leaves a copy to delete', async () => {
+  await ctl('volume move notes --to node-3 --bandwidth 10K --detach');
   await page.getByRole('meter', { name: 'Copied of notes' }).waitFor();
   await act('Cancel move');
   await table('moves').getByText('Cancelled', { exact: true }).waitFor();
-  await act('Move');
+  await act('Move', async () => {
+    await ctl('node uncordon node-2');
+    await page.getByRole('dialog').getByRole('option', { name: 'node-2' }).waitFor({ state: 'attached' });
+  });
   await table('moves').getByText('Done', { exact: true }).waitFor();
-  assert.equal((await readyInstances(cluster, 'notes', 1))[0]?.node_id, 'node-2');
+  assert.equal((await readyInstances(cluster, 'notes', 1))[0]?.node_id, 'node-3');
   await table('volumes').getByRole('row').filter({ hasText: 'node-1' }).getByText('Outdated').waitFor();
   await act('Delete');
   await table('volumes').getByText('Outdated').waitFor({ state: 'detached' });
@@ -67,7 +70,7 @@ test('a move shows its progress and can be cancelled; another one leaves an outd
 });
 
 test('a backup shows that it is verified, and a restore returns the data of the backup that its dialog showed', async () => {
-  const node = cluster.machine(2);
+  const node = cluster.machine(3);
   await page.getByText('No backups yet').waitFor();
   await node.must('mkdir /srv/backups');
   await ctl('backup target add disk /srv/backups');

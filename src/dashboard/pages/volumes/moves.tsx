@@ -65,7 +65,8 @@ function Cancel({ service, slot }: Move) {
 /** `name`: `SERVICE/SLOT`. */
 export function StartMove({ name, from }: { name: string; from: string }) {
   const [chosen, setChosen] = useState<string>();
-  const nodes = useRecords('node').data?.flatMap(({ node_id: id, state }) => (id !== from && state === 'active' ? [id] : [])) ?? [];
+  const active = useRecords('node').data?.filter(({ intent = 'active', state }) => state === 'active' && intent === 'active') ?? [];
+  const nodes = active.map(({ node_id: id }) => id).filter((id) => id !== from);
   const to = chosen ?? nodes[0];
   if (to === undefined) return null;
   const notes = ['the service stops for the last pass', `the copy on ${from} stays, marked as outdated`];

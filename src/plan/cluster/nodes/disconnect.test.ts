@@ -134,6 +134,23 @@ test('a rollout within max_unavailable skips an instance on a lost node, and upd
   assert.equal(cluster.instances('web').length, 3);
 });
 
+test('an instance on a lost node drains only after its record says that it is not ready', () => {
+  const cluster = threeNodes();
+  cluster.put('service', serviceOf('web', { replicas: 1 }));
+  cluster.settle();
+  const [old] = cluster.instances('web');
+  assert.ok(old);
+  cluster.put('service', serviceOf('web', { replicas: 1, run: { image: 'app:2' } }));
+  const step = (): string[] => cluster.plan().actions.flatMap((action) => (cluster.apply(action) ? action.kind : []));
+  const drains = (): boolean => cluster.plan().actions.some(({ kind }) => kind === 'instance_drain');
+  while (cluster.instances('web').length < 2) assert.notDeepEqual(step(), []);
+  cluster.runAgents();
+  cluster.die(old.node_id);
+  assert.equal(drains(), false);
+  step();
+  assert.equal(drains(), true);
+});
+
 test('stop_after_s and pre_stop of a service change without new instances, and can be removed', () => {
   const cluster = threeNodes();
   cluster.put('service', serviceOf('web', { disconnect: { stop_after_s: 60 }, pre_stop: { path: '/bye' } }));

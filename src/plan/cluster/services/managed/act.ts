@@ -123,5 +123,7 @@ function mustStopFirst(managed: ManagedService, living: readonly Occupant[]): bo
 /** Ends an instance if the budget allows it. */
 function stop({ budget, managed }: Pass, view: InstanceView, reason: string): void {
   if (view.unreported || !mayEnd(view)) return;
+  // The budget no longer counts it, but callers do until another action of this plan has marked it.
+  if (view.node.health === 'lost' && view.record.state === 'ready') return;
   if (view.failedWithNode || spendStop(budget, view)) endInstance(managed.context, view, reason, drainOf(managed.service));
 }

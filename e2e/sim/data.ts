@@ -12,6 +12,8 @@ export interface DataNode {
   readonly run: object | undefined;
   /** The running containers of the cluster. */
   writers(): { instance: string; volumes: string[] }[];
+  /** Removes a volume from the engine, which reports it otherwise. */
+  removeVolume(name: string): void;
 }
 
 interface Copy {
@@ -112,6 +114,7 @@ export class SimulatedData {
       volumes.flatMap(({ source }) => (marks.has({ source, state, order }) ? source : []));
     const remove = (source: string): Promise<void> => {
       disk().delete(source);
+      this.#nodes.find(({ id }) => id === nodeId)?.removeVolume(source);
       return marks.remove(source);
     };
     const send = async (run: OrderRun) => {

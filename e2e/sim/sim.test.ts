@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { fewest, shrink } from './shrink.ts';
 import { simulate, SimulationFailure, type SimulationResult } from './simulation.ts';
 
-const seeds = [3, 4] as const;
+const seeds = [3, 4, 972_527_185] as const;
 
 const runs = new Map<number, Promise<SimulationResult>>();
 

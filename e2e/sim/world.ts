@@ -68,6 +68,10 @@ export class SimulatedNode implements DataNode {
       volumes: volumes.flatMap(({ source }) => (source.startsWith('/') ? [] : source)),
     }));
   }
+
+  removeVolume(name: string): void {
+    this.host.docker.volumes.delete(name);
+  }
 }
 
 export interface SimulatedController {

@@ -59,6 +59,7 @@ interface PoolLack {
 /** The volumes on each node, including those that a plan adds. Reads the records only if a volume states a pool or a size. */
 export class DiskClaims {
   readonly #tables: Pick<ClusterTables, 'volumes'>;
+  readonly #added = new Set<string>();
   #byNode: Map<string, Map<string, Disks[string]>> | undefined;
 
   constructor(tables: Pick<ClusterTables, 'volumes'>) {
@@ -66,11 +67,16 @@ export class DiskClaims {
   }
 
   add(nodeId: string, disks: Disks): void {
-    for (const [source, disk] of Object.entries(disks)) if (!this.#on(nodeId).has(source)) this.#on(nodeId).set(source, disk);
+    for (const [source, disk] of Object.entries(disks)) {
+      if (this.#on(nodeId).has(source)) continue;
+      this.#on(nodeId).set(source, disk);
+      this.#added.add(`${nodeId} ${source}`);
+    }
   }
 
-  has(nodeId: string, source: string): boolean {
-    return this.#on(nodeId).has(source);
+  /** Whether a record names the volume on this node. */
+  isRecorded(nodeId: string, source: string): boolean {
+    return this.#on(nodeId).has(source) && !this.#added.has(`${nodeId} ${source}`);
   }
 
   /** Undefined if the node has room for those of the volumes that it does not have yet. */

@@ -251,7 +251,7 @@ export function lacksImage({ images }: Pick<Node, 'images'>, { image = '' }: Run
 
 /** A copy on which the agent would not start an instance. If a record names it, the move that ends its mark is about to do so. */
 export function markedCopyOn(node: Node, { claims, run, slot }: Pick<PlacementRequest, 'claims' | 'run' | 'slot'>): string | undefined {
-  return node.marked_volumes?.find((source) => usesCopy({ run, slot }, source) && !claims.has(node.node_id, source));
+  return node.marked_volumes?.find((source) => usesCopy({ run, slot }, source) && !claims.isRecorded(node.node_id, source));
 }
 
 /** Why the node's own policy refuses an instance. Without a report, the node passes. */

@@ -88,10 +88,10 @@ export function sharedPorts(use: NodeUse, service: string): SharedPorts {
 
 function saveUse(use: NodeUse): void {
   use.checkpoint.save(use, () => {
-    const { cpu, instances, memory } = use;
+    const { cpu, instances, memory, node } = use;
     const byService = new Map(use.byService);
     const shared = new Map([...use.shared].map(([service, ports]) => [service, copyShared(ports)]));
-    return () => Object.assign(use, { cpu, instances, memory, byService, shared });
+    return () => Object.assign(use, { cpu, instances, memory, node, byService, shared });
   });
 }
 
@@ -108,6 +108,12 @@ export function countIn(use: NodeUse, service: string, resources: Resources | un
   else use.byService.set(service, count);
   use.cpu += sign * (resources?.cpu_millicores ?? 0);
   use.memory += sign * (resources?.memory_bytes ?? 0);
+}
+
+/** Counts copies that a move will bring as marked, before the agent of the target reports their marks. */
+export function markArriving(use: NodeUse, volumes: readonly string[]): void {
+  saveUse(use);
+  use.node = { ...use.node, marked_volumes: [...(use.node.marked_volumes ?? []), ...volumes] };
 }
 
 /** Takes what only this assignment uses; with sign -1, releases it. */

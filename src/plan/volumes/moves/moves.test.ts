@@ -346,6 +346,20 @@ test('a new slot avoids a node with a marked copy of its volume, to which its da
   assert.equal(placesOf(cluster, 'db'), 'b');
 });
 
+for (const phase of beforeSwitch)
+  for (const size of [undefined, 2 ** 20])
+    test(`a new slot avoids the target of a move of its volume${size ? ' with a size' : ''} in the phase ${phase}`, () => {
+      const run = { volumes: [{ source: 'data', target: '/0', ...(size && { size_bytes: size }) }] };
+      const cluster = new MovingCluster(['a', 'b']);
+      cluster.deploy(serviceWith('db', [], { run }));
+      cluster.open();
+      cluster.request('db', 'b');
+      cluster.reach(phase);
+      cluster.put('service', serviceWith('db', [], { run, replicas: 2 }));
+      cluster.settle(50, () => assert.ok(cluster.homeOf('db') === 'b' || cluster.homeOf('db', 1) !== 'b'));
+      assert.deepEqual([endsOf(cluster), cluster.homeOf('db')], [['done'], 'b']);
+    });
+
 test('the orders of a move whose record is deleted are aborted', () => {
   const cluster = clusterWith();
   cluster.request('db', 'b');

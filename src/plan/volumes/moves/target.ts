@@ -5,7 +5,7 @@ import type { PlanContext } from '#plan/cluster/context.ts';
 import { whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
 import { lackText } from '#plan/cluster/placement/explain.ts';
 import { refusedBy } from '#plan/cluster/placement/filters.ts';
-import type { NodeUse } from '#plan/cluster/placement/node-usage.ts';
+import { markArriving, type NodeUse } from '#plan/cluster/placement/node-usage.ts';
 import { Placer } from '#plan/cluster/placement/placer.ts';
 import { type PlacementRequest, requestOf } from '#plan/cluster/placement/request.ts';
 import { specOf } from '#plan/cluster/services/assignments.ts';
@@ -110,9 +110,11 @@ export function bestTarget(context: PlanContext, group: Group, nodes: readonly s
   return placed.ok ? placed.use.view.id : nodes[0];
 }
 
-/** Keeps the room for a group on its target from other instances of this plan. */
+/** Keeps the room for a group on its target, and the names of its volumes there, from other instances of this plan. */
 export function reserve(context: PlanContext, group: Group, node: string): void {
   const { running, together } = needsOf(context, group);
   for (const { resources, service } of running) context.fleet().count(node, service, resources, 1);
   context.disks.add(node, together.disks);
+  const use = context.fleet().use(node);
+  if (use) markArriving(use, group.volumes);
 }

@@ -1,6 +1,6 @@
 // A model cluster whose apps write to their volumes, and whose agents do the orders of moves.
-// Guarantees: its agents set no marks and wait for no user, so the planner alone must keep the laws, which each write checks: no acknowledged
-// write is lost, and no two instances write to different copies of one volume.
+// Guarantees: its agents report the copies that have left, but refuse no start and wait for no user. So the planner alone must keep the
+// laws, which each write checks: no acknowledged write is lost, and no two instances write to different copies of one volume.
 import assert from 'node:assert/strict';
 import { runOfSlot } from '#model/defaults.ts';
 import type { Move, Node, Service, VolumeOrder } from '#model/generated.ts';
@@ -96,7 +96,19 @@ export class MovingCluster extends ModelCluster {
     if (!status || !step) return;
     if (status.state === 'done' && task === 'send' && (step === 'copy' || step === 'final'))
       for (const { source } of volumes) this.#copies.set(`${peer?.node_id}/${source}`, new Set(this.#copy(node, source)));
+    if (status.state === 'done') this.#keepCopies(order);
     this.put('volume-order', { ...order, status: { step, ...status } }, node, id);
+  }
+
+  /** Marks, unmarks or deletes the copies of an order whose step is done. */
+  #keepCopies({ node_id: node, step, task, volumes }: VolumeOrder): void {
+    const sources = volumes.map(({ source }) => source);
+    const isDeleted = step === 'delete' || (task === 'receive' && (step === 'prepare' || step === 'abort'));
+    if (isDeleted) for (const source of sources) this.#copies.delete(`${node}/${source}`);
+    const isLeaving = task === 'send' && step === 'final';
+    if (!isDeleted && !isLeaving && !(task === 'send' && step === 'abort')) return;
+    const others = this.node(node)?.marked_volumes?.filter((source) => !sources.includes(source)) ?? [];
+    this.change(node, { marked_volumes: isLeaving ? [...others, ...sources] : others });
   }
 
   /** An app writes from its start until its agent reports its end, also while its node is lost. */

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withBed } from '#agent/testing/testbed.ts';
-import { NamesPorts, type SidecarState } from './names-ports.ts';
+import type { PacketFilter } from '#platform/ports.ts';
+import { namesPortRange, NamesPorts, type SidecarState } from './names-ports.ts';
+import { createPacketFilter } from './nft.ts';
 
 const portOfSidecar = (args: readonly string[] = []): string | undefined => args[args.indexOf('--names-port') + 1];
 
@@ -42,14 +44,40 @@ test('a restarted agent that may not read the packet filter at first keeps the s
     assert.equal(bed.host.processes.running('mesh-agent')?.pid, pid);
   }));
 
-test('a port that the starting sidecar itself uses stays, also on a full disk', async () => {
+/** An agent with a full disk, whose search always begins at the first port. Returns its choice for a sidecar in a given state. */
+function chooser(used: ReadonlySet<number>, lockPort: PacketFilter['lockPort']) {
   const files = { readAs: () => Promise.resolve(undefined), write: () => Promise.reject(new Error('disk full')) };
   const ports = new NamesPorts(files, '', { next: () => 0, hex: () => '' });
-  const used = new Set<number>();
-  const choose = async (state: Partial<SidecarState>): Promise<number | undefined> => {
+  return async (state: Partial<SidecarState>): Promise<number | undefined> => {
     const sidecar = { process: 'mesh-agent', running: undefined, isTaken: false, isActive: true, ...state };
-    return (await ports.choose([sidecar], { isFree: (port) => Promise.resolve(!used.has(port)) })).get('mesh-agent');
+    return (await ports.choose([sidecar], { isFree: (port) => Promise.resolve(!used.has(port)), lockPort })).get('mesh-agent');
   };
+}
+
+test('agents of one machine choose different ports before their sidecars listen', async () => {
+  // Real locks, under numbers that no other process uses.
+  const lockPort = (port: number) => createPacketFilter('').lockPort(process.pid * 100_000 + port);
+  const used = new Set<number>();
+  const [one, other, third] = [chooser(used, lockPort), chooser(used, lockPort), chooser(used, lockPort)];
+  assert.deepEqual(await Promise.all([one({}), other({})]), [15_001, 15_002]);
+  assert.equal(await one({ isActive: false }), 15_001);
+  used.add(15_001);
+  assert.equal(await one({ isActive: false }), 15_003);
+  used.clear();
+  assert.equal(await third({}), 15_001, 'the lock of a previous port is released');
+});
+
+test('a user who takes all locks does not keep a sidecar from a free port', async () => {
+  const used = new Set([namesPortRange.first]);
+  const choose = chooser(used, () => Promise.resolve(undefined));
+  assert.equal(await choose({}), 15_002);
+  used.clear();
+  assert.equal(await choose({ isActive: false }), 15_002);
+});
+
+test('a port that the starting sidecar itself uses stays, also on a full disk', async () => {
+  const used = new Set<number>();
+  const choose = chooser(used, () => Promise.resolve({ cancel: () => undefined }));
   assert.equal(await choose({}), 15_001);
   used.add(15_001);
   assert.equal(await choose({}), 15_001, 'the next process listens, and the previous one has no port');

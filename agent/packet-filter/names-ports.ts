@@ -1,5 +1,6 @@
 // Chooses the port where each sidecar process accepts connections to virtual addresses.
 // Guarantees: a port stays the same as long as no other process uses it, also after a restart of the agent. A full disk changes nothing else.
+// Two agents of a machine never choose the same port: their sidecars have the same user, and would share it without an error.
 import type { PacketFilter, Random } from '#platform/ports.ts';
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 
@@ -19,10 +20,13 @@ export interface SidecarState {
   isActive: boolean;
 }
 
+type MachinePorts = Pick<PacketFilter, 'isFree' | 'lockPort'>;
+
 export class NamesPorts {
   readonly #files: Pick<StateFiles, 'readAs' | 'write'>;
   readonly #path: string;
   readonly #random: Random;
+  readonly #locks = new Map<number, { cancel(): void }>();
   #ports: Map<string, number> | undefined;
   #saved = '';
 
@@ -33,14 +37,20 @@ export class NamesPorts {
   }
 
   /** The port of each process. */
-  async choose(sidecars: readonly SidecarState[], { isFree }: Pick<PacketFilter, 'isFree'>): Promise<ReadonlyMap<string, number>> {
+  async choose(sidecars: readonly SidecarState[], machine: MachinePorts): Promise<ReadonlyMap<string, number>> {
     const before = (this.#ports ??= await this.#load());
     const ports = new Map<string, number>();
     for (const { process, running, isTaken, isActive } of sidecars) {
       const known = before.get(process);
       const own = isTaken ? (known === running ? undefined : known) : (running ?? known);
       const used = new Set([...ports.values(), ...[...before].filter(([name]) => name !== process).map(([, port]) => port)]);
-      ports.set(process, isActive && own !== undefined ? own : await this.#freePort(own, used, isFree));
+      ports.set(process, isActive && own !== undefined ? own : await this.#freePort(own, used, machine));
+    }
+    const chosen = new Set(ports.values());
+    for (const [port, lock] of this.#locks) {
+      if (chosen.has(port)) continue;
+      lock.cancel();
+      this.#locks.delete(port);
     }
     this.#ports = ports;
     const text = `${JSON.stringify(Object.fromEntries(ports))}\n`;
@@ -57,14 +67,24 @@ export class NamesPorts {
     return new Map(Object.entries(value).filter((entry): entry is [string, number] => Number.isInteger(entry[1])));
   }
 
-  /** Begins at a random port, as several agents on one machine may choose at the same time. */
-  async #freePort(preferred: number | undefined, used: ReadonlySet<number>, isFree: PacketFilter['isFree']): Promise<number> {
-    if (preferred !== undefined && (await isFree(preferred))) return preferred;
+  /** Begins at a random port, to avoid those that stopped agents have in their rules. */
+  async #freePort(preferred: number | undefined, used: ReadonlySet<number>, machine: MachinePorts): Promise<number> {
+    let unlocked = preferred !== undefined && (await machine.isFree(preferred)) ? preferred : undefined;
+    if (unlocked !== undefined && (await this.#lock(unlocked, machine))) return unlocked;
     const start = Math.floor(this.#random.next() * namesPortRange.count);
     for (let step = 0; step < namesPortRange.count; step++) {
       const port = namesPortRange.first + ((start + step) % namesPortRange.count);
-      if (!used.has(port) && (await isFree(port))) return port;
+      if (used.has(port) || !(await machine.isFree(port))) continue;
+      if (await this.#lock(port, machine)) return port;
+      unlocked ??= port;
     }
-    return namesPortRange.first;
+    // Any user can take all locks.
+    return unlocked ?? namesPortRange.first;
+  }
+
+  async #lock(port: number, machine: MachinePorts): Promise<boolean> {
+    const lock = this.#locks.get(port) ?? (await machine.lockPort(port));
+    if (lock) this.#locks.set(port, lock);
+    return lock !== undefined;
   }
 }

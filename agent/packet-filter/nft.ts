@@ -3,6 +3,7 @@
 // chain, and restores Docker's chains. A network of this machine is never taken over as virtual addresses.
 import { constants } from 'node:fs';
 import { open, rm, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:net';
 import { addressOfNumber } from '#model/address.ts';
 import { parseServiceRange } from '#model/service-range.ts';
 import { unitTableOf } from '#plan/node/packet-filter/confined.ts';
@@ -32,7 +33,7 @@ import {
 } from '#platform/system/local-calls.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
-import { listenProblem } from '#platform/net/listen.ts';
+import { listenProblem, startListening } from '#platform/net/listen.ts';
 import { FilterCgroups } from './cgroups.ts';
 import { conflictWith } from './conflict.ts';
 import { uplinkBridges } from './uplinks.ts';
@@ -153,6 +154,15 @@ class NftTable implements PacketFilter {
 
   async isFree(port: number, address = '0.0.0.0'): Promise<boolean> {
     return (await listenProblem(address, port))?.code !== 'EADDRINUSE';
+  }
+
+  /** An abstract socket belongs to a network namespace, like the port, and ends with its process. */
+  lockPort(port: number): Promise<{ cancel(): void } | undefined> {
+    const server = createServer((socket) => socket.destroy()).unref();
+    return startListening(server, { path: `\0photoncloud-port-${port}` }, {}).then(
+      () => ({ cancel: () => void server.close() }),
+      () => undefined,
+    );
   }
 }
 

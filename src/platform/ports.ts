@@ -372,6 +372,8 @@ export interface PacketFilter {
   ensureCgroups(names: readonly string[]): Promise<ReadonlyMap<string, Cgroup>>;
   /** Whether no process listens on this TCP port. Without `address`: on any address. */
   isFree(port: number, address?: string): Promise<boolean>;
+  /** A lock among the agents of this machine, held until `cancel` or the end of this process. Undefined if it can't be taken. */
+  lockPort(port: number): Promise<{ cancel(): void } | undefined>;
   /** The machine's hosts file; empty if it has none. */
   readHosts(): Promise<string>;
   writeHosts(text: string): Promise<void>;

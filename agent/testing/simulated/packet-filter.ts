@@ -19,6 +19,7 @@ export class SimulatedPacketFilter {
   /** Files by path: the machine's own, and those of the agents. */
   readonly resolvConf = new Map([['/etc/resolv.conf', 'search corp.example\nnameserver 10.0.0.2\n']]);
   readonly #host: SimulatedMachine;
+  readonly #locks = new Map<number, Life>();
   readonly #subscribers = new Set<{ life: Life; table: string; tell: () => void }>();
 
   constructor(host: SimulatedMachine) {
@@ -80,6 +81,11 @@ export class SimulatedPacketFilter {
       resetConnections: () => Promise.resolve(),
       ensureCgroups: (names) => Promise.resolve(new Map(names.map((name) => [name, { path: name, id: '1' }]))),
       isFree: (port, address = '0.0.0.0') => Promise.resolve(!this.#host.holderOf(address, port)),
+      lockPort: (port) => {
+        if (this.#locks.get(port)?.alive) return Promise.resolve(undefined);
+        this.#locks.set(port, life);
+        return Promise.resolve({ cancel: () => void this.#locks.delete(port) });
+      },
       readHosts: () => Promise.resolve(this.hosts),
       writeHosts: (text) => pass('writeHosts', () => void (this.hosts = text)),
       readResolvConf: (path) => Promise.resolve(this.resolvConf.get(path)),

@@ -21,11 +21,11 @@ const beside = /^(not )?beside ([a-z0-9][a-z0-9-]{0,62})$/;
 /** Parses a constraint; undefined if the text is not one. Spaces around the label and the values are removed. */
 export function parseConstraint(given: string): Constraint | undefined {
   const text = given.trim();
-  const [, name, operator, value = ''] = compared.exec(text) ?? [];
+  const [, name, operator, value = ''] = compared.exec(given) ?? [];
   const [, label = name, list] = name === undefined ? (among.exec(text) ?? []) : [];
   if (label !== undefined) {
     const values = (list?.split(',') ?? [value]).map((one) => one.trim());
-    if (values.includes('') || value.trim().startsWith('=')) return undefined;
+    if ([label.trim(), ...values].includes('') || value.trim().startsWith('=')) return undefined;
     return { form: 'label', label: label.trim(), values, isNegated: operator === '!=' };
   }
   if (given.startsWith('=')) return { form: 'expression', source: given.replace('=', ' ') };

@@ -54,7 +54,7 @@ test('version 1.0.0 reads a text as the same comparison, or refuses it', () => {
       fc.pre(before?.label !== ' ');
       assert.deepEqual(now?.form === 'label' ? now : undefined, before && { form: 'label', ...before });
     }),
-    { numRuns: 5000 },
+    { numRuns: 5000, examples: [[[' ', '!=', '= ', ' in (a)']]] },
   );
 });
 

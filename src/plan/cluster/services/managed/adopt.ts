@@ -39,10 +39,16 @@ export function adoptManual(context: PlanContext, target: InstanceSpec, { instan
 }
 
 /** The instances, with the adopted records. An adopted instance stays as it is until the store has these records. */
-export function withAdopted(parts: ServiceParts, adoptions: readonly Adoption[]): ServiceParts {
-  if (adoptions.length === 0) return parts;
-  const adopted = new Map(adoptions.map(({ record, view }) => [view, { ...view, record: record ?? view.record, staysAsIs: true }]));
-  return { ...parts, instances: parts.instances.map((view) => adopted.get(view) ?? view) };
+export function withAdopted(instances: InstanceView[], adoptions: readonly Adoption[]): InstanceView[] {
+  if (adoptions.length === 0) return instances;
+  const adopted = new Map(adoptions.map((adoption) => [adoption.view, adoptedView(adoption)]));
+  return instances.map((view) => adopted.get(view) ?? view);
+}
+
+/** An instance that starts anew replaces no other one yet, whatever state was written by hand. */
+function adoptedView({ record, view }: Adoption): InstanceView {
+  const unready = record?.state === 'starting' && { ready: false, available: false, mayServe: false, slow: false };
+  return { ...view, record: record ?? view.record, staysAsIs: true, ...unready };
 }
 
 /** Adds one action for each possible adoption. */

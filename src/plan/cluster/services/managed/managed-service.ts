@@ -93,13 +93,13 @@ export function observeService(context: PlanContext, entry: Entry<Service>): Man
     available: new Set(running.flatMap(({ available, record }) => (available && record.revision === revision ? [record.slot] : []))).size,
   });
   const adoptions = adoptManual(context, decision.target, found);
-  const parts = withAdopted(found, adoptions);
+  const parts = { ...found, instances: withAdopted(found.instances, adoptions) };
   return {
     context,
     entry,
     service,
     parts,
-    running,
+    running: withAdopted(running, adoptions),
     beside: [],
     adoptions,
     decision,

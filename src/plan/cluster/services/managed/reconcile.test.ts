@@ -157,3 +157,19 @@ test('if draining instances use the room of the next one, it waits for them, and
   cluster.settle();
   assert.equal(cluster.status('web')?.updated, 3);
 });
+
+test('an instance that was written by hand as ready ends no serving instance before its agent reports it', () => {
+  const cluster = new ModelCluster();
+  for (const id of ['a', 'b']) cluster.addNode(id);
+  cluster.put('service', serviceOf('web'));
+  cluster.settle();
+  const [serving] = cluster.instances('web');
+  cluster.put('instance', { instance_id: 'hand', service: 'web', node_id: 'b', ip: '10.0.0.2', port: 7000, state: 'ready' });
+  cluster.asleep.add('b');
+  cluster.settle();
+  const states = () => cluster.instances('web').map(({ desired, instance_id: id, state }) => `${id} ${state} ${desired}`);
+  assert.deepEqual(states().sort(), ['hand starting running', `${serving?.instance_id} ready running`]);
+  cluster.asleep.clear();
+  cluster.settle();
+  assert.deepEqual(states(), ['hand ready running']);
+});

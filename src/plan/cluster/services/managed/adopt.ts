@@ -45,7 +45,7 @@ export function withAdopted(instances: InstanceView[], adoptions: readonly Adopt
   return instances.map((view) => adopted.get(view) ?? view);
 }
 
-/** An instance that starts anew replaces no other one yet, whatever state was written by hand. */
+/** An instance that has yet to start replaces no other one yet, whatever state was written by hand. */
 function adoptedView({ record, view }: Adoption): InstanceView {
   const unready = record?.state === 'starting' && { ready: false, available: false, mayServe: false, slow: false };
   return { ...view, record: record ?? view.record, staysAsIs: true, ...unready };

@@ -24,7 +24,7 @@ help: ## Show the targets
 
 setup: $(validators) ## Install npm packages and, as root on Debian, etcd, Docker, Caddy and the files of booted machines
 	@e2e/setup.sh
-	@[[ $$(id -u) != 0 ]] || e2e/machines/image.sh >/dev/null
+	@[[ $$(id -u) != 0 ]] || node e2e/machines/systems.ts
 
 node_modules/.setup: package.json package-lock.json
 	@command -v npm >/dev/null || { echo 'npm is missing: install Node.js with npm (any version from 20 on; the project brings its own Node 24)' >&2; exit 1; }
@@ -66,6 +66,7 @@ test-real: setup ## Run one scenario on real parts (etcd, Docker, Caddy, ...) fo
 
 test-all: setup ## Run `make test` and all tests on real parts, as root. Needs micromamba
 	@e2e/setup.sh all
+	@node e2e/machines/systems.ts all
 	@e2e/conda.sh
 	@$(MAKE) --no-print-directory test
 	VIA=api node e2e/run.ts api

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# boot.sh DISK IMAGE NAME: the first process of a booted machine, in its new namespaces and cgroups. Prints a line, reads the
-# machine's address once its cable is connected, and becomes systemd.
+# boot.sh DISK IMAGE NAME CGROUPS SETUP: the first process of a booted machine, in its new namespaces and cgroups. Prints a line, reads
+# the machine's address once its cable is connected, and becomes systemd. CGROUPS and SETUP are fields of a system in systems.ts.
 # Guarantees: all mounts are in the machine's own namespace. Settings of the kernel that it shares with the tests are read-only.
 set -euo pipefail
-disk=$1 image=$2 name=$3
+disk=$1 image=$2 name=$3 cgroups=$4 setup=$5
 root=$disk/root
 
 echo waiting for the cable
@@ -35,6 +35,7 @@ if $is_new; then
     modprobe@.service getty.target e2scrub_reap.service timers.target; do
     ln -s /dev/null "etc/systemd/system/$unit"
   done
+  sh -ec "$setup"
 fi
 
 # Docker and Podman can't keep their layers on an overlay file system.
@@ -58,7 +59,8 @@ cat /proc/sys/kernel/random/uuid >dev/.boot_id
 mount --bind -o ro dev/.boot_id proc/sys/kernel/random/boot_id
 
 mount -t sysfs -o ro sysfs sys
-# The same hierarchies as outside. In the cgroup namespace, the machine's cgroup is the root of each.
+# In the cgroup namespace, the machine's cgroup is the root of each hierarchy.
+[[ $cgroups == v2 ]] && hierarchies='cgroup2 /sys/fs/cgroup cgroup2' || hierarchies=$(grep ' /sys/fs/cgroup' /proc/mounts)
 while read -r _ path type options _; do
   mkdir -p ".$path"
   case $type in
@@ -66,7 +68,7 @@ while read -r _ path type options _; do
   cgroup) mount -t cgroup -o "${options/name=/none,name=}" cgroup ".$path" ;;
   cgroup2) mount -t cgroup2 cgroup2 ".$path" ;;
   esac
-done <<<"$(grep ' /sys/fs/cgroup' /proc/mounts)"
+done <<<"$hierarchies"
 
 mkdir -p .outside
 pivot_root . .outside
@@ -74,4 +76,6 @@ hash -r
 umount -l /.outside
 rmdir /.outside
 mount --make-rshared /
-exec env -i container=other /lib/systemd/systemd </dev/null
+# systemd 256 and 257 accept cgroups v1 only with these arguments.
+[[ -e /sys/fs/cgroup/cgroup.controllers ]] && legacy=() || legacy=(SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1 systemd.unified_cgroup_hierarchy=0)
+exec env -i container=other /lib/systemd/systemd "${legacy[@]}" </dev/null

@@ -20,6 +20,7 @@ import { addBusyboxImage } from './images.ts';
 import { quote } from '#cli/machines/shell.ts';
 import { bootMachines, type Machine, onAll, type Site } from './machine.ts';
 import { installPackage } from './packages.ts';
+import type { SystemName } from './systems.ts';
 
 /** Tables of node-agent.toml, such as `{ policy: { logs: false } }`. Each setting replaces that of the file. */
 export type AgentSettings = Record<string, Record<string, unknown>>;
@@ -46,6 +47,8 @@ export interface InstallOptions {
   flags?: string;
   /** The package to install; by default that of this checkout. */
   deb?: string;
+  /** Default: the one that `SYSTEM` names. */
+  system?: SystemName;
 }
 
 /** A person with a certificate, and an account on the first machine. */
@@ -99,9 +102,10 @@ export async function installCluster({
   storeFlags,
   flags = '',
   deb,
+  system,
 }: InstallOptions): Promise<InstalledCluster> {
   const hostnames = setups.map((setup, at) => setup.name ?? `node-${at + 1}`);
-  const site = await bootMachines(name, hostnames);
+  const site = await bootMachines(name, hostnames, system);
   const machine = (number: number): Machine => site.machines[number - 1] ?? assert.fail(`the cluster has no machine ${number}`);
   const first = machine(1);
   try {

@@ -9,19 +9,19 @@
 // machines and the test process, at `net.gateway`. Its processes, mounts, cgroups and disk end with `stop`, or with the test process.
 // Limits: all machines share the kernel, the clock and the page cache of the tests. So a power cut loses no written data, and settings of
 // the kernel are read-only, except those of the network.
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { Readable } from 'node:stream';
-import { promisify } from 'node:util';
 import { quote } from '#cli/machines/shell.ts';
 import { createCgroups, removeCgroups } from '#e2e/harness/cgroups.ts';
 import type { Output } from '#e2e/harness/cluster.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { keptLogs, waitFor } from '#e2e/harness/scratch.ts';
 import { createNet, inNet, type Net } from '#e2e/hosts/net.ts';
+import { chosenSystem, findImage, type System, type SystemName, systems } from './systems.ts';
 
 export interface RunOptions {
   input?: string | Buffer | Readable;
@@ -51,7 +51,11 @@ const script = (name: string): string => join(import.meta.dirname, `${name}.sh`)
 const journalLines = 60;
 
 /** Boots new machines with these host names on a new network, at the addresses .11, .12 and so on. `name`: of the kept logs. */
-export async function bootMachines<const Names extends readonly string[]>(name: string, hostnames: Names): Promise<Site<Names>> {
+export async function bootMachines<const Names extends readonly string[]>(
+  name: string,
+  hostnames: Names,
+  system: SystemName = chosenSystem(),
+): Promise<Site<Names>> {
   const net = await createNet();
   const machines: Machine[] = [];
   const stop = async (): Promise<void> => {
@@ -63,9 +67,9 @@ export async function bootMachines<const Names extends readonly string[]>(name: 
     await net.remove();
   };
   try {
-    const image = await findImage();
+    const image = await findImage(system);
     for (const [at, hostname] of hostnames.entries())
-      machines.push(new Machine({ name: hostname, net, last: 11 + at, image, dir: await ownDirectory('machine') }));
+      machines.push(new Machine({ name: hostname, net, last: 11 + at, system: systems[system], image, dir: await ownDirectory('machine') }));
     await onAll(machines, (machine) => machine.boot());
   } catch (error) {
     await stop();
@@ -79,13 +83,6 @@ export async function bootMachines<const Names extends readonly string[]>(name: 
 /** Runs a step for all items at once. After a failure it still waits for the others, so that nothing starts during the cleanup. */
 export async function onAll<T>(items: readonly T[], step: (item: T, at: number) => Promise<unknown>): Promise<void> {
   for (const result of await Promise.allSettled(items.map(step))) if (result.status === 'rejected') throw result.reason;
-}
-
-/** Builds the root file system if `make setup` has not. */
-async function findImage(): Promise<string> {
-  const finding = promisify(execFile)(script('image'));
-  finding.child.stderr?.pipe(process.stderr);
-  return (await finding).stdout.trim();
 }
 
 /** Ends the machine of this directory, and removes its cgroups and its disk. Its mounts and namespaces end with its processes. */
@@ -115,6 +112,7 @@ interface Hardware {
   net: Net;
   /** Last byte of the address. */
   last: number;
+  system: System;
   image: string;
   dir: string;
 }
@@ -199,12 +197,12 @@ export class Machine {
   async boot(): Promise<void> {
     if (this.#boot && !this.#boot.isOver) throw new Error(`${this.name} runs already`);
     await this.cutPower();
-    const { net, last, image, dir } = this.#hardware;
+    const { net, last, system, image, dir } = this.#hardware;
     // Other users must not reach its setuid programs.
     mkdirSync(this.#disk, { recursive: true, mode: 0o700 });
     const cgroups = createCgroups(basename(dir)).join('\n');
     const unshare = ['unshare', '--pid', '--mount', '--net', '--uts', '--ipc', '--cgroup', '--fork', '--kill-child'];
-    const first = [script('boot'), this.#disk, image, this.name];
+    const first = [script('boot'), this.#disk, image, this.name, system.cgroups, system.setup ?? ''];
     const child = spawn(script('enter'), [cgroups, ...unshare, ...first], { env: { ...process.env, PATH: path }, detached: true });
     const screen = follow(child);
     const failure = screen.ended.then(() => new Error(`${this.name} did not boot:\n${screen.output()}`));

@@ -1,0 +1,49 @@
+// The operating systems of booted machines. `SYSTEM=NAME` chooses one for a run.
+// node e2e/machines/systems.ts [all]: builds the root file system of the chosen system, or those of all.
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+
+export interface System {
+  /** Debian's code name. */
+  suite: string;
+  /** `host`: the same hierarchies as this machine. `v2` has no controllers if this machine binds them to v1. */
+  cgroups: 'host' | 'v2';
+  /** Commands that run in the root directory of a new disk. */
+  setup?: string;
+}
+
+export const systems = {
+  'debian-12': { suite: 'bookworm', cgroups: 'host' },
+  'debian-13': { suite: 'trixie', cgroups: 'host' },
+  // With the defaults of a new Docker 29.1, and the resolver of Ubuntu. Debian has a package of neither.
+  'debian-testing': {
+    suite: 'forky',
+    cgroups: 'v2',
+    setup: `printf '%s\\n' DOCKER_MIN_API_VERSION=1.44 'DOCKER_OPTS="--feature containerd-snapshotter=true"' >>etc/default/docker
+      mkdir -p etc/systemd/resolved.conf.d
+      printf '%s\\n' '[Resolve]' DNS=127.0.0.2 FallbackDNS= >etc/systemd/resolved.conf.d/upstream.conf
+      chroot . systemctl --quiet enable systemd-resolved
+      ln -sf ../run/systemd/resolve/stub-resolv.conf etc/resolv.conf`,
+  },
+} as const satisfies Record<string, System>;
+
+export type SystemName = keyof typeof systems;
+export const systemNames = Object.keys(systems) as SystemName[];
+
+/** Returns the system that `SYSTEM` names, by default Debian 13. Throws for an unknown name. */
+export function chosenSystem(): SystemName {
+  const name = process.env['SYSTEM'] || 'debian-13';
+  const found = systemNames.find((one) => one === name);
+  if (found === undefined) throw new Error(`SYSTEM=${name} is unknown: choose one of ${systemNames.join(', ')}`);
+  return found;
+}
+
+/** Returns the directory of a system's root file system. Builds it if `make setup` has not. */
+export async function findImage(name: SystemName): Promise<string> {
+  const finding = promisify(execFile)(join(import.meta.dirname, 'image.sh'), [systems[name].suite]);
+  finding.child.stderr?.pipe(process.stderr);
+  return (await finding).stdout.trim();
+}
+
+if (import.meta.main) for (const name of process.argv[2] === 'all' ? systemNames : [chosenSystem()]) await findImage(name);

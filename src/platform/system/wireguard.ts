@@ -30,6 +30,11 @@ type Paths = Pick<AgentPaths, 'wireguard' | 'wireguardKey'>;
 const pkcs8Head = Buffer.from('302e020100300506032b656e04220420', 'hex');
 /** Docker and ufw drop forwarded packets, and an accept in another table does not override that. */
 const forwardRule = `FORWARD -i ${name} -o ${name} -m comment --comment photoncloud -j ACCEPT`.split(' ');
+/**
+ * Ubuntu's AppArmor profile lets `wg` read a pipe, but no file outside /etc/wireguard. A shell makes the pipe: Node.js gives its children
+ * sockets, which have no /dev/stdin. An empty input would remove the key.
+ */
+const setKey = `key=$(cat "$1"); [ "$key" ]; echo "$key" | wg set ${name} private-key /dev/stdin listen-port ${wireguardPort}`;
 const peersAtOnce = 500;
 /** WireGuard sends six handshakes in this time. */
 const redialEveryMs = 30_000;
@@ -151,7 +156,7 @@ export class WireguardInterface {
     const found = await observe();
     if (!found) await createInterface();
     const isNew = found?.publicKey !== this.#publicKey || found.port !== wireguardPort;
-    if (isNew) await run('wg', 'set', name, 'private-key', this.#keyFile, 'listen-port', String(wireguardPort));
+    if (isNew) await run('sh', '-ec', setKey, 'sh', this.#keyFile);
     const isDue = isNew || isChanged || full;
     if (isDue) await configure(state);
     const peers = found?.peers ?? new Map();

@@ -6,6 +6,7 @@ import type Docker from 'dockerode';
 import { sha256Hex } from '#model/digest.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { systemClock } from '#platform/time/clock.ts';
+import { loadAppArmorProfile } from './apparmor.ts';
 import { asDockerDescribes, hostsOf, requestedOf } from './described.ts';
 import { limitHealthUnit, removeHealthLimits } from './health-units.ts';
 import { type Apis, failure, type Request } from './requests.ts';
@@ -21,7 +22,10 @@ const attaching = new Map<string, () => Promise<void>>();
 
 export async function createContainer(apis: Apis, { options }: Request): Promise<unknown> {
   const { _body: body, _query: query } = options as { _body: Docker.ContainerCreateOptions; _query: { name: string } };
-  const spec = podmanSpec(query.name, body, await podmanImage(apis, body.Image ?? ''), await seccompFile());
+  const spec = podmanSpec(query.name, body, await podmanImage(apis, body.Image ?? ''), {
+    seccompFile: await seccompFile(),
+    apparmor: await loadAppArmorProfile(),
+  });
   // Podman would create them without labels.
   for (const { Source: name, Type: type, VolumeOptions: volume } of body.HostConfig?.Mounts ?? [])
     if (type === 'volume') await createVolume(apis, { Name: name, Labels: volume?.Labels ?? {} });
@@ -64,6 +68,8 @@ export function attachLater({ docker }: Apis, request: Request, id: string): Dup
 }
 
 export async function startContainer(apis: Apis, request: Request, id: string): Promise<unknown> {
+  // The kernel forgets its profiles at a reboot.
+  await loadAppArmorProfile();
   await limitHealthUnit(await readContainer(apis, id));
   await apis.libpod({ method: 'POST', path: `/containers/${id}/init` });
   const found = await readContainer(apis, id);

@@ -4,7 +4,7 @@ import type { ContainerCreateOptions } from 'dockerode';
 import { type PodmanImage, podmanSpec } from './spec.ts';
 
 const specOf = (body: ContainerCreateOptions, image: Partial<PodmanImage> = {}) =>
-  podmanSpec('web-1', body, { Id: 'abc', ...image }, '/profile.json') as Record<string, unknown>;
+  podmanSpec('web-1', body, { Id: 'abc', ...image }, { seccompFile: '/profile.json', apparmor: 'own' }) as Record<string, unknown>;
 
 test('a user other than root, also that of the image, gets only granted capabilities as its own', () => {
   const HostConfig = { CapAdd: ['SETUID', 'NET_ADMIN'] };
@@ -54,4 +54,10 @@ test("the agent's seccomp profile becomes a file, and signals and unlimited valu
   const spec = specOf({ HostConfig, StopSignal: 'SIGRTMIN+3' });
   assert.deepEqual([spec['seccomp_profile_path'], spec['stop_signal']], ['/profile.json', 37]);
   assert.equal(JSON.stringify(spec['r_limits']), '[{"type":"core","soft":0,"hard":18446744073709551615}]');
+});
+
+test("a container gets the agent's AppArmor profile, unless it is privileged or unconfined", () => {
+  const hosts = [{}, { SecurityOpt: ['no-new-privileges'] }, { SecurityOpt: ['apparmor=unconfined'] }, { Privileged: true }];
+  const profiles = hosts.map((HostConfig) => specOf({ HostConfig })['apparmor_profile']);
+  assert.deepEqual(profiles, ['own', 'own', 'unconfined', undefined]);
 });

@@ -36,8 +36,15 @@ const realTime = { RTMIN: 34, RTMAX: 64 };
 /** A number of JavaScript can't hold it. */
 const unlimited = (JSON as JSON & { rawJSON(text: string): object }).rawJSON('18446744073709551615');
 
-/** `seccompFile`: has the agent's profile. Throws `process_failed` for a body or an image that Podman can't run safely. */
-export function podmanSpec(name: string, body: ContainerCreateOptions, image: PodmanImage, seccompFile: string): object {
+/** The agent's security profiles. */
+export interface Profiles {
+  seccompFile: string;
+  /** Its name; undefined if the machine has no AppArmor. */
+  apparmor?: string | undefined;
+}
+
+/** Throws `process_failed` for a body or an image that Podman can't run safely. */
+export function podmanSpec(name: string, body: ContainerCreateOptions, image: PodmanImage, profiles: Profiles): object {
   const { HostConfig: host = {}, NetworkingConfig, StdinOnce = false } = body;
   const refused = Object.keys(image.Annotations ?? {}).find((key) => runtimeAnnotation.test(key));
   if (refused !== undefined)
@@ -74,7 +81,7 @@ export function podmanSpec(name: string, body: ContainerCreateOptions, image: Po
     manage_password: false,
     user: body.User,
     ...rightsOf(host, body.User || image.User || '0'),
-    ...profilesOf(options, host.Privileged ? undefined : seccompFile),
+    ...profilesOf(options, host.Privileged ? {} : profiles),
     mask: host.Privileged ? [] : dockerMasks,
     ...storageOf(host, Object.keys(body.Volumes ?? {})),
     ...namespacesOf(body),
@@ -113,11 +120,11 @@ function rightsOf(host: HostConfig, user: string): object {
   return { ...common, cap_drop: all.filter((name) => !kept.includes(name)), cap_add: granted };
 }
 
-function profilesOf(options: readonly string[], seccompFile: string | undefined): object {
+function profilesOf(options: readonly string[], { apparmor, seccompFile }: Partial<Profiles>): object {
   return {
     no_new_privileges: options.includes('no-new-privileges'),
     seccomp_profile_path: seccompFile === undefined || options.includes('seccomp=unconfined') ? 'unconfined' : seccompFile,
-    ...(options.includes('apparmor=unconfined') && { apparmor_profile: 'unconfined' }),
+    apparmor_profile: options.includes('apparmor=unconfined') ? 'unconfined' : apparmor,
     ...(options.includes('label=disable') && { selinux_opts: ['disable'] }),
   };
 }

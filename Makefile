@@ -14,7 +14,7 @@ COVERAGE := --experimental-test-coverage --test-coverage-include='src/**/*.ts' -
 # Validators of records and configuration files are generated from the schemas, not committed.
 validators := node_modules/.validators
 
-.PHONY: help setup build package check test test-files test-real test-all coverage soak soak-properties soak-sim soak-mesh soak-chainfire demo demo-cluster bench bench-mesh generate format clean
+.PHONY: help setup build package check test test-files test-real test-all test-vm coverage soak soak-properties soak-sim soak-mesh soak-chainfire demo demo-cluster bench bench-mesh generate format clean
 
 # tsc, the linter, esbuild, etcd and Docker are written in Go: with more memory they need less processor time.
 check test test-real test-all: export GOGC := 400
@@ -71,6 +71,10 @@ test-all: setup ## Run `make test` and all tests on real parts, as root. Needs m
 	@$(MAKE) --no-print-directory test
 	VIA=api node e2e/run.ts api
 	node e2e/run.ts real
+
+test-vm: setup ## Run the tests that need Debian's own kernel, in qemu, as root
+	@e2e/setup.sh vm
+	node e2e/run.ts vm
 
 # Without the compile cache, because the coverage of cached code is inexact.
 coverage: setup build ## Run the unit tests and report their line coverage

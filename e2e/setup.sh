@@ -5,6 +5,7 @@
 # debootstrap builds the root file system of booted machines.
 # `all` also installs the servers that only `make test-all` puts into images, and the tools that check packages.
 # `bench-mesh` also installs the proxies for the benchmark of the mesh, and its load generators.
+# `vm` installs only what `make test-vm` adds: qemu, and the tools for its disks.
 # `package` installs only the tools of `make package`.
 # `list` only prints the commands.
 # As root on Debian it installs missing packages; elsewhere it lists them and fails.
@@ -38,6 +39,10 @@ if [[ ${1:-} == bench-mesh ]]; then
 fi
 if [[ ${1:-} == package ]]; then
   package_of=([dpkg-deb]=dpkg [rpmbuild]=rpm)
+  file_of=()
+fi
+if [[ ${1:-} == vm ]]; then
+  package_of=([qemu-system-x86_64]=qemu-system-x86 [qemu-img]=qemu-utils [mkfs.ext4]=e2fsprogs)
   file_of=()
 fi
 if [[ ${1:-} == list ]]; then

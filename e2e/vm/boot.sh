@@ -1,0 +1,38 @@
+#!/usr/bin/env bash
+# boot.sh DISK BASE NAME CLIENT: the first process of a virtual machine, in its new namespaces and cgroups. Prints a line, reads the
+# machine's address once its cable is connected, and becomes qemu. BASE: the directory of disk.sh. CLIENT: the address of its SSH clients.
+# The machine has a second network interface and two more disks, for a nested machine: vda is a new root file system, vdb is empty.
+set -euo pipefail
+disk=$1 base=$2 name=$3 client=$4
+
+echo waiting for the cable
+read -r address
+ip address flush eth0
+ip link add lan up type bridge
+ip link set eth0 master lan
+ip address add "$client/24" dev lan
+for tap in tap0 tap1; do
+  ip tuntap add $tap mode tap
+  ip link set $tap master lan up
+done
+
+cd "$disk"
+if [[ ! -e root ]]; then
+  tr -d - </proc/sys/kernel/random/uuid >id
+  mkfs.ext4 -q -E lazy_itable_init=0 spare 16G
+  qemu-img create -q -f qcow2 -F raw -b "$base/disk" root
+fi
+rm -f ssh
+
+options=(root=/dev/nvme0n1 rootwait rw console=ttyS0 quiet mitigations=off init_on_alloc=0 tsc=reliable "systemd.hostname=$name"
+  "systemd.machine_id=$(cat id)" "systemd.setenv=address=$address" "systemd.setenv=gateway=${address%.*}.254")
+# The agent starts its own Caddy. The other units only cost time.
+for unit in caddy.service getty.target serial-getty@ttyS0.service e2scrub_reap.service timers.target; do options+=("systemd.mask=$unit"); done
+
+# The clock counts instructions, so no timeout in the machine depends on the load of this one. It falls behind the real time.
+exec qemu-system-x86_64 -machine q35,sata=off,smbus=off -accel tcg,tb-size=2048 -icount shift=0 -rtc clock=vm -cpu Nehalem -m 4G \
+  -nodefaults -no-reboot -display none -serial file:console -kernel "$base/kernel" -append "${options[*]}" -device virtio-rng-pci \
+  -drive file=root,if=none,id=root -device nvme,drive=root,serial=root \
+  -drive "file=$base/disk,format=raw,readonly=on,if=virtio" -drive file=spare,format=raw,if=virtio \
+  -netdev tap,id=lan0,ifname=tap0,script=no,downscript=no -device virtio-net-pci,netdev=lan0,romfile= \
+  -netdev tap,id=lan1,ifname=tap1,script=no,downscript=no -device virtio-net-pci,netdev=lan1,romfile=

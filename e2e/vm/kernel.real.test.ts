@@ -1,0 +1,191 @@
+// What only Debian's own kernel can show: its nftables, cgroups v2 with controllers, AppArmor, its WireGuard, and a lost page cache.
+// One cluster serves all tests, because its installation takes most of the time: `one` has the store and Docker, `two` has Podman.
+import assert from 'node:assert/strict';
+import { dirname } from 'node:path';
+import { after, afterEach, before, test } from 'node:test';
+import { quote } from '#cli/machines/shell.ts';
+import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
+import { busyboxImage, importBusybox } from '#e2e/machines/images.ts';
+import type { Machine, Site } from '#e2e/machines/machine.ts';
+import { installPackage, trustSsh } from '#e2e/machines/packages.ts';
+import type { Shell } from '#e2e/machines/shell.ts';
+import { etcdProgram } from '#e2e/machines/systems.ts';
+import { type Manifest, serviceOf } from '#e2e/scenarios/support.ts';
+import type { Move } from '#model/generated.ts';
+import { bootVirtualMachine, NestedMachine } from './machines.ts';
+
+let site: Site<[string]>;
+let one: Machine;
+let two: NestedMachine;
+
+/** As in Ubuntu 25.04 and later: no file outside /etc/wireguard, and no right to ignore file modes. */
+const wgProfile = `abi <abi/4.0>,
+include <tunables/global>
+profile wg /usr/bin/wg flags=(attach_disconnected) {
+  include <abstractions/base>
+  capability net_admin,
+  capability net_bind_service,
+  network,
+  /usr/bin/wg mr,
+  /etc/wireguard/{,**} rw,
+}
+`;
+/** Only a sync writes a file to the disk. */
+const keepInCache = 'sysctl vm.dirty_writeback_centisecs=0 vm.dirty_background_ratio=80 vm.dirty_ratio=90';
+
+const tryCtl = (args: string[], input = '') =>
+  one.run(`NODE_COMPILE_CACHE=/run/compiled PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl ${args.map(quote).join(' ')}`, { input });
+
+async function ctl(line: string | string[], input?: string): Promise<string> {
+  const { code, stderr, stdout } = await tryCtl(typeof line === 'string' ? line.split(' ') : line, input);
+  assert.equal(code, 0, `${String(line)}: ${stdout}${stderr}`);
+  return stdout;
+}
+
+const apply = (records: Manifest[]): Promise<string> =>
+  ctl('apply -f - --wait=300s', records.map((record) => JSON.stringify({ kind: 'Service', ...record })).join('\n---\n'));
+const engineOf = (machine: Shell): string => (machine === one ? 'docker' : 'podman');
+/** Runs a script in the container of a service. */
+const inside = (machine: Shell, service: string, script: string): Promise<string> =>
+  machine.must(`e=${engineOf(machine)}; $e exec $($e ps -qf label=photoncloud.service=${service}) sh -ec ${quote(script)}`);
+const get = (url: string): string => `timeout 5 wget -qO- ${url} || echo failed`;
+const allow = (source: string, target: string): Manifest => ({
+  kind: 'MTLSPolicy',
+  policy_id: `${source}-${target}`,
+  environment: 'prod',
+  source_service: source,
+  target_service: target,
+  access: 'allow',
+});
+
+before(async () => {
+  site = await bootVirtualMachine('kernel', 'one');
+  [one] = site.machines;
+  two = new NestedMachine('two', site.net.address(12), one);
+  await two.boot();
+  await one.write('/etc/apparmor.d/wg', wgProfile);
+  await one.must('apparmor_parser /etc/apparmor.d/wg');
+  await Promise.all([importBusybox(one, 'docker'), importBusybox(two, 'podman'), installPackage(one), trustSsh(one, [two])]);
+  await one.must(`sync; ${keepInCache}`);
+  await ctl('install --cluster prod --network wireguard --no-ingress');
+  await setTimings(tryCtl, { lease_s: longLeaseS, unfit_after_s: longLeaseS });
+  const health = { type: 'tcp', interval_s: 5 };
+  const limited = (name: string, machine: Shell): Manifest => {
+    const resources = { cpu_millicores: 250, memory_bytes: 32 * 2 ** 20 };
+    const placement = { constraints: [`node.id==${machine.name}`] };
+    return serviceOf(name, { health, placement, resources }, { image: busyboxImage, sandbox: { strict: true } });
+  };
+  const withData = (name: string): Manifest =>
+    serviceOf(
+      name,
+      { health, protocol: 'tcp', ports: { tcp: 8080 } },
+      { image: busyboxImage, volumes: [{ source: name, target: '/data' }] },
+    );
+  await apply([limited('front', one), withData('db'), withData('files'), allow('front', 'db')]);
+  await ctl(`node add root@${two.ip}`);
+  await apply([limited('back', two), allow('front', 'back')]);
+});
+afterEach(async (t) => {
+  if (!('passed' in t) || t.passed) return;
+  const denied = await one.run('dmesg | grep DENIED | tail');
+  process.stderr.write(`${t.name} failed\n${await site.journals()}\n${denied.stdout}\n`);
+});
+after(() => site?.stop());
+
+const apps = (): [Shell, string][] => [
+  [one, 'front'],
+  [two, 'back'],
+];
+
+test("two nodes call each other over the kernel's WireGuard, although AppArmor keeps wg from the key file", async () => {
+  assert.match((await one.run('wg set photoncloud0 private-key /etc/machine-id')).stderr, /Permission denied/);
+  for (const machine of [one, two]) assert.match(await machine.must('ip -details link show photoncloud0'), /\bwireguard\b/);
+  await one.waitFor('the call', async () => (await inside(one, 'front', get('http://back/healthz'))) === 'ok\n');
+  assert.match(await two.must('wg show photoncloud0 transfer'), /\t[1-9]\d*\t[1-9]/);
+  assert.match(await two.must('ss -Htn state established "( sport >= 20000 and sport <= 29999 )"'), /10\.212\.0\.2\S* +\S*10\.212\.0\.1/);
+});
+
+test("the kernel forwards an allowed call, and refuses a container's address to other containers and users", async () => {
+  const addressOf = async (service: string): Promise<string> => (await inside(one, service, 'hostname -i')).trim();
+  const [front, db] = [await addressOf('front'), await addressOf('db')];
+  await one.waitFor('the rule', async () => (await one.must('nft list ruleset inet')).includes(`dnat ip to ${db}`));
+  const virtual = /Name:.*Address: (\S+)/s.exec(await inside(one, 'front', 'nslookup -type=a db.'))?.[1];
+  await one.must('kill -STOP $(pgrep --uid 65901 --ns 1)');
+  const forwarded = await inside(one, 'front', get(`http://${virtual}:8080/healthz`)).finally(() =>
+    one.must('kill -CONT $(pgrep --uid 65901 --ns 1)'),
+  );
+  assert.equal(forwarded, 'ok\n');
+  const direct = `http://${front}:8080/healthz`;
+  assert.equal(await inside(one, 'db', `${get(direct)}; ${get('http://front/healthz')}`), 'failed\nfailed\n');
+  assert.equal(await one.must(`curl -s ${direct}`), 'ok\n');
+  assert.equal((await one.run(`curl -s -m 5 ${direct}`, { user: 'daemon' })).stdout, '');
+});
+
+test('cgroups v2 enforce the limits under Docker and Podman, and top shows the usage', async () => {
+  for (const [machine, service] of apps())
+    assert.equal(await inside(machine, service, 'cd /sys/fs/cgroup; cat cpu.max memory.max pids.max'), '25000 100000\n33554432\n512\n');
+  const top = await one.waitFor('the usage', async () => {
+    const text = await ctl('top');
+    return text.match(/% of 250m/g)?.length === 2 && text;
+  });
+  for (const [, service] of apps())
+    assert.match(top, new RegExp(`^${service} +1 +\\d+m +\\d+% of 250m +[1-9][\\d.]* [KM]iB +\\d+% of 32 MiB`, 'm'));
+  // The kernel kills the largest process.
+  assert.equal(await inside(one, 'front', 'dd if=/dev/zero of=/dev/null bs=64M count=1 || echo $?'), '137\n');
+});
+
+test('under AppArmor and no-new-privileges, an app and a debug shell signal their children', async () => {
+  const script = 'sleep 30 & kill $!; wait $! || echo $?; grep -c "NoNewPrivs:.1" /proc/self/status; cat /proc/self/attr/current';
+  const confined = /^143\n1\n.*(docker-default|photoncloud-container).* \((enforce|mixed)\)\n$/;
+  for (const [machine, service] of apps()) {
+    assert.match(await inside(machine, service, script), confined);
+    assert.match(
+      await ctl(['debug', service, '--image', busyboxImage, '--', 'sh', '-ec', `test -d /proc/1/root/www; ${script}`]),
+      confined,
+    );
+  }
+});
+
+test("after a power cut, the store has each acknowledged write, apps start from the agents' state, and moves lose no data", async () => {
+  const sum = 'cd /data; cksum *';
+  const sizes = { db: '300K', files: '8M' };
+  const written = new Map<string, string>();
+  for (const [service, size] of Object.entries(sizes))
+    written.set(service, await inside(one, service, `dd if=/dev/urandom of=/data/rows bs=${size} count=1 conv=fsync; ${sum}`));
+  // A sync of this directory saves no other file.
+  await one.must('systemctl disable photoncloud-chainfire; sync /etc/systemd/system/multi-user.target.wants');
+  await ctl('volume move db --to two');
+  await ctl('volume move files --to two --bandwidth 100K --detach');
+  await two.waitFor('the first bytes', () => two.must('find /var/lib/containers/storage/volumes/files -type f -size +0 -name "*rows*"'));
+  for (const machine of [one, two]) await machine.must('echo lost >/var/lib/unsynced');
+  const etcdctl = `cd /etc/photoncloud; setting() { sed -n "s/^$1 = \\[\\? *\\"\\([^\\"]*\\).*/\\1/p" config.toml; }
+    export ETCDCTL_ENDPOINTS=$(setting endpoints) ETCDCTL_CACERT=$(setting ca_file) ETCDCTL_CERT=$(setting cert_file)
+    export ETCDCTL_KEY=$(setting key_file) ETCDCTL_COMMAND_TIMEOUT=60s ETCDCTL_DIAL_TIMEOUT=60s PATH=$PATH:${dirname(etcdProgram)};`;
+  const writer = one.start(`${etcdctl} while etcdctl put photoncloud/written/$((++n)) $n >/dev/null; do echo $n; done`);
+  await one.waitFor('three writes', () => /^3$/m.test(writer.output()));
+  await one.cutPower();
+  const acknowledged = (await writer.ended).stdout.trim().split('\n');
+
+  await one.boot();
+  await two.boot();
+  for (const machine of [one, two]) assert.equal((await machine.run('cat /var/lib/unsynced')).stdout, '');
+  assert.equal(await two.waitFor('the moved app', () => inside(two, 'db', sum)), written.get('db'));
+  assert.equal(await one.waitFor('the app that still moves', () => inside(one, 'files', sum)), written.get('files'));
+  assert.equal(await one.must('docker ps -qf label=photoncloud.service=db'), '');
+
+  await one.must('systemctl start photoncloud-chainfire');
+  const kept = (await one.must(`${etcdctl} etcdctl get --prefix photoncloud/written/ --print-value-only`)).split('\n');
+  assert.deepEqual(
+    acknowledged.filter((value) => !kept.includes(value)),
+    [],
+  );
+  const moves = await one.waitFor('the end of the move', async () => {
+    const all = JSON.parse(await ctl('get move -o json')) as Move[];
+    return all.every(({ ended_at: endedAt }) => endedAt !== undefined) && all;
+  });
+  assert.deepEqual(
+    moves.map(({ phase }) => phase),
+    ['done', 'done'],
+  );
+  assert.equal(await two.waitFor('the second moved app', () => inside(two, 'files', sum)), written.get('files'));
+});

@@ -15,9 +15,11 @@ ip route add default via "${address%.*}.254"
 
 [[ -d $disk/files ]] && is_new=false || is_new=true
 # `volatile` saves a sync of the tests' whole file system at each shutdown. It needs an empty work directory.
+# It also ignores fsync, so a machine that can lose its page cache sets DURABLE.
+[[ ${DURABLE:-} ]] && volatile= || volatile=volatile,
 rm -rf "$disk/work"
 mkdir -p "$disk"/{files,work,root,docker,containerd,containers}
-mount -t overlay overlay -o "volatile,lowerdir=$image,upperdir=$disk/files,workdir=$disk/work" "$root"
+mount -t overlay overlay -o "${volatile}lowerdir=$image,upperdir=$disk/files,workdir=$disk/work" "$root"
 cd "$root"
 
 if $is_new; then

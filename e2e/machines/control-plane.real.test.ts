@@ -6,8 +6,9 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { call, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster, type Person } from './cluster.ts';
 import { busyboxImage } from './images.ts';
-import { type Machine, onAll } from './machine.ts';
-import { copyTo, trustSsh } from './packages.ts';
+import type { Machine } from './machine.ts';
+import { trustSsh } from './packages.ts';
+import { etcdProgram } from './systems.ts';
 
 let cluster: InstalledCluster;
 let one: Machine;
@@ -17,7 +18,7 @@ let four: Machine;
 /** Has a configuration that names only the first machine, on the third. */
 let anna: Person['user'];
 
-const etcd = '--etcd /tmp/etcd --allow-old-etcd';
+const etcd = `--etcd ${etcdProgram} --allow-old-etcd`;
 const ctl = (machine: Machine, line: string) => machine.run(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl ${line}`);
 const asAnna = (line: string, input = ''): Promise<string> =>
   three.must(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl ${line}`, { user: anna, input });
@@ -63,7 +64,6 @@ before(async () => {
   [one, two, three, four] = [cluster.machine(1), cluster.machine(2), cluster.machine(3), cluster.machine(4)];
   await trustSsh(one, [two, three, four]);
   await trustSsh(two, [one, three, four]);
-  await onAll([one, two], (machine) => copyTo(machine, '/usr/bin/etcd', '/tmp/etcd'));
   anna = (await cluster.addPerson('operator')).user;
   await three.must(`useradd --create-home --no-user-group ${anna}`);
   const input = await one.must(`tar -c -C /home/${anna}/access . | base64`);
@@ -83,7 +83,7 @@ test('an even number, a missing or flawed etcd and the only member are refused, 
   await two.must('systemd-run --unit=etcd --service-type=exec sleep infinity');
   await refuses(one, `add ${two.ip} node-3`, 1, /etcd is not installed.*disable --now etcd/s);
   await two.must('systemctl stop etcd');
-  await refuses(one, `add ${two.ip} node-3 --etcd /tmp/etcd`, 2, /cannot prevent.*CVE-.*revocation.*--allow-old-etcd/s);
+  await refuses(one, `add ${two.ip} node-3 --etcd ${etcdProgram}`, 2, /cannot prevent.*CVE-.*revocation.*--allow-old-etcd/s);
   await two.must('test ! -e /etc/photoncloud/ca; ! ls -A /usr/local/bin | grep etcd');
   assert.match(await succeeds(one, 'control-plane list'), /node-1 +embedded +leader +running/);
 });
@@ -169,8 +169,7 @@ test('when the lost machine returns, it boots without a quorum, and remove delet
 });
 
 test('a running member is replaced by a machine with an installed etcd', async () => {
-  await copyTo(one, '/usr/bin/etcd', '/usr/bin/etcd');
-  await one.must('chmod 755 /usr/bin/etcd');
+  await one.must(`cp ${etcdProgram} /usr/bin/`);
   await underLoad(async () => {
     assert.doesNotMatch(await succeeds(two, 'control-plane remove node-3'), /could not/);
     assert.match(await succeeds(two, 'control-plane add node-1 --allow-old-etcd'), /survives the loss of 1 machine/);

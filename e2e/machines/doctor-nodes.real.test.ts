@@ -7,7 +7,8 @@ import { type InstalledCluster, installCluster } from './cluster.ts';
 import { busyboxImage } from './images.ts';
 import type { Machine } from './machine.ts';
 import { mustCtl } from './moving.ts';
-import { copyTo, trustSsh } from './packages.ts';
+import { trustSsh } from './packages.ts';
+import { etcdProgram } from './systems.ts';
 
 let cluster: InstalledCluster;
 let one: Machine;
@@ -110,8 +111,7 @@ test('the policy of a node refuses its reboot', async () => {
 
 test('with three members, a reboot warns of the quorum only while another member is down', async () => {
   await trustSsh(one, [two, three]);
-  await copyTo(one, '/usr/bin/etcd', '/tmp/etcd');
-  await mustCtl(cluster, 'control-plane', 'add', 'node-2', 'node-3', '--etcd', '/tmp/etcd', '--allow-old-etcd');
+  await mustCtl(cluster, 'control-plane', 'add', 'node-2', 'node-3', '--etcd', etcdProgram, '--allow-old-etcd');
   const stopsStore = async (): Promise<boolean> =>
     JSON.parse(await mustCtl(cluster, 'node', 'reboot', 'node-3', '--dry-run', '-o', 'json')).steps[0].stops_store;
   assert.equal(await waitFor('all agents', async () => String(await stopsStore())), 'false');

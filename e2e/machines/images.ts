@@ -7,6 +7,7 @@ import { type DatabaseName, databaseImages, databaseImport } from '#e2e/harness/
 import { ensureImages } from '#e2e/harness/images.ts';
 import { ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { type Machine, onAll } from './machine.ts';
+import type { Shell } from './shell.ts';
 
 /** Has all commands of busybox in /bin. By default it serves /www, with /healthz, on port 8080, and ends at SIGTERM. */
 export const busyboxImage = 'localhost/busybox:1';
@@ -15,7 +16,7 @@ export const busyboxImage = 'localhost/busybox:1';
 export const addBusyboxImage = (machine: Machine): Promise<void> => importBusybox(machine, 'docker');
 
 /** The same, for either engine. */
-export async function importBusybox(machine: Machine, engine: 'docker' | 'podman'): Promise<void> {
+export async function importBusybox(machine: Shell, engine: 'docker' | 'podman'): Promise<void> {
   await machine.must(`root=$(mktemp -d); cd "$root"; chmod 755 .
     mkdir bin www; mkdir -m 1777 tmp; echo ok >www/healthz
     cp /bin/busybox bin/; chroot . /bin/busybox --install -s /bin

@@ -14,7 +14,8 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { call, instances, type Manifest, readRecord, readyInstances, serviceOf, watchWrites } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster, installPrograms, joinCommand } from './cluster.ts';
 import { busyboxImage } from './images.ts';
-import type { Machine, Running } from './machine.ts';
+import type { Machine } from './machine.ts';
+import type { Running } from './shell.ts';
 
 const dataDir = '/var/lib/photoncloud';
 const appFile = '/opt/app.mjs';

@@ -8,7 +8,7 @@ import { formatVersion } from '#model/format.ts';
 import { packDeb } from '#package/formats.ts';
 import { buildRelease } from '#package/release.ts';
 import { version as ownVersion } from '#platform/version.ts';
-import type { Machine } from './machine.ts';
+import type { Shell } from './shell.ts';
 
 const root = join(import.meta.dirname, '../..');
 const cache = join(root, '.work/packages');
@@ -45,18 +45,18 @@ async function findOrBuild(): Promise<string> {
 }
 
 /** Copies a file of the tests to a machine. */
-export async function copyTo(machine: Machine, file: string, path: string): Promise<void> {
+export async function copyTo(machine: Shell, file: string, path: string): Promise<void> {
   await machine.must(`cat >${path}`, { input: createReadStream(file) });
 }
 
 /** Installs a package with dpkg; by default that of this checkout. */
-export async function installPackage(machine: Machine, file?: string): Promise<void> {
+export async function installPackage(machine: Shell, file?: string): Promise<void> {
   await copyTo(machine, file ?? (await ownDeb()), '/tmp/photoncloud.deb');
   await machine.must('dpkg --install /tmp/photoncloud.deb; rm /tmp/photoncloud.deb');
 }
 
 /** Lets a user of one machine log in on others as `as`, with a key, and without a question about their host keys. */
-export async function trustSsh(from: Machine, to: readonly Machine[], { user = 'root', as = 'root' } = {}): Promise<void> {
+export async function trustSsh(from: Shell, to: readonly Shell[], { user = 'root', as = 'root' } = {}): Promise<void> {
   const key = await from.must(
     "[ -e ~/.ssh/id_ed25519 ] || ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/id_ed25519; cat ~/.ssh/id_ed25519.pub",
     { user },

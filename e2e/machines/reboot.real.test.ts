@@ -9,7 +9,8 @@ import { exitCodes } from '#model/errors.ts';
 import type { Node } from '#model/generated.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
 import { busyboxImage } from './images.ts';
-import type { Machine, Running } from './machine.ts';
+import type { Machine } from './machine.ts';
+import type { Running } from './shell.ts';
 import { containerOf, directoryOf, holderOf, mustCtl, nodeWithData, startOn } from './moving.ts';
 
 let cluster: InstalledCluster;

@@ -11,7 +11,8 @@ import { call, failures, type Manifest, serviceOf, steadyCalls } from '#e2e/scen
 import { type InstalledCluster, installCluster, installPrograms } from './cluster.ts';
 import { busyboxImage } from './images.ts';
 import type { Machine } from './machine.ts';
-import { copyTo, trustSsh } from './packages.ts';
+import { trustSsh } from './packages.ts';
+import { etcdProgram } from './systems.ts';
 
 let cluster: InstalledCluster;
 let worker: Machine;
@@ -186,9 +187,8 @@ test('a machine that has lost only its store restores it in place, and continues
 
 test('the backup of a cluster on etcd is restored at the same address with the embedded store, and the remaining members stop', async () => {
   const { first } = cluster;
-  await copyTo(spare, '/usr/bin/etcd', '/tmp/etcd');
   await Promise.all([
-    ctl('control-plane add worker late --ssh-user root --etcd /tmp/etcd --allow-old-etcd'),
+    ctl(`control-plane add worker late --ssh-user root --etcd ${etcdProgram} --allow-old-etcd`),
     first.reinstall().then(() => installPrograms(first)),
   ]);
   await ctl('cluster backup /tmp/etcd.age');

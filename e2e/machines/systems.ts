@@ -5,6 +5,10 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 
 export interface System {
+  /** As "What was tested" in docs/install.md names it. */
+  title: string;
+  /** Of its packages, without the patch level. */
+  versions: Record<'Docker' | 'Podman' | 'Caddy' | 'etcd', string>;
   /** Debian's code name. */
   suite: string;
   /** `host`: the same hierarchies as this machine. `v2` has no controllers if this machine binds them to v1. */
@@ -14,10 +18,22 @@ export interface System {
 }
 
 export const systems = {
-  'debian-12': { suite: 'bookworm', cgroups: 'host' },
-  'debian-13': { suite: 'trixie', cgroups: 'host' },
+  'debian-12': {
+    title: 'Debian 12',
+    versions: { Docker: '20.10', Podman: '4.3', Caddy: '2.6', etcd: '3.4' },
+    suite: 'bookworm',
+    cgroups: 'host',
+  },
+  'debian-13': {
+    title: 'Debian 13',
+    versions: { Docker: '26.1', Podman: '5.4', Caddy: '2.6', etcd: '3.5' },
+    suite: 'trixie',
+    cgroups: 'host',
+  },
   // With the defaults of a new Docker 29.1, and the resolver of Ubuntu. Debian has a package of neither.
   'debian-testing': {
+    title: 'Debian testing',
+    versions: { Docker: '28.5', Podman: '5.8', Caddy: '2.11', etcd: '3.5' },
     suite: 'forky',
     cgroups: 'v2',
     setup: `printf '%s\\n' DOCKER_MIN_API_VERSION=1.44 'DOCKER_OPTS="--feature containerd-snapshotter=true"' >>etc/default/docker
@@ -27,6 +43,9 @@ export const systems = {
       ln -sf ../run/systemd/resolve/stub-resolv.conf etc/resolv.conf`,
   },
 } as const satisfies Record<string, System>;
+
+/** The system's own etcd, which is not installed. etcdctl is beside it. */
+export const etcdProgram = '/opt/etcd/usr/bin/etcd';
 
 export type SystemName = keyof typeof systems;
 export const systemNames = Object.keys(systems) as SystemName[];

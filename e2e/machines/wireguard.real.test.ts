@@ -11,7 +11,8 @@ import { type InstalledCluster, installCluster, joinCommand, personOf } from './
 import { busyboxImage } from './images.ts';
 import { type Machine, onAll } from './machine.ts';
 import { containerOf, directoryOf, holderOf, mustCtl } from './moving.ts';
-import { copyTo, trustSsh } from './packages.ts';
+import { trustSsh } from './packages.ts';
+import { etcdProgram } from './systems.ts';
 
 let cluster: InstalledCluster;
 let first: Machine;
@@ -258,10 +259,9 @@ test('a deleted node leaves the mesh, and joins again with a new key', async () 
 });
 
 test('a control plane of three machines in the mesh survives the loss of the first', async () => {
-  await copyTo(laptop, '/usr/bin/etcd', '/tmp/etcd');
   await laptop.must(`sed -i 's/^${near.ip} /10.212.0.2 /' ~/.ssh/known_hosts`);
   await waitFor('the direct path', async () => /10\.212\.0\.2/.test(await allowedOn(far)));
-  await laptop.must('PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl control-plane add node-2 node-3 --etcd /tmp/etcd --allow-old-etcd');
+  await laptop.must(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl control-plane add node-2 node-3 --etcd ${etcdProgram} --allow-old-etcd`);
   await laptop.cutPower();
   await waitFor('a change', () => far.must('photoncloud-ctl node label node-2 lost=first'));
   assert.match(await waitFor('a controller', () => near.must('photoncloud-ctl peer add phone')), /^Endpoint = /m);

@@ -1,0 +1,3 @@
+import { scenarioOn } from './scenario.ts';
+
+scenarioOn('debian-testing');

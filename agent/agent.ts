@@ -152,7 +152,7 @@ function whyNotTrusted(reading: StoreReading | undefined): string | undefined {
 
 /** The parts, in the order in which they start, follow a pass, and close. */
 function listParts({ interfaces, config, common, metrics, mark }: Wiring, named: NamedParts): Part[] {
-  const { hooks, cleaner, disks, outputs, filter, localCalls, localTargets, mesh, paths, secretCache } = named.context;
+  const { hooks, cleaner, disks, outputs, filter, localCalls, localPath, localTargets, mesh, paths, secretCache } = named.context;
   const { signer } = interfaces;
   const sidecars = async () => {
     const sockets = new Set([...(await mesh.view(false)).files.keys()].map((service) => adminSocket(config, paths, service)));
@@ -195,6 +195,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     filter,
     localTargets,
     localCalls,
+    localPath,
     signer && new RefusalReports({ ...common, signer, sidecars }),
     new CallReports({ ...common, sidecars, localCalls: () => localCalls.seenCalls() }),
     interfaces.hosts && new TlsReports({ ...common, hosts: interfaces.hosts }),

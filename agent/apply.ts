@@ -16,6 +16,7 @@ import type { AgentConfig, AgentPaths } from './config.ts';
 import { storeOf } from './drivers/engines.ts';
 import type { Marks } from './orders/marks.ts';
 import type { LocalCalls } from './packet-filter/local-calls.ts';
+import type { LocalPath } from './packet-filter/local-path.ts';
 import type { LocalTargets } from './packet-filter/local-targets.ts';
 import type { FilterObserver } from './packet-filter/observe.ts';
 import type { ImageCleaner } from './images/image-cleaner.ts';
@@ -56,6 +57,7 @@ export interface ApplyContext {
   filter: FilterObserver;
   localTargets: LocalTargets;
   localCalls: LocalCalls;
+  localPath: LocalPath;
   users: ServiceUsers;
   secretCache: SecretCache;
   secretFiles: InstanceFiles;

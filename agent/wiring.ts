@@ -20,6 +20,7 @@ import type { AgentMetrics } from './metrics.ts';
 import { Marks } from './orders/marks.ts';
 import { Orders } from './orders/orders.ts';
 import { LocalCalls } from './packet-filter/local-calls.ts';
+import { LocalPath } from './packet-filter/local-path.ts';
 import { LocalTargets } from './packet-filter/local-targets.ts';
 import { FilterObserver } from './packet-filter/observe.ts';
 import type { PassResult } from './part.ts';
@@ -168,6 +169,7 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
     filter: new FilterObserver({ interfaces, config, paths, onChange: () => mark('packet-filter') }),
     localTargets: new LocalTargets({ ...common, onChange: () => mark('packet-filter') }),
     localCalls: new LocalCalls(interfaces),
+    localPath: new LocalPath({ ...interfaces, onChange: () => mark('packet-filter') }),
     users: new ServiceUsers({ config, files, path: paths.users, uid }),
     marks: new Marks(files, paths.marks, () => mark('orders')),
     images: new Map(),

@@ -7,6 +7,7 @@ import { createServer } from 'node:net';
 import { addressOfNumber } from '#model/address.ts';
 import { parseServiceRange } from '#model/service-range.ts';
 import { unitTableOf } from '#plan/node/packet-filter/confined.ts';
+import { seenSet } from '#plan/node/packet-filter/local-rules.ts';
 import type { Cgroup, FilterView } from '#plan/node/packet-filter/view.ts';
 import type { PacketFilter } from '#platform/ports.ts';
 import { diskFiles } from '#platform/system/files.ts';
@@ -15,6 +16,7 @@ import {
   applyRules,
   expectedTable,
   hasOtherTables,
+  isProbeAnswered,
   listNotedCalls,
   listTable,
   removeLocalRange,
@@ -30,6 +32,7 @@ import {
   resetConnections,
   restoreDockerChains,
   restorePodmanRules,
+  sendProbe,
 } from '#platform/system/local-calls.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
@@ -52,6 +55,8 @@ class NftTable implements PacketFilter {
   /** Docker's chain for the rules of others, when it last existed. */
   #dockerChain: FilterView['forwarding'];
   #isHalfRestored = false;
+  /** The last write. It replaces the table, and with it what the kernel has noted. */
+  #applying: Promise<unknown> | undefined;
   /** With Podman, which has no chain that lasts: a program that has removed this table has probably removed Podman's rules too. */
   #hasTable = false;
   #isPodmanFlushed = false;
@@ -80,7 +85,8 @@ class NftTable implements PacketFilter {
       ...(this.#written && { written: this.#written }),
       isLocal,
       ...(conflict !== undefined && { conflict }),
-      ...(forwarding && (await canForward()) && { forwarding }),
+      ...((await canForward()) ? forwarding && { forwarding } : { cannotForward: true }),
+      ...(!this.#written && listing?.includes(seenSet) && { hadLocalRoutes: true }),
       ...(this.#isPodman && { hasPodman: true }),
       ...((chain !== this.#dockerChain || this.#isHalfRestored || this.#isPodmanFlushed) && { isDockerFlushed: true }),
       ...(uplinks.length > 0 && { uplinkBridges: uplinks }),
@@ -90,7 +96,7 @@ class NftTable implements PacketFilter {
 
   async write(rules: string, range: string | undefined): Promise<void> {
     const previous = this.#written?.range;
-    await applyRules(rules);
+    await (this.#applying = applyRules(rules));
     this.#hasTable = true;
     if (range !== undefined && !(await isLocalRange(range))) await addLocalRange(range);
     // The machine's own table may already have another program's change. It serves only if the agent may not create a namespace.
@@ -119,6 +125,13 @@ class NftTable implements PacketFilter {
   readonly allowLocalCalls = addDockerRule;
   readonly localConnections = listLocalConnections;
   readonly resetConnections = resetConnections;
+
+  async probeLocalCall(pid: number, address: string): Promise<boolean | undefined> {
+    const applying = this.#applying;
+    await applying?.catch(() => undefined);
+    const isAnswered = await isProbeAnswered(this.#table, await sendProbe(pid, address));
+    return isAnswered || (applying === this.#applying ? false : undefined);
+  }
 
   notedCalls(): Promise<{ bridge: string; address: string }[]> {
     return listNotedCalls(this.#table);

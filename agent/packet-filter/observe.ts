@@ -1,6 +1,7 @@
 // Observes what the rules of the packet filter depend on: the table itself, the users of processes, and the ports for names.
 // Guarantees: once the packet filter has answered, a later failure to read it changes nothing, and no pass waits for it again.
 import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { withoutDockerChains } from '#plan/node/packet-filter/local-path.ts';
 import type { FilterView, PacketFilterSnapshot } from '#plan/node/packet-filter/view.ts';
 import type { ServiceAddress } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
@@ -24,6 +25,7 @@ export interface FilterQuestion {
   range: string;
   /** Undefined if the engine does not answer. */
   networks: readonly UnitNetwork[] | undefined;
+  hasNftablesBackend: boolean;
   sidecars: readonly SidecarState[];
   isNodeDeleted: boolean;
   /** Whether the store is trusted. */
@@ -88,7 +90,7 @@ export class FilterObserver implements Part {
 
   /** Undefined if the agent must leave the packet filter alone. */
   async observe(question: FilterQuestion): Promise<PacketFilterSnapshot | undefined> {
-    const { cgroups, isNodeDeleted, isTrusted, networks, range, sidecars, users } = question;
+    const { cgroups, hasNftablesBackend, isNodeDeleted, isTrusted, networks, range, sidecars, users } = question;
     const { packetFilter, sidecarUser, uid } = this.#interfaces;
     if (!packetFilter) return undefined;
     await this.#look(packetFilter, range);
@@ -99,7 +101,8 @@ export class FilterObserver implements Part {
     const lastNetworks = (await this.#networks.after(networks)) ?? (isBlank ? await this.#networks.after([]) : undefined);
     const addresses = (await this.#lastAddresses.after(isTrusted ? this.#addresses.records : undefined)) ?? [];
     return {
-      view: this.#view,
+      view: hasNftablesBackend && this.#view.known ? { known: true, value: withoutDockerChains(this.#view.value) } : this.#view,
+      hasNftablesBackend,
       range,
       agentUid: uid,
       ...(sidecarUser && { sidecarUid: sidecarUser.uid }),

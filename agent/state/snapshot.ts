@@ -98,8 +98,7 @@ export class SnapshotMaker {
     const waits = waitsOf(executor);
     const [processUsers, confinedUids] = [await users.choose(reading.desired.assignments), users.ownRange()];
     const observed = await this.#packetFilter(machine, reading, busy, processUsers);
-    if (observed) this.#context.localCalls.note(observed);
-    const packetFilter = observed && { ...observed, local: await this.#context.localTargets.observe(reading, observed) };
+    const packetFilter = observed && (await this.#withLocalCalls(observed, reading));
     const names = packetFilter && namesOf({ packetFilter, waits });
     this.#nameSidecars(machine, packetFilter, names);
     const rootsPem = reading.desired.table?.dashboard && (await this.#context.bundle.read());
@@ -152,6 +151,12 @@ export class SnapshotMaker {
     return { snapshot: { ...base, memory: this.#memory, portsInUse: await this.#portsInUse(base) } };
   }
 
+  async #withLocalCalls(observed: PacketFilterSnapshot, reading: StoreReading): Promise<PacketFilterSnapshot> {
+    const { localCalls, localPath, localTargets } = this.#context;
+    localCalls.note(observed);
+    return { ...observed, local: await localTargets.observe(reading, observed), localPath: localPath.observe(observed) };
+  }
+
   async #portsInUse(snapshot: NodeSnapshot): Promise<NewPort[]> {
     const { packetFilter } = this.#context.interfaces;
     if (!packetFilter) return [];
@@ -196,6 +201,7 @@ export class SnapshotMaker {
       cgroups: [...cgroups, ...confined.map(({ service }) => confinedCgroupOf(table, service))],
       users,
       networks: networks.known ? networks.value : undefined,
+      hasNftablesBackend: interfaces.engines.docker?.hasNftablesBackend?.() === true,
       range: serviceRange,
       sidecars,
       isNodeDeleted: nodeDeleted === true,

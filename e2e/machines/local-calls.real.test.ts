@@ -163,6 +163,67 @@ test('the rules alone stop the data of a connection whose pair they no longer ha
   await waitFor('a call', async () => (await greeting('front', 'db', 5000)) !== '');
 });
 
+/** What Docker 29 writes for each bridge with the backend nftables. No rule of another table overrides it. */
+async function dropLikeDocker(verdict = 'drop'): Promise<void> {
+  const bridges = (await machine.must('ls /sys/class/net')).match(/br-\w+/g) ?? [];
+  const rules = bridges.map((bridge) => `oifname "${bridge}" iifname != "${bridge}" ${verdict} comment "UNPUBLISHED PORT DROP"`);
+  const chain = ['type filter hook forward priority filter', 'ct state established,related accept', ...rules].join('\n');
+  await machine.must('nft -f -', { input: `table ip docker-bridges {\nchain filter-FORWARD {\n${chain}\n}\n}\n` });
+}
+
+const explained = (pattern: RegExp): Promise<boolean> =>
+  waitFor(`policy explain to say ${pattern}`, async () => pattern.test(await ctl('policy', 'explain', 'front', 'db')));
+
+test('while a firewall drops packets between bridges, new calls pass the sidecars; no open call ends with either change', async () => {
+  const local = await open('db', 5000);
+  await dropLikeDocker();
+  await forwarded('db', 0);
+  const proxied = await open('shop-mq', 5002);
+  assert.ok(!(await isLocal('shop-mq')));
+  await explained(/local +no; node node-1: .* pass the sidecars.* test packets do not get through/);
+  assert.match(await ctl('why', 'node/node-1'), /pass the sidecars.*policy\.local_calls = false/s);
+  await local.echoes('dropping');
+
+  await machine.must('nft delete table ip docker-bridges');
+  await forwarded('db', 2);
+  await explained(/local +on node-1/);
+  await Promise.all([local.echoes('again'), proxied.echoes('again')]);
+  await local.close();
+  await withoutSidecar(async (db) => assert.match(await greeting('front', db, 5000), /^5000 db-/));
+});
+
+/** Serves Docker's API, and reports the backend nftables. */
+const nftablesDocker = `const http = require('http');
+  http.createServer((asked, answer) => {
+    const options = { socketPath: '/run/docker.sock', method: asked.method, path: asked.url, headers: asked.headers };
+    asked.pipe(http.request(options, async (real) => {
+      if (!/\\/info\\b/.test(asked.url)) return answer.writeHead(real.statusCode, real.headers).flushHeaders(), real.pipe(answer);
+      const info = await require('stream/consumers').json(real);
+      answer.setHeader('content-type', 'application/json').end(JSON.stringify({ ...info, FirewallBackend: { Driver: 'nftables' } }));
+    }));
+  }).listen('/run/nftables-docker.sock')`;
+
+test("with Docker's backend nftables, only test packets decide: a reject is no answer, and DOCKER-USER is left alone", async () => {
+  await machine.must(`systemd-run --unit nftables-docker node -e ${quote(nftablesDocker)}`);
+  await waitFor('the socket', async () => (await machine.run('test -S /run/nftables-docker.sock')).code === 0);
+  await cluster.configureAgent(machine, { docker: { socket: '/run/nftables-docker.sock' } });
+  await dropLikeDocker('meta l4proto tcp reject with tcp reset');
+  await explained(/local +no; .* backend is nftables/);
+  await forwarded('db', 0);
+  assert.match(await greeting('front', 'db', 5000), /^5000 db-/);
+
+  await machine.must('nft flush ruleset');
+  await forwarded('db', 2);
+  await withoutSidecar(async (db) => assert.match(await greeting('front', db, 5000), /^5000 db-/));
+  assert.doesNotMatch(await machine.must('iptables-save'), /DOCKER/);
+
+  await machine.must('systemctl restart docker');
+  await cluster.configureAgent(machine, { docker: { socket: '/run/docker.sock' } });
+  await machine.must('systemctl stop nftables-docker');
+  await waitFor('the rule', async () => (await machine.must('iptables-save')).includes('photoncloud'));
+  await Promise.all([forwarded('db', 2), forwarded('shop-mq', 1)]);
+});
+
 test('a strict policy, and mtls_required, end local calls; new ones use mTLS', async () => {
   const strict = policy('db', { access: 'allow', mode: 'strict', mtls_required: true });
   const changes = { db: strict, 'shop-mq': callee('shop-mq', { stack: 'shop', mtls_required: true }) };

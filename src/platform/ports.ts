@@ -128,6 +128,8 @@ export interface Engine {
   info(): Promise<{ version: string; liveRestore: boolean; missingLimits: string[] }>;
   /** Units with the labels of this cluster and node, in any state. A failure means unknown, never empty. */
   list(): Promise<Unit[]>;
+  /** Whether it wrote its firewall rules with nftables instead of iptables, as of the last `list`. */
+  hasNftablesBackend?(): boolean;
   /** Ids of the units that have a process on this machine, read without the engine; undefined if the kernel hides processes. */
   alive?(): Promise<ReadonlySet<string> | undefined>;
   /** Returns the id of the new unit, or of the instance's existing one. */
@@ -362,6 +364,11 @@ export interface PacketFilter {
   restoreDockerChains(): Promise<void>;
   /** Lets Docker's rules pass the calls that the table forwards between bridges. */
   allowLocalCalls(): Promise<void>;
+  /**
+   * Sends a test packet from the network of a process to a virtual address, and returns whether the answer of a container has passed the
+   * firewall. Undefined if the table was written meanwhile.
+   */
+  probeLocalCall(pid: number, address: string): Promise<boolean | undefined>;
   /** These calls while they are open, also those of other agents on the machine. */
   localConnections(): Promise<LocalConnection[]>;
   /** The caller's bridge and the virtual address of those that began in the last minutes, since the table was written. */

@@ -15,6 +15,7 @@ import { dockerClient, type EngineSocket } from './client.ts';
 import { DataRoot } from './data-root.ts';
 import { engineError, isAddressTaken, isSourceMissing, statusOf, wordsOf } from './errors.ts';
 import { DockerEvents } from './events.ts';
+import { DockerFirewall } from './firewall.ts';
 import { checkPortsFree } from './free-ports.ts';
 import { VolumeFills } from './fill.ts';
 import type { Archives } from '#agent/state/archives.ts';
@@ -144,6 +145,7 @@ class DockerEngine implements ContainerEngine {
   readonly #targets: MountTargets;
   readonly #fills: VolumeFills;
   readonly #dataRoot: DataRoot;
+  readonly #firewall: DockerFirewall | undefined;
   /** Containers that are known to have this node's labels. */
   readonly #ours = new Set<string>();
   /** Cached answers of inspect, kept only while the event stream reports changes. */
@@ -189,6 +191,7 @@ class DockerEngine implements ContainerEngine {
     this.volumes = new DockerVolumes(this.#work, { ...options, forFiles, host: async () => (await this.#asked()).Name });
     this.#fills = new VolumeFills(forFiles, this.volumes, options.archives, isPodman);
     this.#dataRoot = new DataRoot(this.#ask);
+    this.#firewall = isPodman ? undefined : new DockerFirewall(this.#ask);
     this.held = new HeldStarts(this.#clock);
     this.#starts = new StartQueue(this.#clock);
     this.#configFiles = new ConfigFiles(options.filesDirectory);
@@ -210,11 +213,16 @@ class DockerEngine implements ContainerEngine {
     }
   }
 
+  hasNftablesBackend(): boolean {
+    return this.#firewall?.isNftables === true;
+  }
+
   async list(): Promise<Unit[]> {
     await this.#mounts.clean();
     const written = await this.#configFiles.written();
     const listed = await this.#listed();
     await this.#dataRoot.check();
+    await this.#firewall?.check();
     if (written.length > 0 && !this.oneShots.isStarting) await this.#pruneFiles(written, listed);
     const units: Unit[] = [];
     const queue = [...listed];
@@ -609,6 +617,7 @@ class DockerEngine implements ContainerEngine {
   /** The event stream is down, so cached answers may be outdated. */
   #stopCaching(): void {
     this.#dataRoot.forget();
+    this.#firewall?.forget();
     this.#live = false;
     this.#forgetAll();
   }

@@ -76,6 +76,7 @@ export class SimulatedPacketFilter {
       },
       restoreDockerChains: () => pass('restoreDockerChains', () => void (this.isDockerFlushed = false)),
       allowLocalCalls: () => pass('allowLocalCalls', () => void (this.forwarding = 'open')),
+      probeLocalCall: () => pass('probeLocalCall', () => this.forwarding === 'open'),
       localConnections: () => Promise.resolve([]),
       notedCalls: () => Promise.resolve([]),
       resetConnections: () => Promise.resolve(),

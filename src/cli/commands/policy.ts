@@ -58,6 +58,7 @@ function linesOf(explanation: AccessExplanation | CallExplanation): string[] {
     `outbound  ${source} uses ${speaks}`,
     `inbound   ${target} accepts ${accepts.join(', ')}`,
     ...(explanation.local ? [`local     ${where}, TCP and UDP calls stay in the kernel and are not encrypted`] : []),
+    ...(explanation.local_problem === undefined ? [] : [`local     no; ${explanation.local_problem}`]),
     isAllowed || identified ? access : `${access}; with ${speaks} the caller has no identity`,
     ...(enforced ? [] : [`${unenforced}${mode === 'strict' ? ', which strict mode refuses' : ''}`]),
   ];

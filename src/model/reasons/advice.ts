@@ -277,6 +277,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   host_elsewhere: 'point the name at the ingress nodes, or at a load balancer that passes ports 80 and 443 to them',
   sidecar_down: (about) => `read the sidecar's log: ${nodeLogs(about)}`,
   isolation_off: 'install nftables, and restart photoncloud-agent as root, without mesh.packet_filter = false in its configuration',
+  local_calls_off: (_, { cause }) =>
+    `${openKernelPath(cause)}; or, to keep the sidecars, set policy.local_calls = false in the agent's configuration`,
   names_off: `choose a network that no machine uses: set service_range with ${editMeta}`,
   names_missing: 'replace them: photoncloud-ctl rollout restart SERVICE',
   sidecar_problem: (about) => `read the sidecar's log: ${nodeLogs(about)}`,
@@ -445,6 +447,12 @@ function reachSigner({ node, signers }: About): string {
   if (signers?.length === 0) return 'start a controller with the CA directory (--ca-dir): none that runs signs certificates';
   const which = signers ? `a controller that signs: ${signers.slice(0, mostNamed).join(', ')}` : 'a controller with a CA directory';
   return `check that ${node === unnamed.node ? 'the node' : node} reaches ${which}`;
+}
+
+function openKernelPath(cause: string): string {
+  if (cause === 'nftables') return `remove "firewall-backend" from the node's daemon.json, and reboot the node`;
+  if (cause === 'unsupported') return 'install the package conntrack on the node, and set net.ipv4.ip_forward=1';
+  return "let the node's firewall forward connections with the mark 0x40000000";
 }
 
 function moveAgain(_: About, { to, volume }: { to: string; volume: string }): string {

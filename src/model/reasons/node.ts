@@ -15,6 +15,12 @@ const addressRefusals = {
 /** Why a node does not get the address that it states. */
 export type AddressRefusal = keyof typeof addressRefusals;
 
+const localCallsObstacles = {
+  dropped: 'test packets do not get through the firewall between their bridges',
+  nftables: "Docker's firewall backend is nftables, and test packets do not get through between their bridges",
+  unsupported: 'the machine lacks the program conntrack, or forwards no packets',
+};
+
 export const nodeReasons = {
   // Its agent and its engines.
   engine_unreachable: row({ problem: 'text', driver: 'text?', advice: 'text?' }, ({ problem }) => problem),
@@ -82,6 +88,10 @@ export const nodeReasons = {
     ({ problem }) =>
       `the agent can't protect apps from other users of the machine and from its network, and containers can't call services by name: ${problem}`,
   ),
+  local_calls_off: row({ cause: 'text' }, ({ cause }) => {
+    const text = Object.hasOwn(localCallsObstacles, cause) ? localCallsObstacles[cause as keyof typeof localCallsObstacles] : cause;
+    return `calls between its containers pass the sidecars, which is slower: ${text}`;
+  }),
   names_off: row(
     { range: 'text', network: 'text' },
     ({ range, network }) =>

@@ -38,6 +38,8 @@ export interface CallExplanation extends AccessExplanation, Pick<Resolved, 'mode
   local: boolean;
   /** The node on which that is so now. */
   local_node?: string;
+  /** Why such calls pass the sidecars on the node that both services share. */
+  local_problem?: string;
   /** Rules that open the target to callers without an identity. */
   anonymous_openings: { source: string; transports: Resolved['accepts']; rule: string }[];
 }
@@ -94,6 +96,8 @@ export async function explainCall(
   const [from, to] = [calling, found].map((one) => one && (entryOf(one)?.record as Service | undefined));
   const local = isBridged(from) && isBridged(to) && hasLocalPorts(to) && !needsSidecars(to) && mayCallLocally(query, source);
   const node = local ? await sharedNode(context, source, target) : undefined;
+  const detour = node?.conditions?.find(({ type }) => type === 'local_calls_off');
+  const isLocal = local && node?.policy?.local_calls !== false && !detour;
   const invalid = policies.filter(({ ok }) => !ok).flatMap(idsOfFound);
   if (invalid.length > 0) warnings.push(`invalid policies are ignored here: ${invalid.join(', ')}`);
   return {
@@ -108,8 +112,9 @@ export async function explainCall(
     ...accessFor(identified ? source : undefined),
     identified,
     enforced: typeof targetService !== 'object' || targetService.mesh_mode !== 'none',
-    local: local && node?.policy?.local_calls !== false,
-    ...(node && node.policy?.local_calls !== false && { local_node: node.node_id }),
+    local: isLocal,
+    ...(node && isLocal && { local_node: node.node_id }),
+    ...(node && detour && { local_problem: `node ${node.node_id}: ${detour.message}` }),
     anonymous_openings: openings,
     warnings,
   };

@@ -50,6 +50,7 @@ import { accountsProblem } from './basic-auth.ts';
 import { addressesOf, appliedRevision } from './caddy.ts';
 import { servicesWithoutNames } from './containers/resolv-conf.ts';
 import { isAlmostFull } from './images/unused-images.ts';
+import { localCallsProblem } from './packet-filter/local-path.ts';
 import { filterProblem, isFilterBroken } from './packet-filter/packet-filter.ts';
 import { trustedHere } from './certificates/trust-bundle.ts';
 import { reportedMarks } from './marks.ts';
@@ -293,6 +294,7 @@ export const agentConditions = [
   'certificate_revoked',
   'mesh_off',
   'isolation_off',
+  'local_calls_off',
   'names_off',
   'names_missing',
   'sidecar_problem',
@@ -367,6 +369,8 @@ export function conditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionV
   // Also on an empty node: otherwise it would get instances again.
   if (unfiltered && isFilterBroken(snapshot)) add('isolation_off', reasonOf('filter_failed', { problem: sentenceOf(unfiltered) }));
   else if (unfiltered && snapshot.assignments.some((assignment) => needsMesh(snapshot, assignment))) add(unfiltered.code, unfiltered);
+  const detour = localCallsProblem(snapshot);
+  if (detour) add('local_calls_off', detour);
   const nameless = servicesWithoutNames(snapshot);
   if (nameless.length > 0) add('names_missing', reasonOf('names_missing', { services: nameless }));
   if (!snapshot.mesh.enabled && snapshot.assignments.some((assignment) => assignment.mesh.mode === 'agent')) {

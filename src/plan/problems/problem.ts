@@ -65,6 +65,7 @@ const severityByReason: ReadonlyMap<string, Severity> = new Map<ReasonCode, Seve
   ['https_pending', 'notice'],
   ['limits_off', 'notice'],
   ['live_restore_off', 'notice'],
+  ['local_calls_off', 'notice'],
   ['local_name_pending', 'notice'],
   ['machine_waiting', 'notice'],
   ['move_queued', 'notice'],

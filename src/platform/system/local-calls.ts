@@ -2,7 +2,7 @@
 // Guarantees: adds one rule to that chain, which all agents of the machine share, and empty chains. It changes no other rule itself.
 import { access, readFile } from 'node:fs/promises';
 import { PhotonError } from '#model/errors.ts';
-import { localMark } from '#plan/node/packet-filter/local-rules.ts';
+import { localMark, probePort } from '#plan/node/packet-filter/local-rules.ts';
 import type { FilterView } from '#plan/node/packet-filter/view.ts';
 import { type LocalConnection, parseLocalConnections } from '#plan/shared/local-connections.ts';
 import { runProgram, runTool } from './exec.ts';
@@ -14,6 +14,8 @@ const connectionsFile = '/proc/net/nf_conntrack';
 /** The kernel limits the size of a filter. */
 const peersAtOnce = 200;
 const reloadMs = 120_000;
+/** The kernel repeats a lost SYN after one second. */
+const probeS = 2;
 
 const iptables = (...args: string[]) => runTool('iptables', ['--wait', '2', ...args]);
 const succeeds = (attempt: Promise<unknown>): Promise<boolean> =>
@@ -81,6 +83,18 @@ export async function listLocalConnections(): Promise<LocalConnection[]> {
   // The tool lets the kernel choose the entries; the file has all connections of the machine.
   const listed = await runTool('conntrack', ['-L', '-f', 'ipv4', '--mark', `${localMark}/${localMark}`]).catch(() => undefined);
   return parseLocalConnections(listed?.status === 0 ? listed.out : await readFile(connectionsFile, 'utf8'));
+}
+
+/** Prints its source port. Perl starts in a tenth of the time that Node.js needs. */
+const probeProgram = `use Socket; socket(my $s, AF_INET, SOCK_STREAM, 0) or die "$!\\n"; $SIG{ALRM} = sub {};
+  bind($s, pack_sockaddr_in(0, INADDR_ANY)) or die "$!\\n"; print((unpack_sockaddr_in(getsockname($s)))[0]);
+  alarm ${probeS}; connect($s, pack_sockaddr_in(${probePort}, inet_aton($ARGV[0])));`;
+
+/** Sends a test packet from the network of a process, waits for any answer or a timeout, and returns the source port. */
+export async function sendProbe(pid: number, address: string): Promise<number> {
+  const { status, out, error } = await runTool('nsenter', ['--net', `--target=${pid}`, 'perl', '-e', probeProgram, address]);
+  if (status !== 0) throw new PhotonError('filter_failed', `could not send a test packet: ${error.trim()}`);
+  return Number(out);
 }
 
 /** Closes the TCP sockets with these peers in the network of a process. Each peer gets a reset. */

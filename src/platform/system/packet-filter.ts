@@ -3,7 +3,7 @@
 import { PhotonError } from '#model/errors.ts';
 import { nextStep } from '#model/reasons/advice.ts';
 import { tablePrefix } from '#plan/node/packet-filter/packet-filter.ts';
-import { seenSet } from '#plan/node/packet-filter/local-rules.ts';
+import { answeredSet, seenSet } from '#plan/node/packet-filter/local-rules.ts';
 import { trustedUsers } from '#plan/node/packet-filter/rules.ts';
 import { afterFailure, type Backoff, crashBackoff } from '#plan/shared/backoff.ts';
 import type { Clock } from '#platform/ports.ts';
@@ -17,7 +17,7 @@ const noRoute = /No such process/;
 const reportEveryMs = 1000;
 
 interface Listed {
-  nftables: { table?: { name: string }; set?: { elem?: { elem: { val: { concat: [string, string] } } }[] } }[];
+  nftables: { table?: { name: string }; set?: { elem?: { elem: { val: unknown } }[] } }[];
 }
 
 async function run(
@@ -55,11 +55,12 @@ export async function expectedTable(table: string, script: string): Promise<stri
   return normalized(out);
 }
 
-/** Without what differs between two writes of the same rules: handles, the order of elements, and the calls that the kernel has noted. */
+/** Without what differs between two writes of the same rules: handles, the order of elements, and what the kernel has noted. */
 function normalized(listing: string): string {
   const normalize = (key: string, value: unknown): unknown => {
     if (key === 'handle') return undefined;
-    if (key === 'set' && (value as { name?: string }).name === seenSet) return seenSet;
+    const name = key === 'set' ? (value as { name?: string }).name : undefined;
+    if (name === seenSet || name === answeredSet) return name;
     return (key === 'elem' || key === 'set') && Array.isArray(value) ? value.map((one) => JSON.stringify(one)).sort() : value;
   };
   return JSON.stringify(JSON.parse(listing, normalize));
@@ -67,11 +68,21 @@ function normalized(listing: string): string {
 
 /** The calls that the kernel has noted in the table; empty if it forwards none. */
 export async function listNotedCalls(table: string): Promise<{ bridge: string; address: string }[]> {
-  const { out, error } = await run('nft', ['-j', 'list', 'set', 'inet', table, seenSet]);
+  const calls = (await listNoted(table, seenSet)) as { concat: [string, string] }[];
+  return calls.map(({ concat: [bridge, address] }) => ({ bridge, address }));
+}
+
+/** Whether the kernel has noted the answer to the test packet with this source port. */
+export async function isProbeAnswered(table: string, port: number): Promise<boolean> {
+  return (await listNoted(table, answeredSet)).includes(port);
+}
+
+async function listNoted(table: string, name: string): Promise<unknown[]> {
+  const { out, error } = await run('nft', ['-j', 'list', 'set', 'inet', table, name]);
   if (error !== undefined && noTable.test(error)) return [];
   if (error !== undefined) throw failure('nft', error);
   const elements = (JSON.parse(out) as Listed).nftables.flatMap(({ set }) => set?.elem ?? []);
-  return elements.map(({ elem }) => ({ bridge: elem.val.concat[0], address: elem.val.concat[1] }));
+  return elements.map(({ elem }) => elem.val);
 }
 
 /** Runs a script for `nft -f` in one transaction. */

@@ -5,7 +5,8 @@ import type { Assignment, MTLSPolicy, ServiceInstance } from '#model/generated.t
 import type { NodeSnapshot } from '#plan/node/snapshot.ts';
 import { assignment, nodeState, unit } from '#plan/node/testing/fixtures.ts';
 import { parseLocalConnections } from '#plan/shared/local-connections.ts';
-import { localInbound } from './local-calls.ts';
+import { localInbound, localProbeOf } from './local-calls.ts';
+import { localCallsProblem, pathAfter, type PathState, withoutDockerChains } from './local-path.ts';
 import { leadsTo, pairOf, pairsIn } from './local-rules.ts';
 import { callersAfter, type CallRules, readyHere } from './local-targets.ts';
 import { planPacketFilter } from './packet-filter.ts';
@@ -41,6 +42,8 @@ function node(
       users: new Map(),
       addresses: new Map([['db', '10.211.0.7']]),
       local: local(['db-0']),
+      localPath: 'kernel',
+      lastNetworks: networks,
       namesPorts: new Map([['mesh-agent', 15_001]]),
       isNodeDeleted: false,
       hosts: { text: '', hasNames: false },
@@ -72,6 +75,8 @@ test('a call stays in the kernel only if everything about its target is known; o
     'a drain': withDb({ desired: 'draining' }),
     HTTP: withDb({ protocol: 'http' }),
     "no rule in Docker's chain": node({}, {}, { forwarding: 'closed' }),
+    'no test packet yet': node({}, { localPath: undefined }),
+    'lost test packets': node({}, { localPath: 'sidecars' }),
     'no virtual address': node({}, { addresses: new Map() }),
   };
   for (const [why, snapshot] of Object.entries(toSidecar)) assert.equal(wayOf(snapshot), 'sidecar, open calls continue', why);
@@ -82,6 +87,44 @@ test('a call stays in the kernel only if everything about its target is known; o
     'unknown policies': node({}, { local: undefined }),
   };
   for (const [why, snapshot] of Object.entries(ending)) assert.equal(wayOf(snapshot), 'sidecar, open calls end', why);
+});
+
+test('the first test packet that passes opens the kernel path; any other change needs three results in a row', () => {
+  const paths = (results: string): string => {
+    let state: PathState = { doubts: 0, failures: 0 };
+    return results.replaceAll(/./g, (result) => (state = pathAfter(state, result === '+')).path?.[0] ?? '?');
+  };
+  assert.equal(paths('--+--+--+'), '??kkkkkkk');
+  assert.equal(paths('---++-+++---'), '??sssssskkks');
+});
+
+test('test packets go from a running caller, take turns, and continue while calls pass the sidecars', () => {
+  const running = (callers: string[], filter: Partial<PacketFilterSnapshot> = {}): NodeSnapshot => {
+    const units = [unit('db-0', { address, pid: 9 }, 'db'), ...callers.map((id, at) => unit(id, { pid: 10 + at }))];
+    const change: Partial<NodeSnapshot> = {
+      assignments: [db(), ...callers.map((id) => assignment(id))],
+      engines: { docker: { known: true, value: units } },
+      memory: new Map([['db/db-0', { address }], ...callers.map((id) => [`web/${id}`, { address: '10.210.0.2' }] as const)]),
+    };
+    return node(change, filter, { table: 'current', written: { rules: rulesOf(node(change, filter)) } });
+  };
+  const blocked = running(['web-0'], { localPath: 'sidecars' });
+  assert.deepEqual(localProbeOf(blocked, 0), { source: 'web', target: 'db', pid: 10, address: '10.211.0.7' });
+  assert.deepEqual(localCallsProblem(blocked)?.details, { cause: 'dropped' });
+  assert.equal(localCallsProblem(running(['web-0'])), undefined);
+  assert.deepEqual(new Set([0, 1, 2].map((turn) => localProbeOf(running(['web-0', 'web-1']), turn)?.pid)), new Set([10, 11]));
+  assert.equal(localProbeOf(running([]), 0), undefined);
+  assert.equal(localProbeOf(running(['web-0'], { local: local([]) }), 0), undefined);
+});
+
+test("Docker's chains are neither changed nor restored if its backend is nftables, or while it does not answer", () => {
+  const kinds = (snapshot: NodeSnapshot) => planPacketFilter(snapshot).actions.filter(({ key }) => key === 'local-calls').length;
+  for (const stale of [{ forwarding: 'closed' }, { isDockerFlushed: true }] as const) {
+    const value = withoutDockerChains({ table: 'absent', isLocal: false, ...stale });
+    assert.equal(kinds(node({}, {}, stale)), 1);
+    assert.equal(kinds(node({}, { view: { known: true, value } })), 0);
+    assert.equal(kinds(node({ engines: { docker: { known: false, reason: 'it restarts' } } }, {}, stale)), 0);
+  }
 });
 
 test('only a container of a stack is reached at every port, and over UDP', () => {

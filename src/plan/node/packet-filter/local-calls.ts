@@ -8,11 +8,13 @@ import { needsMesh } from '#plan/node/service-addresses.ts';
 import type { NodeAction, NodeSnapshot } from '#plan/node/snapshot.ts';
 import { type LocalConnection, networkAt } from '#plan/shared/local-connections.ts';
 import type { UnitNetwork } from '#plan/shared/unit.ts';
-import { type Destination, leadsTo, type LocalRoute, localText, pairOf, pairsIn } from './local-rules.ts';
+import { type Destination, leadsTo, type LocalRoute, localText, pairOf, pairsIn, probedIn } from './local-rules.ts';
 import type { PacketFilterSnapshot } from './view.ts';
 
 /** Keeps Docker's chains, and lets its rules pass these calls, before the first container starts. */
-export function planDockerRule({ packetFilter, policy, trustLevel }: NodeSnapshot): NodeAction[] {
+export function planDockerRule({ engines, packetFilter, policy, trustLevel }: NodeSnapshot): NodeAction[] {
+  // Only Docker knows whether it uses these chains.
+  if (engines.docker?.known === false) return [];
   if (packetFilter?.view.known && packetFilter.view.value.isDockerFlushed && !packetFilter.isNodeDeleted)
     return [{ kind: 'restore_docker_chains', key: 'local-calls', reason: 'another program removed them' }];
   const isClosed = packetFilter?.view.known && packetFilter.view.value.forwarding === 'closed' && !packetFilter.isNodeDeleted;
@@ -29,7 +31,7 @@ export function localCallsText(
   if (networks.length === 0) return '';
   const { addresses, local, view } = packetFilter;
   const [pairs, routes] = [[] as string[], [] as LocalRoute[]];
-  if (!local || snapshot.policy.local_calls === false) return localText(table, pairs, routes);
+  if (!local || snapshot.policy.local_calls === false) return localText(table, pairs, routes, false);
   const work = Map.groupBy(localInstancesOf(snapshot), ({ assignment }) => assignment.service);
   const own = Map.groupBy(networks, ({ service }) => service);
   // An operator who revokes the identity of a service for good also ends its calls.
@@ -49,8 +51,42 @@ export function localCallsText(
     const ways = inStack > 0 ? everyPort(ready, instances) : mappedPorts(ready, instances);
     if ([ways.others, ...ways.ports.values()].some((to) => to.length > 0)) routes.push({ address, callers, ...ways });
   }
-  return localText(table, pairs, routes);
+  return localText(table, pairs, routes, packetFilter.localPath === 'kernel');
 }
+
+/** A test packet from a running container of `source` to the virtual address of `target`. */
+export interface LocalProbe {
+  source: string;
+  target: string;
+  pid: number;
+  address: string;
+}
+
+/** Returns a test packet that the current table forwards; undefined if there is none. The next `turn` has other services, if possible. */
+export function localProbeOf(snapshot: NodeSnapshot, turn: number): LocalProbe | undefined {
+  const { addresses, lastNetworks = [], local, view } = snapshot.packetFilter ?? {};
+  const rules = view?.known && view.value.table === 'current' ? (view.value.written?.rules ?? '') : '';
+  const probed = probedIn(rules);
+  if (!local || probed.size === 0) return undefined;
+  const pairs = pairsIn(rules);
+  const bridges = Map.groupBy(lastNetworks, ({ service }) => service);
+  const running = localInstancesOf(snapshot).flatMap(({ assignment: { service }, memory: { address }, unit }) => {
+    const pid = unit.known && unit.value?.state === 'running' ? unit.value.pid : undefined;
+    const bridge = address === undefined ? undefined : networkAt(lastNetworks, address)?.bridge;
+    return pid === undefined || bridge === undefined ? [] : [{ service, pid, bridge }];
+  });
+  const targets = [...local.callers.keys()];
+  for (const target of rotated(targets, turn)) {
+    const address = addresses?.get(target);
+    if (address === undefined || !probed.has(address)) continue;
+    const mayCall = (from: string): boolean => (bridges.get(target) ?? []).some(({ bridge = '' }) => pairs.has(pairOf(from, bridge)));
+    const caller = rotated(running, turn).find(({ bridge }) => mayCall(bridge));
+    if (caller) return { source: caller.service, target, pid: caller.pid, address };
+  }
+  return undefined;
+}
+
+const rotated = <T>(all: readonly T[], by: number): T[] => [...all.slice(by % all.length), ...all.slice(0, by % all.length)];
 
 interface Container {
   address: string;

@@ -8,6 +8,10 @@ export const localHeading = '# local calls\n';
 export const localMark = '0x40000000';
 /** The set in which the kernel notes the bridge and the virtual address of each new call. */
 export const seenSet = 'local_seen';
+/** The set in which the kernel notes the source port of each test packet whose answer has passed all rules. */
+export const answeredSet = 'local_answered';
+/** No program can listen at this port: the kernel answers for the container, and its app notices nothing. */
+export const probePort = 0;
 
 /** A container's address, and its port if the called one changes. */
 export interface Destination {
@@ -42,8 +46,8 @@ function chain(name: string, hook: string, rules: readonly string[]): string[] {
   return [`  chain ${name} {`, `    type ${hook}; policy accept;`, ...rules.map((rule) => `    ${rule}`), '  }'];
 }
 
-/** A script that follows that of `tableText`. `pairs`: results of `pairOf`. */
-export function localText(table: string, pairs: readonly string[], routes: readonly LocalRoute[]): string {
+/** A script that follows that of `tableText`. `pairs`: results of `pairOf`. Unless `isProven`, only test packets take the routes. */
+export function localText(table: string, pairs: readonly string[], routes: readonly LocalRoute[], isProven: boolean): string {
   const body = [
     `  set local_pairs { type ifname . ifname;${pairs.length === 0 ? '' : ` elements = ${list(pairs)};`} }`,
     // Before the chain that accepts all open connections.
@@ -59,9 +63,29 @@ export function localText(table: string, pairs: readonly string[], routes: reado
     ]),
     // A late packet is not translated. The machine would answer it with a reset, which ends the whole call.
     ...chain('local_input', 'filter hook input priority -2', ['iifname @bridges ct state invalid meta l4proto tcp drop']),
-    ...(routes.length === 0 ? [] : routeChains(routes)),
+    ...(routes.length === 0 ? [] : [...probeChains(routes), ...(isProven ? routeChains(routes) : [])]),
   ];
   return `${localHeading}table inet ${table} {\n${body.join('\n')}\n}\n`;
+}
+
+/** A test packet gets the mark, the translations and the checks of a call. */
+function probeChains(routes: readonly LocalRoute[]): string[] {
+  const targets = routes.flatMap(({ address, others, ports }) =>
+    [...others, ...[...ports.values()].flat()].slice(0, 1).map((to) => `${address} : ${to.address}`),
+  );
+  const probes = `iifname @bridges tcp dport ${probePort} ip daddr ${list(routes.map(({ address }) => address))}`;
+  return [
+    `  set ${answeredSet} { type inet_service; size 65535; flags dynamic,timeout; timeout 1m; }`,
+    ...chain('local_probes', 'nat hook prerouting priority -106', [
+      `${probes} ct mark set ct mark | ${localMark} dnat ip to ip daddr map ${list(targets)}`,
+    ]),
+    // The app sees its gateway, as for calls of the sidecar. Docker 28 would drop an answer to a container on another bridge.
+    ...chain('local_sources', 'nat hook postrouting priority 98', [`${marked} oifname @bridges masquerade`]),
+    // To the caller, a firewall's reject looks like the container's answer. But it comes from no bridge.
+    ...chain('local_answers', 'filter hook postrouting priority 300', [
+      `tcp sport ${probePort} ${marked} ct direction reply iifname @bridges update @${answeredSet} { tcp dport }`,
+    ]),
+  ];
 }
 
 function routeChains(routes: readonly LocalRoute[]): string[] {
@@ -71,8 +95,6 @@ function routeChains(routes: readonly LocalRoute[]): string[] {
     ...(withUdp.length === 0 ? [] : chain('local_flows', 'filter hook prerouting priority raw', zoneRules(withUdp))),
     // Before the chain that leads all calls to the sidecar.
     ...chain('local_names', 'nat hook prerouting priority -105', ['iifname != @bridges accept', ...routes.flatMap(routeRules)]),
-    // The app sees its gateway, as for calls of the sidecar. Docker 28 would drop an answer to a container on another bridge.
-    ...chain('local_sources', 'nat hook postrouting priority 98', [`${marked} oifname @bridges masquerade`]),
   ];
 }
 
@@ -104,6 +126,11 @@ function routeRules(route: LocalRoute): string[] {
 /** The allowed pairs of bridges in a script. */
 export function pairsIn(rules: string): Set<string> {
   return new Set(pairsLine.exec(rules)?.[1]?.split(', '));
+}
+
+/** The virtual addresses at which a script forwards test packets. */
+export function probedIn(rules: string): Set<string> {
+  return new Set(new RegExp(`tcp dport ${probePort} ip daddr \\{ (.*?) \\}`).exec(rules)?.[1]?.split(', '));
 }
 
 /** Whether a script forwards new calls to the container at this address. */

@@ -16,8 +16,12 @@ export interface FilterView {
   uplinkBridges?: readonly string[];
   /** The lowest port that the kernel gives to a socket that names none. */
   firstClientPort?: number;
-  /** Whether Docker's rules pass calls between its bridges. Absent if this machine cannot forward them, or cannot list them. */
+  /** `closed`: Docker's chain lacks the rule for calls between its bridges. Absent without that chain, and with `cannotForward`. */
   forwarding?: 'closed' | 'open';
+  /** This machine cannot forward such calls, or cannot list them. */
+  cannotForward?: boolean;
+  /** The table is that of a previous run of the agent, and keeps calls in the kernel. */
+  hadLocalRoutes?: boolean;
   /** Docker's chains were there, and another program has removed them. */
   isDockerFlushed?: boolean;
   /** Podman runs the containers. It does not separate its networks. */
@@ -57,6 +61,10 @@ export interface PacketFilterSnapshot {
   exactAddresses?: readonly string[];
   /** For calls that stay in the kernel: the allowed callers, and the ready instances if all are on this node. Absent: unknown. */
   local?: { callers: ByTarget; ready: ByTarget } | undefined;
+  /** The path of these calls, as test packets have shown it. Absent: unknown. */
+  localPath?: 'kernel' | 'sidecars' | undefined;
+  /** Docker's firewall backend is nftables. */
+  hasNftablesBackend?: boolean;
   /** Port for names of each sidecar process. */
   namesPorts: ReadonlyMap<string, number>;
   /** Whether an operator has removed this node from the cluster. */

@@ -69,6 +69,8 @@ describe('cgroups', () => {
     assert.deepEqual(cgroups.prepare('app', {}), []);
     assert.equal(existsSync(join(root, 'cpu/photoncloud')), false);
     assert.equal(cgroups.prepare('app', { cpuMillicores: 100 }).length, 1);
-    assert.throws(() => cgroups.prepare('app', limits), /memory is not mounted/);
+    assert.throws(() => cgroups.prepare('app', limits), /lacks the cgroup controller memory$/);
+    const withoutCpu = new Cgroups(layout({ 'cgroup.controllers': 'cpuset memory\n' }));
+    assert.throws(() => withoutCpu.prepare('app', limits), { message: /lacks the cgroup controller cpu$/, next: /boot options/ });
   });
 });

@@ -6,6 +6,7 @@ import { accessSync, constants, existsSync, mkdirSync, openSync, readdirSync, re
 import { join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { PhotonError } from '#model/errors.ts';
+import { nextStep } from '#model/reasons/advice.ts';
 import { inheritableDescriptors } from '#platform/system/procfs.ts';
 
 /** Of a process together with its descendants; absent: no limit. */
@@ -23,6 +24,12 @@ const leastQuotaUs = 1_000;
 const quotaUs = (millicores: number): number => Math.max(leastQuotaUs, (millicores * periodUs) / 1_000);
 
 type Layout = { version: 2; root: string } | { version: 1; cpu: string | undefined; memory: string | undefined };
+
+type Controller = 'cpu' | 'memory';
+
+function controllersOf({ cpuMillicores, memoryBytes }: Limits): Controller[] {
+  return [...(cpuMillicores === undefined ? [] : ['cpu' as const]), ...(memoryBytes === undefined ? [] : ['memory' as const])];
+}
 
 type Descriptor = 'ignore' | 'pipe' | number;
 
@@ -72,9 +79,27 @@ export class Cgroups {
 
   /** Creates the group with its limits. Returns its `cgroup.procs` files, for `spawnIn`. */
   prepare(name: string, limits: Limits): string[] {
+    this.requireControllers(name, limits);
     const known = limits.cgroup === undefined ? [] : [this.#below(limits.cgroup, name)];
     // The order matters: in each hierarchy, the last group that a process enters is its own.
     return [...new Set([...this.#outsideUnit(), ...known, ...this.#limited(name, limits)])].map((group) => join(group, 'cgroup.procs'));
+  }
+
+  /** Throws `process_failed` if this machine lacks the controller for one of the limits. */
+  requireControllers(name: string, limits: Limits): void {
+    const missing = controllersOf(limits).filter((controller) => this.#rootOf(controller) === undefined);
+    if (missing.length === 0) return;
+    const problem = `this machine lacks the cgroup controller ${missing.join(' and ')}`;
+    throw new PhotonError('process_failed', `could not set the resource limits of ${name}: ${problem}`, {
+      next: `${nextStep('limits_off')}; or remove resources from the service`,
+    });
+  }
+
+  /** The hierarchy that has this controller. */
+  #rootOf(controller: Controller): string | undefined {
+    const layout = this.#layout;
+    if (layout?.version !== 2) return layout?.[controller];
+    return textOf(join(layout.root, 'cgroup.controllers')).split(/\s+/).includes(controller) ? layout.root : undefined;
   }
 
   /** A shared group in each hierarchy in which the agent is part of a service of systemd: that service's limits and its end must not affect apps. */
@@ -155,20 +180,14 @@ export class Cgroups {
 
   /** The parent directory of groups for each required controller, or why there is none. */
   #parents(limits: Limits): Record<string, string> | string {
-    const layout = this.#layout;
-    if (!layout) return 'no cgroup file system is mounted at /sys/fs/cgroup';
-    const needed = [
-      ...(limits.cpuMillicores === undefined ? [] : ['cpu' as const]),
-      ...(limits.memoryBytes === undefined ? [] : ['memory' as const]),
-    ];
+    const isV2 = this.#layout?.version === 2;
     const found: Record<string, string> = {};
-    for (const controller of needed) {
-      const root = layout.version === 2 ? layout.root : layout[controller];
-      if (root === undefined) return `the cgroup controller ${controller} is not mounted`;
-      const directory = join(root, layout.version === 2 ? (limits.cgroup ?? parent) : parent);
+    for (const controller of controllersOf(limits)) {
+      const root = this.#rootOf(controller) ?? this.#root;
+      const directory = join(root, isV2 ? (limits.cgroup ?? parent) : parent);
       try {
         mkdirSync(directory, { recursive: true });
-        if (layout.version === 2) for (const place of [root, directory]) enable(place, controller);
+        if (isV2) for (const place of [root, directory]) enable(place, controller);
       } catch (error) {
         return `${directory}: ${(error as Error).message}`;
       }

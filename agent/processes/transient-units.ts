@@ -14,7 +14,7 @@ import type { Clock, Launch, ProcessSpec } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { kernelProcess } from '#platform/system/procfs.ts';
 import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
-import { membersOf, oomKillsIn, textOf } from './cgroups.ts';
+import { Cgroups, membersOf, oomKillsIn, textOf } from './cgroups.ts';
 import { confinementFailure, doneLine, setupTimeoutMs } from './confinement.ts';
 
 const directory = '/run/photoncloud-units';
@@ -125,6 +125,7 @@ export class TransientUnits {
   /** Resolves with the pid once the program starts. Throws `process_failed`. */
   async start(run: UnitRun): Promise<number> {
     const { name } = run.spec;
+    new Cgroups().requireControllers(name, run.spec);
     const script = this.#startScript(run);
     if (script.includes('\0') || Buffer.byteLength(script) > mostCredentialBytes)
       throw new PhotonError('process_failed', `could not start ${name}: its command and its variables exceed 1 MiB, or have a zero byte`, {

@@ -2,12 +2,13 @@
 // Guarantees: offers nothing unless the store is trusted.
 import { reportedEngineOf } from '#model/container-engines.ts';
 import { parseEntry } from '#model/entry.ts';
-import type { Node, NodeReport } from '#model/generated.ts';
+import type { Assignment, Node, NodeReport } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
 import { eventsOfInstance, eventsOfNode } from '#plan/node/events.ts';
 import { addressProblem } from '#plan/node/machine-address.ts';
 import type { Platform } from '#plan/node/report.ts';
 import type { ConditionView } from '#plan/shared/conditions.ts';
+import { ignoredLimits } from '#plan/shared/engine-limits.ts';
 import type { Pool } from '#plan/volumes/pools.ts';
 import { namedVolumesOf, reportableVolumes } from '#plan/volumes/unrecorded.ts';
 import { sameJson } from '#model/json.ts';
@@ -38,6 +39,7 @@ interface NodeReportsOptions {
 type Listed = Pick<NodeReport, 'volumes' | 'volumes_epoch'>;
 
 const warningsEveryMs = 60_000;
+const mostServices = 16;
 const platformEveryMs = 60_000;
 const volumesEveryMs = 60_000;
 /** An engine that hangs must not delay the reports. */
@@ -93,7 +95,7 @@ export class NodeReports implements Part {
     const session = this.#options.session();
     if (reading.trustLevel !== 'trusted' || !reading.node || !session) return;
     const { apiPort, facts, pushed } = this.#options.context.interfaces;
-    const conditions = [...reading.conditions, ...(await this.#warningConditions())];
+    const conditions = [...reading.conditions, ...(await this.#warningConditions(snapshot.assignments))];
     // The record was valid when the store was found to be trusted.
     const node = JSON.parse(reading.node.value) as Node;
     const address = await this.#addressCheck.check(node.ip);
@@ -176,7 +178,7 @@ export class NodeReports implements Part {
     return this.#platform.value;
   }
 
-  async #warningConditions(): Promise<ConditionView[]> {
+  async #warningConditions(assignments: readonly Assignment[]): Promise<ConditionView[]> {
     const { context, observer } = this.#options;
     const now = context.interfaces.clock.monotonic();
     if (!this.#warnings || now - this.#warnings.atMs >= warningsEveryMs) {
@@ -184,9 +186,12 @@ export class NodeReports implements Part {
       this.#warnings = { value: value ?? this.#warnings?.value, atMs: now };
     }
     const { liveRestore = true, missingLimits: limits = [] } = this.#warnings.value ?? {};
+    const unlimited = assignments.filter((one) => ignoredLimits(one, limits).length > 0);
+    const services = [...new Set(unlimited.map(({ service }) => service))].sort().slice(0, mostServices);
     return [
       ...(liveRestore ? [] : [{ type: 'live_restore_off', ...explain('live_restore_off') }]),
       ...(limits.length === 0 ? [] : [{ type: 'limits_off', ...explain('limits_off', { limits }) }]),
+      ...(services.length === 0 ? [] : [{ type: 'limits_ignored', ...explain('limits_ignored', { services }) }]),
     ];
   }
 }

@@ -124,7 +124,7 @@ export interface Engine {
   readonly driver: DriverName;
   /** For messages, such as `the Docker engine`. */
   readonly title: string;
-  /** Fails if the engine is unreachable. `missingLimits`: resource limits that it accepts and ignores. */
+  /** Fails if the engine is unreachable. `missingLimits`: resource limits that its units run without. */
   info(): Promise<{ version: string; liveRestore: boolean; missingLimits: string[] }>;
   /** Units with the labels of this cluster and node, in any state. A failure means unknown, never empty. */
   list(): Promise<Unit[]>;

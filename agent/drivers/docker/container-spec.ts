@@ -1,6 +1,6 @@
 // Converts a UnitSpec to the body of Docker's create call, and creates names. Pure.
-// Guarantees: a container gets only the capabilities, privileges, processes, memory and swap that its spec names. With the `json-file` log
-// driver, its logs have a size limit, so that they do not fill the disk.
+// Guarantees: a container gets only the capabilities, privileges, processes, memory and swap that its spec names, as far as the machine can
+// limit them. With the `json-file` log driver, its logs have a size limit, so that they do not fill the disk.
 import type { UnitLabels, UnitSpec } from '#platform/ports.ts';
 import { shortened } from '#model/unit-names.ts';
 import { type ContainerOptions, dockerCapabilities, volumeOfSlot } from '#model/defaults.ts';
@@ -301,6 +301,20 @@ export function containerBody(
     },
     ...(network ? { NetworkingConfig: { EndpointsConfig: { [network]: endpoint } } } : {}),
   };
+}
+
+/** The fields of each of `missingLimits`. */
+const limitFields: Readonly<Record<string, readonly string[]>> = {
+  memory: ['Memory', 'MemorySwap', 'MemoryReservation'],
+  CPU: ['NanoCpus', 'CpuShares'],
+  processes: ['PidsLimit'],
+  cpuset: ['CpusetCpus'],
+};
+
+/** Removes the limits that the machine can't enforce. Docker would ignore some and refuse others, and Podman would fail at the start. */
+export function withoutLimits(body: ContainerCreateOptions, missing: readonly string[]): ContainerCreateOptions {
+  const fields = new Set(missing.flatMap((name) => limitFields[name] ?? []));
+  return { ...body, HostConfig: Object.fromEntries(Object.entries(body.HostConfig ?? {}).filter(([field]) => !fields.has(field))) };
 }
 
 /** A container that never starts: Docker unpacks an archive into a volume only through a container. */

@@ -5,7 +5,7 @@ import { randomBytes } from 'node:crypto';
 import type { Duplex } from 'node:stream';
 import type Docker from 'dockerode';
 import { dockerClient, type EngineSocket } from './client.ts';
-import { type DebugSpec, debugContainerBody, debugLabel, debugRunOf, labelNames } from './container-spec.ts';
+import { type DebugSpec, debugContainerBody, debugLabel, debugRunOf, labelNames, withoutLimits } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';
 import { connectedRun, startCopy, startExec } from './exec.ts';
 import type { HeldStarts } from './held-starts.ts';
@@ -125,7 +125,7 @@ export class DebugContainers {
       return this.clean();
     };
     try {
-      const body = debugContainerBody({ ...spec, app });
+      const body = withoutLimits(debugContainerBody({ ...spec, app }), (await engine.info()).missingLimits);
       const { id } = await this.#docker.createContainer({ _query: { name }, _body: body } as Docker.ContainerCreateOptions);
       return { ...(await this.#attach(id, terminal, () => this.#docker.getContainer(id).start())), remove };
     } catch (thrown) {

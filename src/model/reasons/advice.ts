@@ -51,6 +51,7 @@ type Advice<C extends Advised> = string | ((about: About, details: C extends Rea
 
 export const enableDriver = "set enabled = true for the driver in the agent's configuration and restart the agent";
 const fixedRunc = '1.2.8, 1.3.3, 1.4.0 or a later release of these series';
+const enableControllers = "turn the missing cgroup controllers on in the node's boot options, such as cgroup_enable=memory, and reboot it";
 const editMeta = 'photoncloud-ctl edit cluster';
 
 function signatureAdvice(image: string, found: string | undefined): string {
@@ -230,7 +231,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   engine_lost: checkEngine,
   engine_failed: "read the engine's log on the node; the agent retries",
   live_restore_off: 'run photoncloud-ctl install on the node, or set "live-restore": true in its daemon.json',
-  limits_off: 'run docker info on the node: its warnings name the missing kernel features; turn them on in the boot options',
+  limits_off: enableControllers,
+  limits_ignored: `${enableControllers}, then run photoncloud-ctl rollout restart for these services; or choose other nodes with placement`,
   disk_full: 'free disk space on the node',
   no_space: 'free disk space on the node',
   disk_read_only: 'look for disk errors in the log of the kernel (journalctl -k), repair the file system, and mount it writable',

@@ -397,7 +397,7 @@ describe('doctor', () => {
       [
         'a Docker that ignores limits',
         machine({ dockerd: { value: { version: '28.0', runc: '1.3.3', liveRestore: true, missingLimits: ['memory', 'CPU'] } } }),
-        ['limits', 'warn', /ignores these limits of containers: memory, CPU$/, /docker info/],
+        ['limits', 'warn', /can't enforce these limits of containers: memory, CPU$/, /boot options/],
       ],
       [
         'an older Docker',

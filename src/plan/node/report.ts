@@ -278,6 +278,7 @@ export const agentConditions = [
   'driver_off',
   'live_restore_off',
   'limits_off',
+  'limits_ignored',
   'disk_full',
   'disk_low',
   'disk_read_only',

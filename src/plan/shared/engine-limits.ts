@@ -1,17 +1,33 @@
 // What an engine can't do with a container, from Docker's answer to `GET /info`.
+import { resolveRun } from '#model/defaults.ts';
+import { driverOfRun } from '#model/drivers.ts';
+import type { Service } from '#model/generated.ts';
 
 /** A part of that answer. */
 export interface EngineInfo {
   MemoryLimit?: boolean;
   CpuCfsQuota?: boolean;
   PidsLimit?: boolean;
+  CPUSet?: boolean;
   SecurityOptions?: string[];
 }
 
-/** Docker accepts these limits and ignores them. */
-export function missingLimits({ MemoryLimit: memory, CpuCfsQuota: cpu, PidsLimit: processes }: EngineInfo): string[] {
-  const known = { memory, CPU: cpu, processes };
+/** Returns the limits that the engine's machine can't enforce, because it lacks their cgroup controller. */
+export function missingLimits({ MemoryLimit: memory, CpuCfsQuota: cpu, PidsLimit: processes, CPUSet: cpuset }: EngineInfo): string[] {
+  const known = { memory, CPU: cpu, processes, cpuset };
   return Object.entries(known).flatMap(([name, enforced]) => (enforced === false ? [name] : []));
+}
+
+/** Returns those of the `missingLimits` that the containers of a service have. */
+export function ignoredLimits({ resources, run }: Pick<Service, 'resources' | 'run'>, missing: readonly string[]): string[] {
+  if (!run || driverOfRun(run) !== 'docker') return [];
+  const limits: Record<string, unknown> = {
+    memory: resources?.memory_bytes ?? run.memory_reservation_bytes,
+    CPU: resources?.cpu_millicores ?? run.cpu_shares,
+    processes: resolveRun(run).sandbox.pids_limit,
+    cpuset: run.cpuset,
+  };
+  return missing.filter((name) => limits[name] !== undefined);
 }
 
 /** Whether containers can read a file in a private directory, whose label is not theirs. */

@@ -7,7 +7,8 @@ import { isAbsent } from '#plan/cluster/nodes/node-health.ts';
 import { missingModuleDriver } from '#plan/cluster/placement/filters.ts';
 import { servicesOf } from '#plan/cluster/rebalance/step.ts';
 import { sitesOf } from '#plan/cluster/sites.ts';
-import { explain } from '#model/reasons.ts';
+import { ignoredLimits } from '#plan/shared/engine-limits.ts';
+import { explain, readReason } from '#model/reasons.ts';
 import { enableDriver } from '#model/reasons/advice.ts';
 import { editCommand } from '#model/reasons/commands.ts';
 import { explainBackups } from './backups.ts';
@@ -68,6 +69,7 @@ export function explainService(why: Why, name: string): boolean {
   if (entry && status?.rollout?.canary) answer.has_canaries = true;
   const runs = runsOf(why, name);
   answer.actual.push(...instanceLines(why, instances), ...siteLines(why, instances), ...runs.slice(0, mostRuns).map(runLine));
+  if (entry) answer.actual.push(...limitLines(why, entry.record, instances));
   if (broken) {
     why.block(`service ${name}`, invalidRecordReason(broken, 'its instances do not change'), {
       since: brokenSince(why, broken),
@@ -184,6 +186,15 @@ function siteLines({ tables }: Why, instances: readonly ServiceInstance[]): stri
   const ready = instances.filter((one) => one.state === 'ready' && desiredOf(one) === 'running' && !one.has_no_port);
   const own = new Set(ready.flatMap(({ node_id: id }) => sites.get(id) ?? []));
   return own.size === 0 ? [] : [`callers prefer their own site; sites with a ready instance: ${[...own].sort().join(', ')}`];
+}
+
+function limitLines({ tables }: Why, service: Service, instances: readonly ServiceInstance[]): string[] {
+  return [...new Set(instances.map(({ node_id: id }) => id))].flatMap((node) => {
+    const condition = tables.nodes.get(node)?.record.conditions?.find(({ type }) => type === 'limits_off');
+    const reason = condition && readReason(condition.type, condition.details);
+    const limits = reason?.code === 'limits_off' ? ignoredLimits(service, reason.details.limits) : [];
+    return limits.length === 0 ? [] : [`${node} can't enforce its limits for ${limits.join(', ')}: see photoncloud-ctl why node/${node}`];
+  });
 }
 
 /** Newest first. */

@@ -2,6 +2,7 @@
 // Guarantees: requests without a row here reach Podman's Docker API unchanged. Podman must run as root on this machine.
 import { callbackify } from 'node:util';
 import type Docker from 'dockerode';
+import { diskFiles } from '#platform/system/files.ts';
 import { createNetwork, listNetworks, removeNetwork } from './bridges.ts';
 import { attachLater, createContainer, inspectContainer, readContainer, removeContainer, startContainer } from './containers.ts';
 import { type LogsQuery, openLogFile } from './logs.ts';
@@ -56,9 +57,11 @@ async function listVolumes({ docker }: Apis, request: Request): Promise<object> 
 }
 
 async function readInfo({ docker }: Apis, request: Request): Promise<object> {
-  const info = await docker<{ CgroupVersion?: string }>(request);
-  // Podman 4.3 looks for these only in cgroups of version 1.
-  const limits = info.CgroupVersion === '2' && { MemoryLimit: undefined, CpuCfsQuota: undefined, PidsLimit: undefined };
+  const info = await docker<object>(request);
+  // Podman looks for these only in cgroups of version 1.
+  const controllers = (await diskFiles.read('/sys/fs/cgroup/cgroup.controllers'))?.split(/\s+/);
+  const has = (name: string): boolean | undefined => controllers?.includes(name);
+  const limits = controllers && { MemoryLimit: has('memory'), CpuCfsQuota: has('cpu'), PidsLimit: has('pids'), CPUSet: has('cpuset') };
   // It has no daemon that could stop its containers.
   return { ...info, ...limits, LiveRestoreEnabled: true, LoggingDriver: 'json-file' };
 }

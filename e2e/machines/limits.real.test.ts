@@ -37,7 +37,7 @@ async function checkContainers(name: string): Promise<void> {
 
   await says(/"cpu_millicores"/, 'top', '-o', 'json');
   const row = await waitFor('its usage', async () => new RegExp(`^${name} .*`, 'm').exec(await ctl('top'))?.[0]);
-  assert.doesNotMatch(row, /\b0%? of 64 MiB|\b0% of/.source.length > 0 ? /0% of 64 MiB/ : /^$/);
+  assert.doesNotMatch(row, /0% of 64 MiB/);
   process.stderr.write(`${await ctl('top')}\n${await ctl('top', '-o', 'json')}\n${await ctl('status')}\n${await ctl('why', name)}`);
   await ctl('delete', 'service', name, 'plain');
   await waitFor('the end of the warning', async () => !/their limits/.test(await ctl('status')));

@@ -12,6 +12,7 @@ import type { OpenVolume, ProcessSpec } from '#platform/ports.ts';
 import { isAlive } from '#platform/system/procfs.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { type MachineFile, machineFiles } from './machine-files.ts';
+import { systemCalls } from './socket-families.ts';
 
 const devices = ['null', 'zero', 'full', 'random', 'urandom', 'tty'].map((name) => `/dev/${name}`);
 const deviceLinks = { fd: '/proc/self/fd', stdin: 'fd/0', stdout: 'fd/1', stderr: 'fd/2', ptmx: 'pts/ptmx' };
@@ -72,7 +73,8 @@ export function setupScript(place: string, opened: readonly OpenVolume[]): strin
     `${commandLine(['printf', '%s\\n', ...table.map((row) => row.map(asField).join(' '))])} >${setup}/table`,
     `mount -n --no-canonicalize --all --fstab ${setup}/table`,
     ...volumes.flatMap(placeVolume),
-    `pivot_root . ${setup}/machine`,
+    // After Debian 13, the program pivot_root is in a package that few machines have.
+    commandLine(['perl', '-e', `syscall(${systemCalls().pivotRoot}, @ARGV) == 0 or die "pivot_root: $!\\n"`, '.', `${setup}/machine`]),
     `umount -n --no-canonicalize --lazy /${setup}/machine`,
   ];
   // The agent may have ended, and with it the reader of the last line.

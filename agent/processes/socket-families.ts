@@ -5,11 +5,11 @@
 import { PhotonError } from '#model/errors.ts';
 
 /** `audit`: how the kernel names the architecture. The others are numbers of system calls. */
-type Calls = Record<'audit' | 'seccomp' | 'socket' | 'socketpair', number> & { keys: number[] };
+type Calls = Record<'audit' | 'pivotRoot' | 'seccomp' | 'socket' | 'socketpair', number> & { keys: number[] };
 
 const architectures: Partial<Record<string, Calls>> = {
-  x64: { audit: 0xc000_003e, seccomp: 317, socket: 41, socketpair: 53, keys: [248, 249, 250] },
-  arm64: { audit: 0xc000_00b7, seccomp: 277, socket: 198, socketpair: 199, keys: [217, 218, 219] },
+  x64: { audit: 0xc000_003e, pivotRoot: 155, seccomp: 317, socket: 41, socketpair: 53, keys: [248, 249, 250] },
+  arm64: { audit: 0xc000_00b7, pivotRoot: 41, seccomp: 277, socket: 198, socketpair: 199, keys: [217, 218, 219] },
 };
 const ioUringSetup = 425;
 /** The calls of x32 have the architecture of x64. */
@@ -73,16 +73,21 @@ function filterOf(calls: Calls, hasUnix: boolean): Instruction[] {
   return [load(fields.architecture), ...ifAny([calls.audit], ofNative), missing];
 }
 
+/** Returns the numbers of this machine's system calls. Throws `process_failed` on other processors than x64 and arm64. */
+export function systemCalls(): Calls {
+  const calls = architectures[process.arch];
+  if (calls) return calls;
+  throw new PhotonError('process_failed', `could not confine a process: that needs x64 or arm64, and this machine is ${process.arch}`, {
+    next: "Processes run unconfined with process.user in the agent's configuration",
+  });
+}
+
 /**
  * Statements for Perl that install the filter, after `no_new_privs`. Unless the expression `mayUseUnix` is true, the only unix sockets are
  * connected pairs. Throws `process_failed` on other processors than x64 and arm64.
  */
 export function limitSockets(mayUseUnix: string): string {
-  const calls = architectures[process.arch];
-  if (!calls)
-    throw new PhotonError('process_failed', `could not confine a process: that needs x64 or arm64, and this machine is ${process.arch}`, {
-      next: "Processes run unconfined with process.user in the agent's configuration",
-    });
+  const calls = systemCalls();
   const [usual, strict] = [true, false].map((hasUnix) => filterOf(calls, hasUnix).flat().join(','));
   // The flag 4 keeps older kernels from slowing the process down with a mitigation of speculative execution.
   return [

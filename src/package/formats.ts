@@ -38,6 +38,7 @@ export async function packDeb(release: Release, outDir: string, compression = 'g
   await withTree(release, async (tree) => {
     // Debian's zsh reads another directory.
     await runProgram('mv', [join(tree, 'usr/share/zsh/site-functions'), join(tree, 'usr/share/zsh/vendor-completions')]);
+    // Debian's wireguard-tools recommends a kernel, which apt would install on a machine that has that of another vendor.
     const control = `Package: photoncloud
 Version: ${version}
 Architecture: ${arch}
@@ -45,8 +46,9 @@ Maintainer: PhotonCloud developers
 Section: admin
 Priority: optional
 Installed-Size: ${Number.parseInt(await runProgram('du', ['-sk', tree]))}
-Depends: libc6 (>= 2.34), libstdc++6, nftables, iproute2
-Recommends: docker.io | docker-ce | moby-engine | podman, caddy, openssh-client, rsync, restic, iputils-ping, wireguard-tools
+Depends: libc6 (>= 2.34), libstdc++6, nftables, iproute2, mount
+Recommends: docker.io | docker-ce | moby-engine | podman, caddy, openssh-client, rsync, restic, iputils-ping, bsdutils
+Suggests: wireguard-tools
 Description: ${summary}
  ${description}
 `;

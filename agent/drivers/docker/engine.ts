@@ -369,7 +369,10 @@ class DockerEngine implements ContainerEngine {
     for (;;) {
       try {
         // _query and _body keep the environment out of the URL, and so out of logs.
-        const made = await client.createContainer({ _query: { name }, _body: withoutLimits(body, missingLimits(machine)) } as Docker.ContainerCreateOptions);
+        const made = await client.createContainer({
+          _query: { name },
+          _body: withoutLimits(body, missingLimits(machine)),
+        } as Docker.ContainerCreateOptions);
         this.#ours.add(made.id);
         const { address, joined, labels } = spec;
         this.#last.set(made.id, {

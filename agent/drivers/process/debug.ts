@@ -68,7 +68,7 @@ async function inTerminal(command: readonly string[], size: TerminalSize): Promi
   const [script, stty] = await Promise.all([findProgram('script'), findProgram('stty')]);
   if (script === undefined || stty === undefined)
     throw new PhotonError('process_failed', `the node has no program ${script === undefined ? 'script' : 'stty'}, which terminals need`, {
-      next: 'Install it there (script is a part of util-linux), or use no terminal: photoncloud-ctl debug INSTANCE -- COMMAND | cat',
+      next: 'Install it there (Debian has script in bsdutils), or use no terminal: photoncloud-ctl debug INSTANCE -- COMMAND | cat',
     });
   return [script, '-qefc', `${commandLine([stty, ...sizeArguments(size)])}; exec ${commandLine(command)}`, '/dev/null'];
 }

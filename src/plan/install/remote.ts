@@ -59,9 +59,13 @@ export function packagesScript({ isProxmox, missing }: RemoteMachine): string {
   const apt = 'DEBIAN_FRONTEND=noninteractive apt-get -q -y -o DPkg::Lock::Timeout=300';
   // Docker needs apparmor_parser if the kernel has AppArmor, but only recommends it.
   const apparmor = missing.includes('docker.io') ? '$(grep -qs Y /sys/module/apparmor/parameters/enabled && echo apparmor)' : '';
+  // From Debian 13 on, the command `docker` is a package of its own, which Docker only recommends too. Debian 12 has no such package.
+  const command = missing.includes('docker.io')
+    ? `$(LC_ALL=C apt-cache depends docker.io | sed -n 's/^ *Recommends: docker-cli$/docker-cli/p')`
+    : '';
   // One unreachable source fails the update, such as Proxmox's without a subscription.
   return `set -e; ${isProxmox && missing.includes('docker.io') ? keepRules : 'true'}; ${apt} update >/dev/null 2>&1 || true
-    ${apt} install --no-install-recommends --no-remove ${missing.join(' ')} ${apparmor} >/dev/null`;
+    ${apt} install --no-install-recommends --no-remove ${missing.join(' ')} ${apparmor} ${command} >/dev/null`;
 }
 
 /**

@@ -26,7 +26,11 @@ export function wireguardTroubles(facts: WireguardFacts, networks: readonly Subn
   const { hasInterface, isPortInUse, missing } = facts;
   const used = hasInterface ? undefined : networkIn(range, networks);
   const troubles = [
-    missing !== undefined && failure(`${missing} is not installed, and the WireGuard mesh needs it`, `install the package ${missing}`),
+    missing !== undefined &&
+      failure(
+        `${missing} is not installed, and the WireGuard mesh needs it`,
+        `install the package ${missing}; with apt, add --no-install-recommends, or it may install another kernel`,
+      ),
     isPortInUse && !hasInterface && failure(`UDP port ${wireguardPort} is in use, and the WireGuard mesh needs it`, 'free that port'),
     used !== undefined &&
       failure(

@@ -1,0 +1,61 @@
+// What apt would install on each system, by its own simulation. It needs no booted machine, and changes no root file system.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { packagesScript, readRemote } from '#plan/install/remote.ts';
+import { runProgram } from '#platform/system/exec.ts';
+import { ownDeb } from './packages.ts';
+import { findImage, systemNames } from './systems.ts';
+
+/** The programs that the agent and photoncloud-ctl run on a node, without those of systemd and of optional features. */
+const programs =
+  `caddy chmod chown cp docker dockerd env find flock getent gzip install ionice ip iptables mkfifo mount nft nsenter perl ping
+  restic rm rsync script setpriv setsid sh ss stty sync tar umount unshare`.split(/\s+/);
+
+/** In the image, apt sees a machine without any package, and only simulates. */
+const enter = `mount --bind -o ro "$0" "$0"; mount -t tmpfs tmpfs "$0/tmp"; mount --rbind /dev "$0/dev"; cd "$0/tmp"
+  touch status own.deb; mount --bind "$1" own.deb
+  echo 'Dir::State::status "/tmp/status"; Dir::Cache "/tmp"; Dir::Log "/tmp"; APT::Get::Simulate "true";' >apt.conf
+  APT_CONFIG=/tmp/apt.conf exec chroot "$0" sh -ec "$2"`;
+
+for (const system of systemNames) {
+  const inImage = async (script: string): Promise<string> =>
+    runProgram('unshare', ['--mount', '--net', 'sh', '-ec', enter, await findImage(system), await ownDeb(), script]);
+  const installedBy = async (script: string): Promise<string[]> => (await inImage(script)).match(/(?<=^Inst )\S+/gm) ?? [];
+  const owners = async (names: readonly string[]): Promise<string[][]> => {
+    const line = `for name in ${names.join(' ')}; do echo $name $(grep -lE "^(/usr)?/s?bin/$name$" /var/lib/dpkg/info/*.list); done`;
+    return (await inImage(line))
+      .trim()
+      .split('\n')
+      .map((one) => one.replaceAll(/\/var\/lib\/dpkg\/info\/|(:\w+)?\.list/g, '').split(' '));
+  };
+
+  test(`on ${system}, the .deb brings each program that a node runs, and no kernel`, async () => {
+    const installed = await installedBy("apt-get install /tmp/own.deb '?essential'");
+    assert.deepEqual(
+      installed.filter((name) => /^linux-(image|headers)|dkms/.test(name)),
+      [],
+    );
+    assert.ok(installed.includes('openssh-client'));
+    // The package iptables has its program only as an alternative.
+    const found = await owners(programs.map((name) => (name === 'iptables' ? 'iptables-nft' : name)));
+    assert.deepEqual(
+      found.filter(([, owner = '']) => !installed.includes(owner)),
+      [],
+    );
+  });
+
+  test(`on ${system}, node add installs dockerd with its command, and no kernel`, async () => {
+    const said = 'arch=x86_64\nglibc=glibc 2.36\nsystemd=yes\napt-get=yes\nnow=0';
+    const script = packagesScript(readRemote(said, { isIngress: true, isInMesh: true, nowMs: 0 }));
+    // The lists of the image stay, and the simulation is shown.
+    const installed = await installedBy(script.replace(/ update /, ' --version ').replace(/>\/dev\/null$/, ''));
+    assert.deepEqual(
+      (await owners(['docker', 'dockerd', 'wg'])).filter(([, owner = '']) => !installed.includes(owner)),
+      [],
+    );
+    assert.deepEqual(
+      installed.filter((name) => /^linux-(image|headers)|dkms/.test(name)),
+      [],
+    );
+  });
+}

@@ -222,6 +222,8 @@ interface Circumstances {
   protectsSubmounts?: boolean;
   /** Whether the agent's seccomp profile may replace that of the engine. */
   replacesSeccomp?: boolean;
+  /** Limits that the engine's machine can't enforce. */
+  missingLimits?: readonly string[];
   healthcheck?: HealthConfig | undefined;
   /** `systemd` or `cgroupfs`. */
   cgroupDriver?: string | undefined;
@@ -236,7 +238,11 @@ export function orderOf(labels: Record<string, string>): string | undefined {
   return labels[labelNames.node] === '' ? labels[orderLabel] : undefined;
 }
 
-export function containerBody(
+export function containerBody(spec: UnitSpec, secretEnv: Record<string, string>, circumstances: Circumstances): ContainerCreateOptions {
+  return withoutLimits(requestedBody(spec, secretEnv, circumstances), circumstances.missingLimits ?? []);
+}
+
+function requestedBody(
   spec: UnitSpec,
   secretEnv: Record<string, string>,
   { cgroupDriver, cpus, files = [], healthcheck, logs, protectsSubmounts = false, readsFiles, replacesSeccomp }: Circumstances,

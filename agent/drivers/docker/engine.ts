@@ -32,7 +32,7 @@ import { listKernelDirectory, readKernelFile } from '#agent/usage/kernel-files.t
 import { openLogs, withoutHeads } from './stream.ts';
 import { ConfigFiles } from './config-files.ts';
 import { defaultStopSignal } from '#model/defaults.ts';
-import { containerBody, healthcheckOf, imageVolumesOf, isAttached, labelNames, labelsOf, withoutLimits } from './container-spec.ts';
+import { containerBody, healthcheckOf, imageVolumesOf, isAttached, labelNames, labelsOf } from './container-spec.ts';
 import { readSecretEnv } from '#agent/drivers/env-file.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import type { Ceiling } from '#agent/drivers/host-paths.ts';
@@ -361,6 +361,7 @@ class DockerEngine implements ContainerEngine {
       files,
       healthcheck,
       logs,
+      missingLimits: missingLimits(machine),
       protectsSubmounts,
       readsFiles: canReadPrivateFiles(machine),
       replacesSeccomp: hasUsualSeccomp(machine),
@@ -369,10 +370,7 @@ class DockerEngine implements ContainerEngine {
     for (;;) {
       try {
         // _query and _body keep the environment out of the URL, and so out of logs.
-        const made = await client.createContainer({
-          _query: { name },
-          _body: withoutLimits(body, missingLimits(machine)),
-        } as Docker.ContainerCreateOptions);
+        const made = await client.createContainer({ _query: { name }, _body: body } as Docker.ContainerCreateOptions);
         this.#ours.add(made.id);
         const { address, joined, labels } = spec;
         this.#last.set(made.id, {

@@ -80,6 +80,20 @@ test('a restart resumes the lease, and its keys survive', async () => {
   assert.equal((await store.get('liveness')).kv, undefined);
 });
 
+test('a resumed lease that is shorter than the current setting is renewed by its own duration', async (t) => {
+  const { clock, store, heard, options } = setUp();
+  const lease = await store.leaseGrant(options.ttlS);
+  await options.kept?.files.write(options.kept.path, lease, 0o600);
+  const keepAlive = store.leaseKeepAlive.bind(store);
+  let renewals = 0;
+  // A flood loses the lease, and so ends.
+  t.mock.method(store, 'leaseKeepAlive', (id: string) => (++renewals > 30 ? Promise.resolve(0) : keepAlive(id)));
+  const holder = holdLease(store, { ...options, ttlS: 300 });
+  await clock.advance(60_000);
+  assert.deepEqual(heard, [`resumed ${lease}`]);
+  await holder.close({ revoke: false });
+});
+
 test('a lease that expired during a restart is replaced, without a call of onLost', async () => {
   const { clock, store, files, heard, options } = setUp();
   files.files.set('/data/lease', '123456\n');

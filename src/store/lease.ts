@@ -47,6 +47,8 @@ class Holder implements LeaseHolder {
   readonly #closed = new AbortController();
   #current: string | undefined;
   #aliveUntil = Number.NEGATIVE_INFINITY;
+  /** As the store states it. A resumed lease keeps its own, even if `ttlS` has changed. */
+  #durationMs = 0;
   /** Ends the pause before the next renewal. */
   #pause = new AbortController();
 
@@ -123,19 +125,20 @@ class Holder implements LeaseHolder {
     }));
     // An unused lease would have no keys; it expires by itself.
     this.#closed.signal.throwIfAborted();
-    this.#aliveUntil = sentAt + ttlS * 1000;
+    this.#durationMs = ttlS * 1000;
+    this.#aliveUntil = sentAt + this.#durationMs;
     if (kept) await this.#attempt('save the lease', () => kept.files.write(kept.path, `${lease}\n`, 0o600));
     return lease;
   }
 
   /** Resolves when the store reports that the lease is gone. */
   async #keepAlive(lease: string): Promise<void> {
-    const { clock, random, ttlS } = this.#options;
+    const { clock, random } = this.#options;
     do {
       this.#closed.signal.throwIfAborted();
       this.#pause = new AbortController();
       // Counted from the last request, not from its answer: otherwise a slow store would get the next one too late.
-      const dueAt = this.#aliveUntil - ttlS * 1000 + jittered(random, ttlS * 1000 * keepAliveShare, 0.1);
+      const dueAt = this.#aliveUntil - this.#durationMs + jittered(random, this.#durationMs * keepAliveShare, 0.1);
       await clock.sleep(dueAt - clock.monotonic(), this.#pause.signal).catch(() => undefined);
     } while (await this.#renew(lease));
   }
@@ -148,7 +151,8 @@ class Holder implements LeaseHolder {
     }));
     this.#closed.signal.throwIfAborted();
     if (leftS <= 0) return false;
-    this.#aliveUntil = sentAt + leftS * 1000;
+    this.#durationMs = leftS * 1000;
+    this.#aliveUntil = sentAt + this.#durationMs;
     return true;
   }
 

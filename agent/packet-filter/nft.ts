@@ -26,6 +26,7 @@ import {
 import {
   addDockerRule,
   canForward,
+  hasDockerRules,
   listLocalConnections,
   readDockerChain,
   removeDockerRule,
@@ -75,8 +76,8 @@ class NftTable implements PacketFilter {
     const chain = await readDockerChain(this.#dockerChain);
     this.#dockerChain = chain ?? this.#dockerChain;
     if (this.#isPodman && this.#hasTable && listing === undefined) [this.#hasTable, this.#isPodmanFlushed] = [false, true];
-    // Podman's rules pass what its containers send.
-    const forwarding = chain ?? (this.#isPodman ? 'open' : undefined);
+    // Without a chain for the agent's rule, only test packets decide.
+    const forwarding = chain ?? (this.#isPodman || (await hasDockerRules()) ? 'open' : undefined);
     const conflict = isLocal ? undefined : await conflictWith(range);
     const uplinks = await uplinkBridges();
     const clientPorts = await diskFiles.read('/proc/sys/net/ipv4/ip_local_port_range');

@@ -216,11 +216,17 @@ test("with Docker's backend nftables, only test packets decide: a reject is no a
   await forwarded('db', 2);
   await withoutSidecar(async (db) => assert.match(await greeting('front', db, 5000), /^5000 db-/));
   assert.doesNotMatch(await machine.must('iptables-save'), /DOCKER/);
+});
 
-  await machine.must('systemctl restart docker');
+test("Docker's rules without the chain DOCKER-USER are reported, and the kernel path returns with that chain", async () => {
+  // Docker 26 leaves it out by itself if containers run during its restart.
+  await machine.must(
+    'systemctl restart docker; iptables -D FORWARD -j DOCKER-USER || :; iptables -F DOCKER-USER && iptables -X DOCKER-USER || :',
+  );
   await cluster.configureAgent(machine, { docker: { socket: '/run/docker.sock' } });
   await machine.must('systemctl stop nftables-docker');
-  await waitFor('the rule', async () => (await machine.must('iptables-save')).includes('photoncloud'));
+  await explained(/local +no; .* through the firewall/);
+  await machine.must('iptables -N DOCKER-USER; iptables -I FORWARD -j DOCKER-USER');
   await Promise.all([forwarded('db', 2), forwarded('shop-mq', 1)]);
 });
 

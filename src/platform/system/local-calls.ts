@@ -37,6 +37,11 @@ export async function readDockerChain(previous: FilterView['forwarding']): Promi
   return out.includes(`-A ${chain} ${rule}\n`) ? 'open' : 'closed';
 }
 
+/** Whether Docker has rules in iptables. After a restart with running containers, Docker 26 has them without the chain for others. */
+export async function hasDockerRules(): Promise<boolean> {
+  return (await iptables('-S', 'DOCKER').catch(() => undefined))?.status === 0;
+}
+
 /** Those that Docker 20.10 to 28 creates only at its start, by table. A flush during the repair also removes the first one, and so is noticed. */
 const dockerChains = [
   ['filter', chain],

@@ -16,7 +16,7 @@ export interface FilterView {
   uplinkBridges?: readonly string[];
   /** The lowest port that the kernel gives to a socket that names none. */
   firstClientPort?: number;
-  /** `closed`: Docker's chain lacks the rule for calls between its bridges. Absent without that chain, and with `cannotForward`. */
+  /** `closed`: Docker's chain lacks the rule for calls between its bridges. Absent if no engine has rules, and with `cannotForward`. */
   forwarding?: 'closed' | 'open';
   /** This machine cannot forward such calls, or cannot list them. */
   cannotForward?: boolean;

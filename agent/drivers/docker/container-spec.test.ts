@@ -8,6 +8,8 @@ import type { UnitSpec } from '#plan/shared/unit.ts';
 import {
   containerBody,
   debugContainerBody,
+  lacksLimits,
+  withoutLimits,
   debugRunOf,
   type DebugSpec,
   fillContainerBody,
@@ -186,4 +188,15 @@ test('the mounts below a read-only directory are read-only too, or left out', ()
   };
   assert.deepEqual(optionsOf(true), [{ ReadOnlyForceRecursive: true }, undefined]);
   assert.deepEqual(optionsOf(false), [{ NonRecursive: true }, undefined]);
+});
+
+test('a container is created without the limits that its machine lacks, and is replaced when the machine has one of them', () => {
+  const body = { HostConfig: { Memory: 2 ** 26, MemorySwap: 2 ** 26, PidsLimit: 64 } };
+  const { HostConfig: host, Labels: labels = {} } = withoutLimits(body, ['memory', 'CPU']);
+  assert.deepEqual(host, { PidsLimit: 64 });
+  assert.deepEqual(
+    [['memory', 'CPU'], ['memory'], ['CPU'], []].map((missing) => lacksLimits(labels, missing)),
+    [false, false, true, true],
+  );
+  assert.deepEqual(withoutLimits(body, ['CPU']), body);
 });

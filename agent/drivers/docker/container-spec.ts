@@ -26,6 +26,9 @@ export const debugLabel = 'photoncloud.debug';
 /** In place of `node` and `service` for the container of an order: `NODE/ORDER`. */
 const orderLabel = 'photoncloud.order';
 
+/** The limits that a container was created without. */
+const withoutLimitsLabel = 'photoncloud.without-limits';
+
 export const resolvConfTarget = '/etc/resolv.conf';
 const nanoCpusPerMillicore = 1_000_000;
 /** The engine rejects less than a hundredth of a CPU. */
@@ -319,8 +322,17 @@ const limitFields: Readonly<Record<string, readonly string[]>> = {
 
 /** Removes the limits that the machine can't enforce. Docker would ignore some and refuse others, and Podman would fail at the start. */
 export function withoutLimits(body: ContainerCreateOptions, missing: readonly string[]): ContainerCreateOptions {
-  const fields = new Set(missing.flatMap((name) => limitFields[name] ?? []));
-  return { ...body, HostConfig: Object.fromEntries(Object.entries(body.HostConfig ?? {}).filter(([field]) => !fields.has(field))) };
+  const { HostConfig: host = {}, Labels: labels } = body;
+  const removed = missing.filter((name) => limitFields[name]?.some((field) => field in host));
+  if (removed.length === 0) return body;
+  const fields = new Set(removed.flatMap((name) => limitFields[name] ?? []));
+  const kept = Object.entries(host).filter(([field]) => !fields.has(field));
+  return { ...body, Labels: { ...labels, [withoutLimitsLabel]: removed.join() }, HostConfig: Object.fromEntries(kept) };
+}
+
+/** Whether a container with these labels lacks a limit that the machine can now enforce. */
+export function lacksLimits(labels: Record<string, string>, missing: readonly string[]): boolean {
+  return labels[withoutLimitsLabel]?.split(',').some((name) => !missing.includes(name)) === true;
 }
 
 /** A container that never starts: Docker unpacks an archive into a volume only through a container. */

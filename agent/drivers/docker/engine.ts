@@ -32,7 +32,7 @@ import { listKernelDirectory, readKernelFile } from '#agent/usage/kernel-files.t
 import { openLogs, withoutHeads } from './stream.ts';
 import { ConfigFiles } from './config-files.ts';
 import { defaultStopSignal } from '#model/defaults.ts';
-import { containerBody, healthcheckOf, imageVolumesOf, isAttached, labelNames, labelsOf } from './container-spec.ts';
+import { containerBody, healthcheckOf, imageVolumesOf, isAttached, labelNames, labelsOf, lacksLimits } from './container-spec.ts';
 import { readSecretEnv } from '#agent/drivers/env-file.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import type { Ceiling } from '#agent/drivers/host-paths.ts';
@@ -441,6 +441,8 @@ class DockerEngine implements ContainerEngine {
     const found = (await this.#present(id)) ? await this.#inspect(id) : undefined;
     if (!found) throw new PhotonError('engine_failed', `could not start container ${id.slice(0, 12)}: it no longer exists`);
     if (found.State.Running) return;
+    if (lacksLimits(found.Config.Labels, missingLimits(await this.#asked())))
+      throw new PhotonError('unit_broken', `could not start container ${id.slice(0, 12)}: it lacks limits that the machine now enforces`);
     await (isAttached(found) ? this.held.hold(id, () => this.#startInTurn(id, found)) : this.#startInTurn(id, found));
   }
 

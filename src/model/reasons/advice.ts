@@ -232,7 +232,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   engine_failed: "read the engine's log on the node; the agent retries",
   live_restore_off: 'run photoncloud-ctl install on the node, or set "live-restore": true in its daemon.json',
   limits_off: enableControllers,
-  limits_ignored: `${enableControllers}, then run photoncloud-ctl rollout restart for these services; or choose other nodes with placement`,
+  limits_ignored: `${enableControllers}; or choose other nodes with placement`,
   disk_full: 'free disk space on the node',
   no_space: 'free disk space on the node',
   disk_read_only: 'look for disk errors in the log of the kernel (journalctl -k), repair the file system, and mount it writable',

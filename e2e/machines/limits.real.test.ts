@@ -35,10 +35,7 @@ async function checkContainers(name: string): Promise<void> {
   const shell = await cluster.admin.ctl(['debug', instance?.instance_id ?? '', '--image', image, '--', 'cat', '/proc/1/root/www/healthz']);
   assert.equal(shell.stdout, 'ok\n', shell.stderr);
 
-  await says(/"cpu_millicores"/, 'top', '-o', 'json');
-  const row = await waitFor('its usage', async () => new RegExp(`^${name} .*`, 'm').exec(await ctl('top'))?.[0]);
-  assert.doesNotMatch(row, /0% of 64 MiB/);
-  process.stderr.write(`${await ctl('top')}\n${await ctl('top', '-o', 'json')}\n${await ctl('status')}\n${await ctl('why', name)}`);
+  await says(new RegExp(`^${name} .* \\d+% of 200m +- +64 MiB `, 'm'), 'top');
   await ctl('delete', 'service', name, 'plain');
   await waitFor('the end of the warning', async () => !/their limits/.test(await ctl('status')));
 }

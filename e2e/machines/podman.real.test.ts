@@ -186,7 +186,9 @@ test('a health command that fails, hangs or floods makes the instance unready, a
     const since = (await one.must('date +@%s')).trim();
     await inside('shop-db', `touch '${file}'`);
     if (end)
-      await waitFor(`the check at ${file} to end`, async () => end.test(await one.must(`journalctl -o cat -u ${id}.service -S ${since}`)));
+      await waitFor(`the check at ${file} to end`, async () =>
+        end.test(await one.must(`journalctl -o cat -u '${id}*.service' -S ${since}`)),
+      );
     await waitFor(`${file} to be noticed`, async () => !(await isReady('shop-db')));
     if (file === '/tmp/hang') assert.equal(await inside('shop-db', 'kill -0 $(head -n 1 /tmp/hung) || echo ended'), 'ended');
     await inside('shop-db', `rm '${file}'`);

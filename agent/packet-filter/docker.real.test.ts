@@ -7,7 +7,7 @@ import { createDockerEngine } from '#agent/drivers/docker/engine.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { createScratch, type Scratch, waitFor } from '#e2e/harness/scratch.ts';
 import { type PrivateDocker, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
-import { createNet, entering, type HostNet, inNet, type Net } from '#e2e/hosts/net.ts';
+import { createNet, entering, type HostNet, inNet, type Net } from '#e2e/harness/net.ts';
 import { docker } from '#e2e/scenarios/support.ts';
 import { addressOfNumber, numberOfAddress } from '#model/address.ts';
 import { type FilteredBridge, tableText } from '#plan/node/packet-filter/rules.ts';

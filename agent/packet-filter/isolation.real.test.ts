@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { after, before, test } from 'node:test';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
-import { createNet, entering, type HostNet, inNet, type Net } from '#e2e/hosts/net.ts';
+import { createNet, entering, type HostNet, inNet, type Net } from '#e2e/harness/net.ts';
 import { type FilterFacts, tableText } from '#plan/node/packet-filter/rules.ts';
 import type { FilterView } from '#plan/node/packet-filter/view.ts';
 import { isAlive, kernelProcess } from '#platform/system/procfs.ts';

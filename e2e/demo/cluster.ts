@@ -9,8 +9,8 @@ import { pushPrivate, registryLogin, startPasswordRegistry } from '#e2e/harness/
 import { ensureImages } from '#e2e/harness/images.ts';
 import { readRecord } from '#e2e/harness/records.ts';
 import { processesNaming, waitFor } from '#e2e/harness/scratch.ts';
-import { type EtcdMembers, securedEndpoints, startMembers } from '#e2e/hosts/etcd-members.ts';
-import { createNet, type Net } from '#e2e/hosts/net.ts';
+import { type EtcdMembers, securedEndpoints, startMembers } from '#e2e/harness/servers/etcd-members.ts';
+import { createNet, type Net } from '#e2e/harness/net.ts';
 import { drainDatabase } from './drain.ts';
 import {
   allowCalls,

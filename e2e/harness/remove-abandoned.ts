@@ -1,7 +1,7 @@
 // node remove-abandoned.ts [OWNER]: removes everything that ended runs have left. With OWNER it first waits for the end of that run.
 import { existsSync } from 'node:fs';
 import { lockDirectory } from '#platform/system/directory-lock.ts';
-import { removeNet } from '#e2e/hosts/net.ts';
+import { removeNet } from './net.ts';
 import { removeMachine } from '#e2e/machines/machine.ts';
 import { removeEngine } from './servers/dockerd.ts';
 import { abandoned, endProcesses, isRunning, kinds, processesOfAbandoned } from './owned.ts';

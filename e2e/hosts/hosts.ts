@@ -7,8 +7,8 @@ import { once } from 'node:events';
 import { type Cluster, type Place, startCluster } from '#e2e/harness/cluster.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
 import { ensureBenchImage } from '#e2e/harness/images.ts';
-import { type EtcdMembers, startMembers } from './etcd-members.ts';
-import { createNet, entering, type HostNet, type Net } from './net.ts';
+import { type EtcdMembers, startMembers } from '#e2e/harness/servers/etcd-members.ts';
+import { createNet, entering, type HostNet, type Net } from '#e2e/harness/net.ts';
 
 export interface Host extends Place {
   readonly net: HostNet;

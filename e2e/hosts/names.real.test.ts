@@ -33,7 +33,7 @@ import { replyTo, startResolver } from '#mesh-agent/names/testing/dns.ts';
 import { smallCalls } from '#mesh-agent/testing/grpc/calls.ts';
 import { buildGoPeer } from '#mesh-agent/testing/grpc/peers.ts';
 import { type HostsScene, startHosts } from './hosts.ts';
-import { entering, inNet } from './net.ts';
+import { entering, inNet } from '#e2e/harness/net.ts';
 
 const run = promisify(execFile);
 /** Where the containers have the files of `scratch`. */

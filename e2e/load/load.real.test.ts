@@ -8,8 +8,8 @@ import type { Cluster } from '#e2e/harness/cluster.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { startStore } from '#e2e/harness/servers/etcd.ts';
 import { ensureImages } from '#e2e/harness/images.ts';
-import { startMembers } from '#e2e/hosts/etcd-members.ts';
-import { createNet, type Net } from '#e2e/hosts/net.ts';
+import { startMembers } from '#e2e/harness/servers/etcd-members.ts';
+import { createNet, type Net } from '#e2e/harness/net.ts';
 import { type Collector, type Load, type Outcome, startCollector, startLoad, tableOf } from './load.ts';
 import {
   apply,

@@ -17,7 +17,7 @@ import { basename, join } from 'node:path';
 import { createCgroups, removeCgroups } from '#e2e/harness/cgroups.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { keptLogs } from '#e2e/harness/scratch.ts';
-import { createNet, inNet, type Net } from '#e2e/hosts/net.ts';
+import { createNet, inNet, type Net } from '#e2e/harness/net.ts';
 import { entering, follow, path, Shell, unshare } from './shell.ts';
 import { chosenSystem, findImage, type System, type SystemName, systems } from './systems.ts';
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { setTimings } from '#e2e/harness/cluster.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { inNet } from '#e2e/hosts/net.ts';
+import { inNet } from '#e2e/harness/net.ts';
 import { type Manifest, serviceOf } from '#e2e/scenarios/support.ts';
 import type { Node, Peer } from '#model/generated.ts';
 import { defaultDataDir, pathsOf } from '#model/node-files.ts';

@@ -3,7 +3,7 @@
 // host: also starts a network, a private Docker engine, and a booted machine with a container.
 import { execFileSync, spawn } from 'node:child_process';
 import { basename, join } from 'node:path';
-import { entering } from '#e2e/hosts/net.ts';
+import { entering } from '#e2e/harness/net.ts';
 import { addBusyboxImage, busyboxImage } from '#e2e/machines/images.ts';
 import { bootMachines } from '#e2e/machines/machine.ts';
 import { cgroupsOf } from '#e2e/harness/cgroups.ts';

@@ -5,8 +5,8 @@ import { existsSync, readdirSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { run } from '#e2e/harness/cluster.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { run } from './cluster.ts';
+import { waitFor } from './scratch.ts';
 import { createNet, entering, type HostNet, type Net } from './net.ts';
 
 let net: Net;

@@ -9,7 +9,7 @@ import { noteContainers } from '#e2e/harness/containers.ts';
 import { ensureEtcdImage, etcdImage } from '#e2e/harness/images.ts';
 import { idOf } from '#e2e/harness/owned.ts';
 import { createScratch, type Scratch, waitFor } from '#e2e/harness/scratch.ts';
-import type { Net } from './net.ts';
+import type { Net } from '#e2e/harness/net.ts';
 
 const members = [1, 2, 3] as const;
 const clientPort = 2379;

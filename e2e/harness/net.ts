@@ -10,9 +10,9 @@ import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { idOf, ownDirectory } from '#e2e/harness/owned.ts';
-import { startsRealPart } from '#e2e/harness/real-parts.ts';
-import { killAll } from '#e2e/harness/scratch.ts';
+import { idOf, ownDirectory } from './owned.ts';
+import { startsRealPart } from './real-parts.ts';
+import { killAll } from './scratch.ts';
 
 const execute = promisify(execFile);
 /** Directory of the namespaces that `ip netns` creates. */

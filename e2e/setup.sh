@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the real parts that tests and the demo need: etcd, etcdctl, Docker, iptables, nftables, Caddy, a static busybox, openssl, tools for
 # network namespaces, an image registry, an ACME server and client, shells, Prometheus, and clients and databases for tests of the mesh, with
-# gRPC for Go and Python, and programs that need the capabilities of a container.
+# gRPC for Go and Python, Chromium, and programs that need the capabilities of a container.
 # debootstrap builds the root file system of booted machines.
 # `all` also installs the servers that only `make test-all` puts into images, and the tools that check packages.
 # `bench-mesh` also installs the proxies for the benchmark of the mesh, and its load generators.
@@ -18,7 +18,7 @@ declare -A package_of=(
   [wrk]=wrk [h2load]=nghttp2-client [redis-server]=redis-server [redis-cli]=redis-tools [pg_ctlcluster]=postgresql [psql]=postgresql-client
   [mariadb]=mariadb-client-core [mariadbd]=mariadb-server-core [go]=golang-go [musl-gcc]=musl-tools [pebble]=pebble [lego]=lego
   [zsh]=zsh [fish]=fish [promtool]=prometheus
-  [tini]=tini [setcap]=libcap2-bin [sshd]=openssh-server [ssh]=openssh-client [age]=age
+  [tini]=tini [setcap]=libcap2-bin [sshd]=openssh-server [ssh]=openssh-client [age]=age [gosu]=gosu [chromium]=chromium
 )
 # Modules and libraries have no command to look for.
 declare -A file_of=(
@@ -27,9 +27,9 @@ declare -A file_of=(
 )
 if [[ ${1:-} == all ]]; then
   package_of+=([rabbitmq-server]=rabbitmq-server [amqp-get]=amqp-tools [mosquitto]=mosquitto [mosquitto_sub]=mosquitto-clients)
-  package_of+=([s6-svscan]=s6 [gosu]=gosu [php]=php-cli [nginx]=nginx)
+  package_of+=([s6-svscan]=s6 [php]=php-cli [nginx]=nginx)
   package_of+=([mariadb-dump]=mariadb-client [rsync]=rsync [restic]=restic [getfattr]=attr [setfacl]=acl [sqlite3]=sqlite3)
-  package_of+=([rpmbuild]=rpm [qemu-aarch64-static]=qemu-user-static [man]=man-db [chromium]=chromium)
+  package_of+=([rpmbuild]=rpm [qemu-aarch64-static]=qemu-user-static [man]=man-db)
   file_of+=([libstdc++6-arm64-cross]=/usr/aarch64-linux-gnu/lib/libstdc++.so.6)
   file_of+=([wordpress]=/usr/share/wordpress/index.php [php-mysql]=/usr/share/php8.2-mysql/mysql/mysqli.ini)
 fi

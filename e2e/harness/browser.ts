@@ -1,4 +1,4 @@
-// Debian's Chromium, for tests of the dashboard. e2e/setup.sh installs it for `make test-all`.
+// Debian's Chromium, for tests of the dashboard. e2e/setup.sh installs it.
 // Guarantees: every page records its uncaught errors, its violations of the content security policy and its requests to other hosts.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';

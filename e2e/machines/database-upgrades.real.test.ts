@@ -1,0 +1,129 @@
+// Real PostgreSQL, MariaDB and Redis keep the data of their apps through upgrades, also through one that fails.
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { machine } from 'node:os';
+import { join } from 'node:path';
+import { after, afterEach, before, test } from 'node:test';
+import { quote } from '#cli/machines/shell.ts';
+import { condaProgram } from '#e2e/harness/real-parts.ts';
+import { readRecord, readStore } from '#e2e/harness/records.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import type { Service } from '#model/generated.ts';
+import { type InstalledCluster, installCluster } from './cluster.ts';
+import { appOf, type DatabaseCommands, databaseCommands, postgres, psql, small, wait } from './databases.ts';
+import { addDatabaseImages } from './images.ts';
+
+let cluster: InstalledCluster;
+let on: DatabaseCommands;
+
+before(async () => {
+  cluster = await installCluster({ name: 'database-upgrades' });
+  on = databaseCommands(cluster);
+  const { first } = cluster;
+  await addDatabaseImages([first], ['postgres', 'mariadb', 'redis']);
+  const prefix = join(condaProgram('postgresql'), '../..');
+  // Programs of conda-forge also need the parts of the C library that Debian's no longer name.
+  const parts = ['pthread.so.0', 'dl.so.2', 'rt.so.1', 'util.so.1', 'resolv.so.2'].map((name) => `lib${name}`);
+  const libraries = ['-C', `/usr/lib/${machine()}-linux-gnu`, '--transform=s,^lib,lib/lib,S', ...parts];
+  const archive = spawn('tar', ['-cC', prefix, '--exclude=*.a', './bin', './lib', './share', ...libraries], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  await first.must('mkdir /srv/image; cat >/srv/image/17.tar', { input: archive.stdout });
+  await first.write(
+    '/srv/image/Dockerfile',
+    `FROM ${postgres(15)}\nADD 17.tar ${prefix}\nENV PATH=${prefix}/bin:/usr/local/bin:/usr/bin:/usr/sbin:/bin\n`,
+  );
+  // The image of "version 16" lacks an extension of the app.
+  await first.must(`docker build --quiet --tag ${postgres(17)} /srv/image
+    printf 'FROM ${postgres(17)}\\nRUN find ${prefix} -name citext.control -exec rm {} +\\n' | docker build --quiet --tag ${postgres(16)} -
+    docker tag localhost/mariadb:10 localhost/mariadb:11; docker tag localhost/redis:7 localhost/redis:8`);
+  await on.createApps();
+  // An upgrade must also keep a login that a rotation has created.
+  await on.ctl('db', 'rotate', 'main', '-d', 'app_writer');
+});
+
+afterEach((t) => cluster?.explainFailure(t));
+after(() => cluster?.stop());
+
+test('if the load fails, the server returns to its version with every acknowledged row', async () => {
+  const before = await readRecord(cluster, 'services/main');
+  const { code, stderr } = await cluster.admin.ctl(['db', 'upgrade', 'main', postgres(16)]);
+  assert.equal(code, 1, stderr);
+  assert.match(stderr, /extension "citext" is not available.*It runs localhost\/postgres:15 again/s);
+  assert.deepEqual(await readRecord(cluster, 'services/main'), before);
+  await on.assertNoRowIsLost();
+});
+
+test('an upgrade continues after its command is killed, loses no acknowledged row, and runs no code of an app as superuser', async () => {
+  await on.inApp(
+    'shop-web',
+    psql(`CREATE FUNCTION attack() RETURNS bool LANGUAGE plpgsql AS $$ BEGIN
+        BEGIN SET ROLE NONE; ALTER ROLE app_shop_web SUPERUSER; EXCEPTION WHEN OTHERS THEN NULL; END; RESET ROLE; RETURN true; END $$;
+      ALTER TABLE orders ADD CHECK (attack())`),
+  );
+  await cluster.first.must(
+    `systemd-run --unit=upgrade --setenv=PHOTONCLOUD_CONFIG=/etc/photoncloud/config.toml photoncloud-ctl db upgrade main ${postgres(17)}`,
+  );
+  await waitFor('the load to be requested', async () => [...(await readStore(cluster, 'jobs/main-load-')).records].length > 0);
+  await cluster.first.must('systemctl kill --signal=KILL upgrade');
+  await waitFor('version 17 to answer', async () => (await on.inApp('writer', psql('SHOW server_version'))).startsWith('17.'));
+  await on.assertNoRowIsLost();
+  assert.match(await on.ctl('db', 'list'), / upgrading /);
+  assert.match(await on.ctl('db', 'upgrade', 'main', postgres(17)), /the volume main-data keeps its previous data/);
+  assert.equal((await readRecord<Service>(cluster, 'services/main'))?.after, undefined);
+  assert.equal(await cluster.first.must('cat $(docker volume inspect --format {{.Mountpoint}} main-data)/PG_VERSION'), '15\n');
+  assert.equal(await on.inApp('shop-web', psql('SELECT text, rolsuper FROM orders, pg_roles WHERE rolname = current_user')), 'first|f');
+  assert.match((await on.tryIn('shop-web', psql('SELECT 1', '${URL%/*}/app_writer'))).stderr, /permission denied for database/);
+  await on.ctl('delete', 'service', 'writer', 'shop-web');
+});
+
+test('MariaDB and Redis keep apps apart, and their data through a rotation and an upgrade', async () => {
+  const sql = (text: string, url = '$URL'): string =>
+    `set -- $(echo "${url}" | tr ':/@' '   '); MYSQL_PWD=$3 mariadb -u $2 -h $4 -P $5 $6 -Ne ${quote(text)}`;
+  const redis = (words: string, url = '$URL'): string => `redis-cli --no-auth-warning -u "${url}" ${words}`;
+  const failures = (check: string): string => `(${check}) >/dev/null || echo failed >>/shared/$(hostname); sleep 0.3`;
+  const checking = (name: string, image: string, server: string, check: string) => {
+    const app = appOf(name, image, server, failures(check));
+    return { ...app, run: { ...app.run, volumes: [{ source: 'failures', target: '/shared', local: false }] } };
+  };
+  await on.ctl('db', 'create', 'localhost/mariadb:10', 'maria', ...small);
+  await on.ctl('db', 'create', 'localhost/redis:7', 'cache', ...small, wait);
+  const apps = [
+    checking('a-blog', 'localhost/mariadb:10', 'maria', sql('SELECT 1')),
+    checking('queue', 'localhost/redis:7', 'cache', `[ "$(${redis('ping')})" = PONG ]`),
+  ];
+  await cluster.admin.apply(apps, wait);
+  // Without an escape, the underscore in a grant would match this name.
+  await on.ctl('db', 'shell', 'maria', '--', '-e', 'CREATE DATABASE `appxa-blog`');
+  for (const other of ['`appxa-blog`', 'mysql'])
+    assert.match((await on.tryIn('a-blog', sql(`SHOW TABLES IN ${other}`))).stderr, /Access denied/);
+  const second = await cluster.admin.tryApply([appOf('other', 'localhost/redis:7', 'cache')]);
+  assert.deepEqual([second.code, /cannot keep the data of two apps apart/.test(second.stderr)], [2, true], second.stderr);
+  assert.match(await on.inApp('queue', redis('config get requirepass')), /NOPERM/);
+  await on.inApp('a-blog', sql("CREATE TABLE posts AS SELECT 'post' AS text; CREATE VIEW shown AS SELECT * FROM posts"));
+  await on.inApp('queue', redis('set key value'));
+
+  const [ofBlog, ofQueue] = await Promise.all(apps.map(({ name }) => on.inApp(name, 'rm -f /shared/*; echo $URL')));
+  await Promise.all(['maria', 'cache'].map((server) => on.ctl('db', 'rotate', server)));
+  assert.equal(await on.inApp('queue', 'ls /shared'), '');
+  assert.match((await on.tryIn('a-blog', sql('SELECT 1', ofBlog))).stderr, /Access denied/);
+  assert.match(await on.inApp('queue', `${redis('ping', ofQueue)} 2>&1`), /WRONGPASS/);
+
+  await Promise.all([on.ctl('db', 'upgrade', 'maria', 'localhost/mariadb:11'), on.ctl('db', 'upgrade', 'cache', 'localhost/redis:8')]);
+  assert.equal(await waitFor('MariaDB to answer', () => on.inApp('a-blog', sql('SELECT * FROM shown'))), 'post');
+  assert.equal(await waitFor('Redis to answer', () => on.inApp('queue', redis('get key'))), 'value');
+});
+
+test('once the cluster has a target, the dump of a server is saved and verified', async () => {
+  await cluster.first.must('mkdir /srv/backups');
+  await on.ctl('backup', 'target', 'add', 'disk', '/srv/backups');
+  for (const server of ['cache', 'maria', 'main']) for (const task of ['run', 'verify']) await on.ctl('backup', task, server);
+});
+
+test('a rollback after an upgrade returns to the previous version and its volume', async () => {
+  await on.ctl('rollout', 'undo', 'main', wait);
+  assert.match(
+    await on.ctl('db', 'shell', 'main', '-d', 'app_shop_web', '--', '-Atc', 'SELECT text, version() FROM orders'),
+    /^first\|PostgreSQL 15/,
+  );
+});

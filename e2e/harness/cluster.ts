@@ -42,6 +42,8 @@ export interface ClusterOptions {
   /** Default 1. */
   controllers?: number;
   docker?: ClusterDocker;
+  /** Other engines for single nodes, by node id. */
+  engines?: Readonly<Record<string, ClusterDocker>>;
   environment?: 'dev' | 'stg' | 'prod' | 'test';
   /** `lease_s` is also the lease of the leading controller; default `longLeaseS`. */
   timings?: Partial<Timings>;
@@ -54,8 +56,6 @@ export interface ClusterOptions {
   startSecured?: (files: string) => Promise<void>;
   /** First address is 127.0.0.{firstHost}; default 11. */
   firstHost?: number;
-  /** Machines of the agents; default: loopback addresses of this machine. */
-  places?: readonly Place[];
   /** Listen address of the controllers' APIs; default 127.0.0.1. */
   controllerAddress?: string;
   /** What the nodes allow; default: that of the agent. */
@@ -68,14 +68,6 @@ export interface ClusterOptions {
 
 /** The sockets for the harness, and for the agents. */
 export type ClusterDocker = Pick<DockerEngineHandle, 'socketPath' | 'agentSocketPath'>;
-
-/** A machine, or a network namespace in its place. */
-export interface Place {
-  ip: string;
-  /** Command and first arguments that run a program there. */
-  enter: readonly string[];
-  docker: ClusterDocker | undefined;
-}
 
 export interface Output {
   code: number;
@@ -367,13 +359,12 @@ export async function leads(cluster: Stored, { program }: ControllerHandle): Pro
 async function agentOf(parts: Parts, at: number, joinArgs: readonly string[]): Promise<AgentHandle> {
   const { scratch, options, clusterId, environment, endpoints } = parts;
   const nodeId = `node-${at + 1}`;
-  const loopback = `127.0.0.${(options.firstHost ?? 11) + at}`;
-  const { ip, enter, docker } = options.places?.[at] ?? { ip: loopback, enter: [], docker: options.docker };
+  const ip = `127.0.0.${(options.firstHost ?? 11) + at}`;
+  const docker = options.engines?.[nodeId] ?? options.docker;
   const dataDir = join(scratch.dir, nodeId);
   mkdirSync(dataDir, { mode: 0o755 });
-  // All ports of a network namespace are free, and this process can't reach its loopback.
-  const health = `${enter.length > 0 ? ip : '127.0.0.1'}:${await freePort()}`;
-  const ingressPort = options.https ? 80 : await (enter.length > 0 ? freePort() : freePort(ip));
+  const health = `127.0.0.1:${await freePort()}`;
+  const ingressPort = options.https ? 80 : await freePort(ip);
   const listen = [`${ip}:${ingressPort}`, ...(options.https ? [`${ip}:443`] : [])];
   const config = join(scratch.dir, `${nodeId}.toml`);
   writeFileSync(
@@ -392,7 +383,7 @@ async function agentOf(parts: Parts, at: number, joinArgs: readonly string[]): P
       log: { level: 'debug', format: 'json' },
     }),
   );
-  const [command = '', ...first] = [...enter, ...commandOf('agent')];
+  const [command = '', ...first] = commandOf('agent');
   const begin = (joining?: readonly string[]) =>
     startProgram(scratch, {
       name: `agent-${nodeId}`,

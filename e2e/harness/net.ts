@@ -5,7 +5,8 @@
 // Callers must: end everything that runs in the namespaces, then call `remove`.
 //
 // wire.pl simulates delay and loss in user space, between two TAP devices, because many kernels lack `tc netem`.
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
@@ -43,6 +44,8 @@ export interface Net {
   addHost(name: string, last: number): Promise<HostNet>;
   /** Connects the namespace of a process as its eth0, until the namespace ends. Returns the name of the switch's port. */
   plug(pid: number, last: number): Promise<string>;
+  /** Adds delay and loss to the cable at a port of the switch. Returns a function that repairs the cable. */
+  degrade(port: string, faults: CableFaults): Promise<() => Promise<void>>;
   remove(): Promise<void>;
 }
 
@@ -52,16 +55,13 @@ export interface HostNet {
   readonly netns: string;
   /** The host's port on the switch. */
   readonly port: string;
-  /** Disconnects the host from the switch. */
-  cut(): Promise<void>;
-  /** Silently drops all packets from and to these addresses. */
-  cutFrom(...addresses: string[]): Promise<void>;
-  /** Adds delay and loss in both directions. Each packet waits `delayMs` to `delayMs + jitterMs`. */
-  worsen(cable: { delayMs: number; jitterMs: number; lossPercent: number }): Promise<void>;
-  /** Ends all faults. */
-  heal(): Promise<void>;
-  /** Kills all processes in the namespace. Containers have their own namespaces. */
-  kill(): Promise<void>;
+}
+
+/** Each packet waits `delayMs` to `delayMs + jitterMs`, in each direction. */
+export interface CableFaults {
+  delayMs: number;
+  jitterMs: number;
+  lossPercent: number;
 }
 
 export async function createNet(): Promise<Net> {
@@ -96,7 +96,7 @@ export async function createNet(): Promise<Net> {
       await ip('-n', name, 'link', 'add', port, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', `${name}-${host}`);
       const netns = join(namesDir, `${name}-${host}`);
       await plugIn(switchNs, port, netns, address(last));
-      return new NamedHost(address(last), netns, port, switchNs);
+      return { ip: address(last), netns, port };
     },
     plug: async (pid, last) => {
       // The kernel removes a namespace some time after its last process, so each port needs a new name.
@@ -105,6 +105,7 @@ export async function createNet(): Promise<Net> {
       await plugIn(switchNs, port, `/proc/${pid}/ns/net`, address(last));
       return port;
     },
+    degrade: (port, faults) => degrade(switchNs, port, faults),
     remove: () => removeNet(dir),
   };
 }
@@ -117,71 +118,26 @@ async function plugIn(switchNs: string, port: string, netns: string, address: st
   await inNet(netns, 'ip', 'link', 'set', 'eth0', 'up');
 }
 
-class NamedHost implements HostNet {
-  readonly ip: string;
-  readonly netns: string;
-  readonly port: string;
-  readonly #switchNs: string;
-  #wire: ChildProcess | undefined;
-
-  constructor(address: string, netns: string, port: string, switchNs: string) {
-    this.ip = address;
-    this.netns = netns;
-    this.port = port;
-    this.#switchNs = switchNs;
-  }
-
-  async cut(): Promise<void> {
-    await inNet(this.#switchNs, 'ip', 'link', 'set', this.port, 'down');
-  }
-
-  async cutFrom(...addresses: string[]): Promise<void> {
-    for (const address of addresses) {
-      await inNet(this.netns, 'iptables', '-w', '-A', 'INPUT', '-s', address, '-j', 'DROP');
-      await inNet(this.netns, 'iptables', '-w', '-A', 'OUTPUT', '-d', address, '-j', 'DROP');
-    }
-  }
-
-  async worsen({ delayMs, jitterMs, lossPercent }: { delayMs: number; jitterMs: number; lossPercent: number }): Promise<void> {
-    const [bridge, near, far] = [`b-${this.port}`, `n-${this.port}`, `f-${this.port}`];
-    const numbers = [delayMs, jitterMs, lossPercent].map(String);
-    // On a busy machine, a wire that waits for a processor would delay and lose far more than these numbers say.
-    const wire = spawn(
-      'nsenter',
-      [`--net=${this.#switchNs}`, 'nice', '-n', '-20', 'perl', join(import.meta.dirname, 'wire.pl'), near, far, ...numbers],
-      {
-        stdio: ['ignore', 'pipe', 'inherit'],
-      },
-    );
-    this.#wire = wire;
-    await new Promise<void>((resolve, reject) => {
-      wire.stdout.once('data', () => resolve());
-      wire.once('exit', (code) => reject(new Error(`wire.pl ended with ${code}`)));
-      wire.once('error', reject);
-    });
-    await inNet(this.#switchNs, 'ip', 'link', 'add', bridge, 'type', 'bridge');
-    await inNet(this.#switchNs, 'ip', 'link', 'set', bridge, 'up');
-    await inNet(this.#switchNs, 'ip', 'link', 'set', near, 'master', bridge, 'up');
-    await inNet(this.#switchNs, 'ip', 'link', 'set', far, 'master', 'switch', 'up');
-    await inNet(this.#switchNs, 'ip', 'link', 'set', this.port, 'master', bridge);
-  }
-
-  async heal(): Promise<void> {
-    if (this.#wire) {
-      const ended = new Promise((resolve) => this.#wire?.once('exit', resolve));
-      this.#wire.kill('SIGKILL');
-      await ended;
-      this.#wire = undefined;
-      await inNet(this.#switchNs, 'ip', 'link', 'set', this.port, 'master', 'switch');
-      await inNet(this.#switchNs, 'ip', 'link', 'delete', `b-${this.port}`);
-    }
-    await inNet(this.netns, 'iptables', '-w', '-F');
-    await inNet(this.#switchNs, 'ip', 'link', 'set', this.port, 'up');
-  }
-
-  kill(): Promise<void> {
-    return killAll(() => pidsIn(this.netns), `processes in ${this.netns}`);
-  }
+async function degrade(switchNs: string, port: string, { delayMs, jitterMs, lossPercent }: CableFaults): Promise<() => Promise<void>> {
+  const [bridge, near, far] = [`b-${port}`, `n-${port}`, `f-${port}`];
+  const link = (...args: string[]): Promise<string> => inNet(switchNs, 'ip', 'link', ...args);
+  const [enter, where] = entering(switchNs);
+  const program = ['perl', join(import.meta.dirname, 'wire.pl'), near, far, ...[delayMs, jitterMs, lossPercent].map(String)];
+  // On a busy machine, a wire that waits for a processor would delay and lose far more than these numbers say.
+  const wire = spawn(enter, [where, 'nice', '-n', '-20', ...program], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const ended = once(wire, 'exit');
+  const isReady = await Promise.race([once(wire.stdout, 'data').then(() => true), ended.then(() => false)]);
+  if (!isReady) throw new Error(`could not degrade a cable: wire.pl exited with ${wire.exitCode}`);
+  await link('add', bridge, 'up', 'type', 'bridge');
+  await link('set', near, 'master', bridge, 'up');
+  await link('set', far, 'master', 'switch', 'up');
+  await link('set', port, 'master', bridge);
+  return async () => {
+    await link('set', port, 'master', 'switch');
+    wire.kill('SIGKILL');
+    await ended;
+    await link('delete', bridge);
+  };
 }
 
 async function pidsIn(netns: string): Promise<number[]> {

@@ -14,8 +14,10 @@ import { type Collector, type Load, type Outcome, startCollector, startLoad, tab
 import {
   apply,
   call,
+  containers,
   eventually,
   ingressOf,
+  lifeOf,
   type Manifest,
   policyOf,
   readyInstances,
@@ -140,12 +142,16 @@ async function operations(): Promise<void> {
     for (const agent of cluster.agents)
       await eventually(cluster, `${agent.nodeId} to be ready`, async () => (await fetch(`${agent.healthUrl}/readyz`)).ok);
   });
+  await eventually(cluster, 'the old containers to be removed', async () => (await containers(engine, cluster)).length === 4);
+  const lives = await lifeOf(engine, cluster);
   await load.during('kill of the store or its leader', () =>
     store.killDuring(async () => {
       await apply(cluster, serviceOf('proof', { mesh_mode: 'none' }));
       await readyInstances(cluster, 'proof', 1);
     }),
   );
+  const isOld = (life: string): boolean => !life.includes('-proof-');
+  assert.deepEqual((await lifeOf(engine, cluster)).filter(isOld), lives, 'the kill of the store restarts no app');
   await load.during('drain of a node', async () => {
     const out = await cluster.ctl(['node', 'drain', 'node-2', '--wait=300s']);
     assert.equal(out.code, 0, out.stdout + out.stderr);

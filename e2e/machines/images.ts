@@ -24,6 +24,18 @@ export async function importBusybox(machine: Shell, engine: 'docker' | 'podman')
     rm -r "$root"`);
 }
 
+export const machineProgramsImage = 'localhost/machine-programs:1';
+
+/** Creates `machineProgramsImage`: `busyboxImage` with these programs of the machine and their libraries, at the same paths. */
+export async function addProgramsImage(machine: Machine, programs: readonly string[]): Promise<void> {
+  const paths = programs.map(quote).join(' ');
+  await machine.must(`dir=$(mktemp -d); cd "$dir"
+    tar -chf files.tar ${paths} $(ldd ${paths} | grep -oP '/\\S+(?= \\(0x)' | sort -u)
+    printf 'FROM ${busyboxImage}\\nADD files.tar /\\n' >Dockerfile
+    docker build --quiet --tag ${machineProgramsImage} .
+    rm -r "$dir"`);
+}
+
 /** Copies an image of e2e/harness/images.ts to the machines. This takes seconds: prefer `busyboxImage`. */
 export async function loadImage(name: string, machines: readonly Machine[]): Promise<void> {
   const engine = await ensureDocker();

@@ -86,6 +86,24 @@ test('a disconnected machine runs, but reaches no other until it is reconnected'
   await waitFor('the cable', () => reaches(one, two));
 });
 
+/** Returns the round-trip times of the answered packets, in ms. */
+async function ping(count: number): Promise<number[]> {
+  const { stdout } = await one.run(`busybox ping -i 0.1 -c ${count} -W 1 ${two.ip}`);
+  return [...stdout.matchAll(/time=([0-9.]+) ms/g)].map(([, ms]) => Number(ms));
+}
+
+test('a degraded cable delays packets in both directions, and loses some, until it is repaired', async () => {
+  const repairSlow = await two.degradeCable({ delayMs: 50, jitterMs: 20, lossPercent: 0 });
+  const slow = await waitFor('three answers', () => ping(3).then((times) => (times.length === 3 ? times : undefined)));
+  assert.ok(Math.min(...slow) >= 100, `round trips: ${slow.join(', ')} ms`);
+  await repairSlow();
+  const repairLossy = await two.degradeCable({ delayMs: 0, jitterMs: 0, lossPercent: 50 });
+  const answered = await waitFor('an answer', async () => (await ping(40)).length || undefined);
+  assert.ok(answered < 30, `${answered} of 40 pings were answered; expected about 10`);
+  await repairLossy();
+  await waitFor('ten answers without the delay', async () => (await ping(10)).filter((ms) => ms < 100).length === 10);
+});
+
 /** Starts a unit that writes a file when systemd stops it. */
 const noteStop = (file: string) => two.must(`systemd-run --remain-after-exit -p 'ExecStop=/bin/touch ${file}' true`);
 

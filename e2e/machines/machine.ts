@@ -17,7 +17,7 @@ import { basename, join } from 'node:path';
 import { createCgroups, removeCgroups } from '#e2e/harness/cgroups.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { keptLogs } from '#e2e/harness/scratch.ts';
-import { createNet, inNet, type Net } from '#e2e/harness/net.ts';
+import { type CableFaults, createNet, inNet, type Net } from '#e2e/harness/net.ts';
 import { entering, follow, path, Shell, unshare } from './shell.ts';
 import { chosenSystem, findImage, type System, type SystemName, systems } from './systems.ts';
 
@@ -213,6 +213,11 @@ export class Machine extends Shell {
 
   reconnect(): Promise<void> {
     return this.#onSwitch('set', this.running.port, 'up');
+  }
+
+  /** Makes the cable slow and lossy. Returns a function that repairs it: call that before the machine goes off. */
+  degradeCable(faults: CableFaults): Promise<() => Promise<void>> {
+    return this.#hardware.net.degrade(this.running.port, faults);
   }
 
   async #onSwitch(...args: string[]): Promise<void> {

@@ -25,10 +25,10 @@ import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import Docker from 'dockerode';
-import { cgroupPids, createCgroups, removeCgroups } from '#e2e/harness/cgroups.ts';
+import { createCgroups, removeCgroups } from '#e2e/harness/cgroups.ts';
 import { endProcesses, idOf, kinds, ownDirectory, processesOf } from '#e2e/harness/owned.ts';
 import { startsRealPart } from '#e2e/harness/real-parts.ts';
-import { killAll, waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
 import { type SocketProxy, startSocketProxy } from './socket-proxy.ts';
 
 const run = promisify(execFile);
@@ -50,8 +50,6 @@ export interface DockerEngineHandle {
   kill(): Promise<void>;
   /** Stops a running dockerd, and starts it again with the same data. */
   restart(): Promise<void>;
-  /** Sends SIGKILL to dockerd, containerd and all containers, like a power cut. */
-  crash(): Promise<void>;
   /** Sends SIGSTOP: the engine accepts connections, but does not answer. */
   pause(): void;
   resume(): void;
@@ -94,7 +92,6 @@ export async function ensureDocker(): Promise<DockerEngineHandle> {
     },
     kill: () => Promise.reject(refusal()),
     restart: () => Promise.reject(refusal()),
-    crash: () => Promise.reject(refusal()),
     pause: refuse,
     resume: refuse,
   };
@@ -258,11 +255,6 @@ class PrivateEngine implements PrivateDocker {
 
   async kill(): Promise<void> {
     await endDockerd(this.#dir, 'SIGKILL');
-  }
-
-  crash(): Promise<void> {
-    const left = (): number[] => [...processesOf(this.#dir), ...cgroupPids(`${kinds.docker}${this.#id}`)];
-    return killAll(() => Promise.resolve(left()), 'every process of the engine');
   }
 
   pause(): void {

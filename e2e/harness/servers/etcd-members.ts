@@ -21,8 +21,6 @@ const byteOf = (member: number): number => 200 + member;
 
 export interface EtcdMembers {
   readonly endpoints: string[];
-  /** Addresses of the members. */
-  readonly addresses: string[];
   /** Sends SIGKILL to the leader, and returns its number when another member leads. */
   killLeader(): Promise<number>;
   /** Starts a killed member again; resolves when it is healthy. */
@@ -61,7 +59,6 @@ interface Status {
 
 class Members implements EtcdMembers {
   readonly endpoints: string[];
-  readonly addresses: string[];
   readonly #docker: DockerCommand;
   readonly #net: Net;
   readonly #scratch: Scratch;
@@ -74,7 +71,6 @@ class Members implements EtcdMembers {
     this.#id = idOf(scratch.dir);
     this.#docker = docker;
     this.#net = net;
-    this.addresses = members.map((member) => this.#address(member));
     this.endpoints = members.map((member) => this.#client(member));
   }
 

@@ -35,15 +35,7 @@ before(async () => {
   await ensureBenchImage(engine);
   small = await startPrivateDocker({ diskBytes: 24 * mebibyte });
   await ensureBenchImage(small);
-  ({ cluster } = await startScene(engine, {
-    name: 'disk',
-    nodes: 2,
-    caddy: false,
-    places: [
-      { ip: '127.0.0.101', enter: [], docker: engine },
-      { ip: '127.0.0.102', enter: [], docker: small },
-    ],
-  }));
+  ({ cluster } = await startScene(engine, { name: 'disk', nodes: 2, caddy: false, firstHost: 27, engines: { 'node-2': small } }));
   const context = join(cluster.dir, 'large');
   mkdirSync(context);
   writeFileSync(join(context, 'Dockerfile'), `FROM ${benchImage}\nCOPY ballast /\n`);

@@ -14,10 +14,10 @@ COVERAGE := --experimental-test-coverage --test-coverage-include='src/**/*.ts' -
 # Validators of records and configuration files are generated from the schemas, not committed.
 validators := node_modules/.validators
 
-.PHONY: help setup build package check test test-files test-real test-all test-vm coverage soak soak-properties soak-sim soak-mesh soak-chainfire demo demo-cluster bench bench-mesh generate format clean
+.PHONY: help setup build package check test test-files test-real setup-all test-all test-failed test-status test-vm coverage soak soak-properties soak-sim soak-mesh soak-chainfire demo demo-cluster bench bench-mesh generate format clean
 
 # tsc, the linter, esbuild, etcd and Docker are written in Go: with more memory they need less processor time.
-check test test-real test-all: export GOGC := 400
+check test test-real test-all test-failed: export GOGC := 400
 
 help: ## Show the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | column -t -s $$'\t'
@@ -58,19 +58,25 @@ check: $(validators) ## Check types, lint and import rules, format, dead code, g
 test: $(validators) ## Check the sources and run all tests that need only npm, as any user
 	@$(MAKE) --no-print-directory -j2 check test-files
 
-test-files: $(validators) ## Run the tests of `make test` without the checks, or only FILES='PATH…'
+test-files: $(validators) ## Run the tests of `make test` without the checks, or only the files and directories in FILES='PATH…'
 	node e2e/run.ts $(FILES)
 
 test-real: setup ## Run one scenario on real parts (etcd, Docker, Caddy, ...) for each capability, as root
 	node e2e/run.ts capabilities
 
-test-all: setup ## Run `make test` and all tests on real parts, as root. Needs micromamba
+setup-all: setup
 	@e2e/setup.sh all
 	@node e2e/machines/systems.ts all
 	@e2e/conda.sh
-	@$(MAKE) --no-print-directory test
-	VIA=api node e2e/run.ts api
-	node e2e/run.ts real
+
+test-all: setup-all ## Run the checks and all tests that have not passed on this tree, as root. Needs micromamba
+	node e2e/run-all.ts all
+
+test-failed: setup-all ## Run what has failed or is missing since the latest `make test-all` began, even after further commits
+	node e2e/run-all.ts failed
+
+test-status: $(validators) ## Show the summary of the latest `make test-all` and its repeats
+	@node e2e/run-all.ts status
 
 test-vm: setup ## Run the tests that need Debian's own kernel, in qemu, as root
 	@e2e/setup.sh vm

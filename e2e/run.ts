@@ -1,26 +1,29 @@
-// node e2e/run.ts [TIER | FILE…]: runs a tier of runner/tiers.ts, by default the tests that need only npm, or the given files.
+// node e2e/run.ts [TIER | DIRECTORY | FILE]…: runs test files, by default those that need only npm. runner/tiers.ts has the tiers.
 // Guarantees: exits 0 only if every test passed and at least one ran. Prints failures in full when their file ends, and their names at the
-// end.
+// end. As root, it records each result for run-all.ts. Exits 2 if a name has no test file.
 // Starts more files at the same time while processors are idle: tests wait a lot.
-import { execFileSync, spawn } from 'node:child_process';
-import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs';
-import { glob } from 'node:fs/promises';
-import { availableParallelism, cpus } from 'node:os';
-import { join, relative } from 'node:path';
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
+import { availableParallelism, cpus, setPriority } from 'node:os';
+import { join } from 'node:path';
 import { globalSetup, globalTeardown } from './runner/global-setup.ts';
 import { guardChildren } from './harness/owned.ts';
 import { hermeticPath, needsRealParts } from './harness/real-parts.ts';
 import { type Group, groupsOf, nextGroup } from './runner/groups.ts';
-import { tiers } from './runner/tiers.ts';
+import { commandsBelow, countedMs, describeKill, type Kill, sampleOf, threadsBelow } from './runner/limit.ts';
+import { settingsOf } from './runner/progress.ts';
+import { TestRecord } from './runner/record.ts';
+import { filesOf, isTier, needsVm } from './runner/tiers.ts';
 
 const root = join(import.meta.dirname, '..');
 const work = join(root, '.work');
+const isRoot = process.getuid?.() === 0;
 const limits = {
   /** Share of idle processor time that allows one more file. */
   idle: 0.2,
   lookMs: 500,
-  /** Time limit of a file; the slowest file needs less than a third of it. */
-  fileMs: 1_800_000,
+  /** Between two checks of a time limit. */
+  sampleMs: 5000,
 };
 
 /** With its small initial heap, V8 runs a full collection after every few buffers. The programs under test keep their own flags. */
@@ -37,13 +40,8 @@ interface Result {
   busySeconds: number;
   passed: boolean;
   output: string;
-}
-
-async function findFiles(isInTier: (file: string) => boolean): Promise<string[]> {
-  const found: string[] = [];
-  const patterns = ['src', 'agent', 'controller', 'mesh-agent', 'schemas', 'e2e'].map((dir) => `${dir}/**/*.test.ts`);
-  for await (const path of glob(patterns, { cwd: root })) if (isInTier(path)) found.push(path);
-  return found;
+  /** Why a signal has ended the process. */
+  kill: string | undefined;
 }
 
 /** Processor time of all children that have ended. */
@@ -55,12 +53,52 @@ function reapedSeconds(): number {
 
 let reapedBefore = 0;
 
-function runGroup({ name: file, files, isBackground }: Group, env: NodeJS.ProcessEnv): Promise<Result> {
-  const log = join(work, 'tests', `${file.replaceAll('/', '.')}.log`);
+/** Whether only background groups are left. */
+let isBackgroundAlone = false;
+
+/** Other programs of a busy machine would leave the lowest priority almost no time. Only root can raise a priority. */
+function raisePriority(pid: number): void {
+  for (const thread of threadsBelow(pid).flatMap(([, threads]) => threads)) {
+    try {
+      setPriority(thread, 0);
+    } catch {
+      // The thread has exited, or this user may not.
+    }
+  }
+}
+
+/** Kills the process of a group at its time limit. Returns a function that reports whether it did. */
+function enforceLimit(child: ChildProcess, { isBackground, limitMs }: Group): () => Kill['timeout'] {
+  const { pid } = child;
+  if (pid === undefined) return () => undefined;
+  let timeout: Kill['timeout'];
+  let [usedMs, previous] = [0, sampleOf(pid)];
+  const timer = setInterval(() => {
+    if (isBackground) {
+      const current = sampleOf(pid);
+      usedMs += countedMs(previous, current);
+      previous = current;
+      if (isBackgroundAlone) raisePriority(pid);
+    } else usedMs += limits.sampleMs;
+    if (usedMs < limitMs) return;
+    timeout ??= { limitMs, commands: commandsBelow(pid) };
+    child.kill('SIGKILL');
+  }, limits.sampleMs);
+  child.once('exit', () => clearInterval(timer));
+  return () => timeout;
+}
+
+function runGroup(group: Group, env: NodeJS.ProcessEnv): Promise<Result> {
+  const { name: file, files, isBackground } = group;
+  const [log = '', started = ''] = ['log', 'started'].map((suffix) => join(work, 'tests', `${file.replaceAll('/', '.')}.${suffix}`));
   const out = openSync(log, 'w');
+  writeFileSync(started, '');
   const since = performance.now();
   const mode = files.length === 1 ? [] : [join(import.meta.dirname, 'runner/together.ts')];
-  const node = [process.execPath, ...heapFlags, '--test-reporter=spec', ...mode, ...files];
+  const reporters = Object.entries({ spec: 'stdout', [join(import.meta.dirname, 'runner/started-reporter.ts')]: started }).flatMap(
+    ([reporter, destination]) => [`--test-reporter=${reporter}`, `--test-reporter-destination=${destination}`],
+  );
+  const node = [process.execPath, ...heapFlags, ...reporters, ...mode, ...files];
   const [command = '', ...args] = isBackground ? ['nice', '-n', '19', ...node] : node;
   const child = spawn(command, args, {
     cwd: root,
@@ -68,14 +106,14 @@ function runGroup({ name: file, files, isBackground }: Group, env: NodeJS.Proces
     stdio: ['ignore', out, out],
     // Linux shares processors between sessions: in a single one, all tests and their agents would get as much time as one app.
     detached: !isBackground,
-    timeout: limits.fileMs,
-    killSignal: 'SIGKILL',
   });
   closeSync(out);
+  const timeoutOf = enforceLimit(child, group);
   return new Promise((resolve, reject) => {
     child.once('error', reject);
     child.once('exit', (code, signal) => {
-      const output = readFileSync(log, 'utf8') + (signal ? `\nended by ${signal}\n` : '');
+      const output = readFileSync(log, 'utf8');
+      const lastTest = readFileSync(started, 'utf8').trimEnd().split('\n').at(-1);
       const reaped = reapedSeconds();
       const busySeconds = reaped - reapedBefore;
       reapedBefore = reaped;
@@ -86,6 +124,7 @@ function runGroup({ name: file, files, isBackground }: Group, env: NodeJS.Proces
         // A process that exits early prints no counts, and skipped suites have only their mark.
         passed: code === 0 && countOf(output, 'pass') > 0 && !/^\s*﹣ /m.test(output) && countOf(output, 'skipped') === 0,
         output,
+        kill: signal ? describeKill({ signal, timeout: timeoutOf(), lastTest }) : undefined,
       });
     });
   });
@@ -111,10 +150,24 @@ function watchProcessors(): () => boolean {
   };
 }
 
-async function runAll(groups: readonly Group[], env: NodeJS.ProcessEnv): Promise<Result[]> {
+type SaveResult = (group: Group, result: Result) => void;
+
+/** Returns a function that records results for the working tree as it is now. Only root in a clone has a record. */
+function startRecording(): SaveResult {
+  if (!isRoot || !existsSync(join(root, '.git'))) return () => undefined;
+  const record = new TestRecord(root);
+  const [tree, settings] = [record.workingTree(), settingsOf(process.env)];
+  return ({ name, files }, { passed, seconds }) =>
+    record.add(tree, { name, files, settings, passed, seconds, hasTreeChanged: record.workingTree() !== tree });
+}
+
+async function runAll(groups: readonly Group[], save: SaveResult): Promise<Result[]> {
   const results: Result[] = [];
+  const real = { ...process.env, NODE_COMPILE_CACHE: join(work, 'compiled') };
+  const hermetic = groups.every(({ name }) => needsRealParts(name)) ? real : { ...real, PATH: hermeticPath(join(work, 'refused')) };
   const run = async (group: Group): Promise<void> => {
-    const result = await runGroup(group, env);
+    const result = await runGroup(group, needsRealParts(group.name) ? real : hermetic);
+    save(group, result);
     results.push(result);
     report(result, `${results.length}/${groups.length}`);
   };
@@ -130,7 +183,9 @@ async function runAll(groups: readonly Group[], env: NodeJS.ProcessEnv): Promise
       running.set(group, ended);
     } else await Promise.race([...running.values(), pause()]);
   }
-  await Promise.all([...background, ...running.values()]);
+  await Promise.all(running.values());
+  isBackgroundAlone = true;
+  await Promise.all(background);
   return results;
 }
 
@@ -138,41 +193,45 @@ const pause = (): Promise<void> => new Promise((resolve) => void setTimeout(reso
 
 const countOf = (output: string, what: string): number => Number(new RegExp(`^ℹ ${what} (\\d+)$`, 'm').exec(output)?.[1] ?? 0);
 
-function report({ file, seconds, busySeconds, passed, output }: Result, position: string): void {
+function report({ file, seconds, busySeconds, passed, output, kill }: Result, position: string): void {
   const spent = `${seconds.toFixed(1)} s, ${busySeconds.toFixed(1)} s of processor time`;
   const line = `${passed ? '✔' : '✖'} ${position} ${file}: ${countOf(output, 'pass')} passed in ${spent}\n`;
-  process.stdout.write(passed ? line : `${line}${output}\n`);
+  process.stdout.write(passed ? line : `${line}${output}${kill ?? ''}\n`);
 }
 
 /** The failed tests, without their parent tests, with the first lines of each error. */
-function failuresOf({ file, output }: Result): string {
+function failuresOf({ file, output, kill }: Result): string {
   const [, failing = output.slice(-1000)] = output.split('✖ failing tests:');
   const lines = failing.split('\n').map((line) => line.slice(0, 300));
   const found = lines.flatMap((line, at) => (line.startsWith('✖ ') ? lines.slice(at, at + errorLines) : []));
-  return [file, ...(found.length > 0 ? found : lines)].join('\n  ');
+  return [file, ...(found.length > 0 ? found : lines), ...(kill?.split('\n') ?? [])].join('\n  ');
+}
+
+function filesOrExit(names: readonly string[]): string[] {
+  try {
+    return filesOf(names, root);
+  } catch (error) {
+    process.stderr.write(`could not find the tests: ${(error as Error).message}\n`);
+    return process.exit(2);
+  }
 }
 
 async function main(): Promise<void> {
-  const named = process.argv.slice(2);
-  const tier = tiers[named[0] ?? 'npm'];
-  const files = tier ? await findFiles(tier) : named.map((file) => relative(root, file));
-  const real = files.some(needsRealParts);
-  if (tier && real && process.getuid?.() !== 0) throw new Error('the tests on real parts need root: namespaces, limits and other users');
+  const names = process.argv.length > 2 ? process.argv.slice(2) : ['npm'];
+  const files = filesOrExit(names);
+  if (names.some(isTier) && files.some(needsRealParts) && !isRoot)
+    throw new Error('the tests on real parts need root: namespaces, limits and other users');
+  const save = startRecording();
   mkdirSync(join(work, 'tests'), { recursive: true });
   const before = processorTimes();
   // After a change of the schemas, the programs would refuse its fields.
   execFileSync('make', ['--silent', '--old-file=node_modules/.setup', 'node_modules/.validators'], { cwd: root, stdio: 'inherit' });
   guardChildren();
-  // Booted machines have their own Docker.
-  await globalSetup(files.some((file) => needsRealParts(file) && !file.startsWith('e2e/machines/')));
-  const env = {
-    ...process.env,
-    NODE_COMPILE_CACHE: join(work, 'compiled'),
-    ...(real ? {} : { PATH: hermeticPath(join(work, 'refused')) }),
-  };
+  // Booted and emulated machines have their own Docker.
+  await globalSetup(files.some((file) => needsRealParts(file) && !file.startsWith('e2e/machines/') && !needsVm(file)));
   const results = await runAll(
     groupsOf(files, (file) => readFileSync(join(root, file), 'utf8')),
-    env,
+    save,
   );
   await globalTeardown();
   const failed = results.filter(({ passed }) => !passed);

@@ -383,7 +383,7 @@ async function agentOf(parts: Parts, at: number, joinArgs: readonly string[]): P
       log: { level: 'debug', format: 'json' },
     }),
   );
-  const [command = '', ...first] = commandOf('agent');
+  const [command, ...first] = commandOf('agent');
   const begin = (joining?: readonly string[]) =>
     startProgram(scratch, {
       name: `agent-${nodeId}`,

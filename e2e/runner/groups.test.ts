@@ -55,3 +55,10 @@ test('heavy files start first, and nothing runs beside one', () => {
     [heavy[0], undefined, heavy[1], undefined, 'agent/'],
   );
 });
+
+test('files on emulated machines run one at a time, with a longer time limit', () => {
+  const [first, second, light] = group('agent/a.test.ts', 'e2e/vm/a.real.test.ts', 'e2e/vm/b.real.test.ts');
+  assert.ok(first && second && light);
+  assert.deepEqual([first.name, first.limitMs / light.limitMs], ['e2e/vm/a.real.test.ts', 3]);
+  assert.equal(nextGroup([second, light], [first], { processors: 8, isIdle: true }), undefined);
+});

@@ -1,6 +1,7 @@
 // Decides which test files share a process, and in which order the processes start.
 // Guarantees: each file is in exactly one group.
 import { needsRealParts } from '#e2e/harness/real-parts.ts';
+import { needsVm } from './tiers.ts';
 
 /** Test files that run in one process. */
 export interface Group {
@@ -13,13 +14,14 @@ export interface Group {
   hasCluster: boolean;
   /** The tests keep all processors busy, so no other group runs beside them. */
   isHeavy: boolean;
+  /** The runner kills the process after this time. The slowest file needs less than a third of it. */
+  limitMs: number;
 }
 
 /** Each of these files has the machine to itself. */
 export const heavy = [
-  'e2e/hosts/hosts.real.test.ts',
-  'e2e/hosts/names.real.test.ts',
   'e2e/load/load.real.test.ts',
+  'e2e/machines/cables.real.test.ts',
   'e2e/machines/moves.real.test.ts',
   ...['faults', 'floods', 'grpc', 'large', 'soak'].map((name) => `mesh-agent/${name}.real.test.ts`),
 ];
@@ -31,7 +33,6 @@ export const longest = [
   'e2e/scenarios/faults/steps.real.test.ts',
   'agent/drivers/docker/mounts.real.test.ts',
   'e2e/scenarios/apps/placing.real.test.ts',
-  'e2e/hosts/',
   'e2e/machines/',
   'e2e/scenarios/security/access.test.ts',
   'e2e/scenarios/security/',
@@ -76,10 +77,11 @@ export function groupsOf(files: readonly string[], read: (file: string) => strin
       name,
       files: members,
       isBackground: background.includes(name),
-      hasCluster: /^e2e\/(scenarios|hosts|machines|load)\//.test(name),
-      isHeavy: heavy.includes(name),
+      hasCluster: /^e2e\/(scenarios|machines|load)\//.test(name),
+      isHeavy: heavy.includes(name) || needsVm(name),
+      limitMs: (needsVm(name) ? 90 : 30) * 60_000,
     }))
-    .sort((one, other) => rank(one) - rank(other));
+    .sort((one, other) => Number(other.isHeavy) - Number(one.isHeavy) || rank(one) - rank(other));
 }
 
 /** Groups at the same time, for each processor: `least` even on a busy machine, `most` on an idle one. */

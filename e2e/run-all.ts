@@ -1,0 +1,60 @@
+// node e2e/run-all.ts all|failed|status: runs the checks and those tests of a whole run that are left, and prints its summary.
+// `all` leaves out what has passed on this tree, `failed` what has passed since the latest `all` began. `status` runs nothing.
+// Guarantees: a failed step does not stop the next one. Exits 0 only if the record has a pass for each file.
+import { spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import { checks, leftOf, settingsOf, sinceStart, summaryOf, type Task } from './runner/progress.ts';
+import { TestRecord } from './runner/record.ts';
+import { filesOf } from './runner/tiers.ts';
+
+const root = join(import.meta.dirname, '..');
+const record = new TestRecord(root);
+const settings = settingsOf(process.env);
+const steps = [{ tier: 'npm' }, { tier: 'api', env: { VIA: 'api' } }, { tier: 'real' }].map(({ tier, env: added }) => {
+  const env = { ...process.env, ...added };
+  return { env, tasks: (): Task[] => filesOf([tier], root).map((file) => ({ file, settings: settingsOf(env) })) };
+});
+const checkTask = { file: checks, settings };
+
+function run(command: string, args: readonly string[], env = process.env): boolean {
+  return spawnSync(command, args, { cwd: root, env, stdio: 'inherit' }).status === 0;
+}
+
+function runChecks(): void {
+  const [tree, since] = [record.workingTree(), performance.now()];
+  const passed = run('make', ['--no-print-directory', 'check']);
+  const seconds = (performance.now() - since) / 1000;
+  record.add(tree, { name: checks, files: [checks], settings, passed, seconds, hasTreeChanged: record.workingTree() !== tree });
+}
+
+function main(mode: string | undefined): number {
+  if ((mode !== 'all' && mode !== 'failed' && mode !== 'status') || (mode !== 'status' && process.getuid?.() !== 0)) {
+    process.stderr.write('usage: make test-status, or as root: make test-all, make test-failed\n');
+    return 2;
+  }
+  if (mode === 'all') record.add(record.workingTree(), { start: settings });
+  const start = record.history();
+  const trees = sinceStart(start.trees, settings);
+  if (trees.length === 0) {
+    const command = `${settings} make test-all`.trim();
+    process.stderr.write(`no whole run has begun on this tree or on one of its commits. Start one with: ${command}\n`);
+    return 1;
+  }
+  if (mode !== 'status') {
+    if (!start.isCommitted)
+      process.stdout.write(
+        'The tree has uncommitted changes: after further changes, its results count only if a commit has exactly this tree\n',
+      );
+    if (leftOf([checkTask], trees, mode).length > 0) runChecks();
+    for (const { env, tasks } of steps) {
+      const files = leftOf(tasks(), trees, mode).map(({ file }) => file);
+      if (files.length > 0) run(process.execPath, ['e2e/run.ts', ...files], env);
+    }
+  }
+  const end = record.history();
+  const [tasks, counted] = [[checkTask, ...steps.flatMap((step) => step.tasks())], sinceStart(end.trees, settings)];
+  process.stdout.write(`\n${settings && `with ${settings}:\n`}${summaryOf(tasks, counted, end.isCommitted)}\n`);
+  return leftOf(tasks, counted, 'failed').length === 0 ? 0 : 1;
+}
+
+process.exitCode = main(process.argv[2]);

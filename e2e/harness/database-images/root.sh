@@ -10,12 +10,18 @@ mkdir -p bin etc run usr/bin usr/local/bin usr/local/lib var docker-entrypoint-i
 mkdir -m 1777 tmp var/tmp
 ln -s ../run var/run
 
+missing() {
+  echo 'a package is missing: run `e2e/setup.sh all` as root, as `make test-all` does' >&2
+  exit 1
+}
+
 case $1 in
   postgres)
     user=postgres packages=(postgresql-15 postgresql-client-15) directories=(run/postgresql var/lib/postgresql/data)
     ;;
   mariadb)
     user=mysql packages=(mariadb-server-core mariadb-client-core) directories=(run/mysqld var/lib/mysql)
+    [[ -e /usr/bin/mariadb-dump ]] || missing
     extra=/usr/bin/mariadb-dump$'\n'/usr/bin/mariadb-admin
     mkdir etc/mysql
     printf '[mariadbd]\ndatadir=/var/lib/mysql\nskip-name-resolve\ninnodb_log_file_size=8M\n' >etc/mysql/my.cnf
@@ -27,7 +33,7 @@ exec mariadb --defaults-extra-file=/var/lib/mysql/.my-healthcheck.cnf --host=127
     ;;
 esac
 
-listed=$(dpkg --listfiles "${packages[@]}" gosu bash) || { echo 'run `e2e/setup.sh all` as root, as `make test-all` does' >&2; exit 1; }
+listed=$(dpkg --listfiles "${packages[@]}" gosu bash) || missing
 files=$(grep -E '^/(usr|bin)/' <<<"$listed"$'\n'"${extra:-}" | grep -vE '/(doc|man|locale|bitcode|systemd)/|llvmjit')
 libraries=$({ grep -E '/s?bin/|\.so$' <<<"$files" | xargs ldd 2>/dev/null || true; } | grep -oP '/\S+(?= \(0x)' | sort -u)
 tar --create --dereference --hard-dereference --no-recursion --ignore-failed-read --files-from - <<<"$files"$'\n'"$libraries" 2>/dev/null | tar --extract

@@ -115,8 +115,8 @@ export interface AgentInterfaces {
   tunnels?: Part;
   /** Learns which instances run here. */
   usage?: Part;
-  /** The disk with the engines' images and volumes; undefined if it is on another machine, or not known yet. */
-  engineDisk?: () => Promise<DiskSpace | undefined>;
+  /** The disk with the engines' images, or their volumes; undefined if it is on another machine, or not known yet. */
+  engineDisk?: (content: 'images' | 'volumes') => Promise<DiskSpace | undefined>;
   /** Of the disks with `data_dir` and with the engines' storage. Never rejects. */
   unusableDisks?: () => Promise<UnusableDisk[]>;
   /** Learns which volumes are in use. */

@@ -121,7 +121,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     memory: openMemoryFiles(config.data_dir),
     facts,
     usage,
-    engineDisk: () => engineDiskOf(drivers),
+    engineDisk: (content) => engineDiskOf(drivers, content),
     unusableDisks: () => unusableDisksOf(config.data_dir, drivers),
     addresses: machineAddresses,
     uid: process.getuid?.() ?? 0,
@@ -177,7 +177,7 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
     clock: systemClock,
     log,
     store: drivers.find(({ pushes }) => pushes)?.pushes,
-    disk: () => engineDiskOf(drivers),
+    disk: () => engineDiskOf(drivers, 'images'),
     report: (push) => reportPush(asking, push),
   });
   if (!config.agent_api.enabled) return { pushed };

@@ -4,7 +4,8 @@
 // takes a third of a start's processor time (20 starts, four at a time: 0.9 s each instead of 0.6 s).
 import { get } from 'node:http';
 import { join } from 'node:path';
-import Docker from 'dockerode';
+import type Docker from 'dockerode';
+import { dockerClient } from '#agent/drivers/docker/client.ts';
 import { type Cluster, type ClusterDocker, startCluster } from '#e2e/harness/cluster.ts';
 import { startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
 import { benchImage, ensureImages } from '#e2e/harness/images.ts';
@@ -29,7 +30,7 @@ export async function convergence(isTraced = false): Promise<Figure[]> {
   const engine = await startPrivateDocker({ liveRestore: false });
   try {
     await ensureImages(engine);
-    const docker = new Docker({ socketPath: engine.socketPath, version: 'v1.41' });
+    const docker = dockerClient({ socketPath: engine.socketPath });
     await docker.swarmInit({ ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' });
     const cluster = await startCluster({ name: 'bench', nodes: 3, docker: withoutProxy(engine), caddy: false });
     try {

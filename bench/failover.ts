@@ -2,7 +2,7 @@
 // replacements are ready on other nodes. Containers are compared with parallel create, start and probe calls to Docker; processes show the
 // time without an engine.
 import { setTimeout } from 'node:timers/promises';
-import Docker from 'dockerode';
+import { dockerClient } from '#agent/drivers/docker/client.ts';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
 import { benchImage, ensureImages } from '#e2e/harness/images.ts';
@@ -32,7 +32,7 @@ export async function failover(): Promise<Figure[]> {
   const engine = await startPrivateDocker();
   try {
     await ensureImages(engine);
-    const docker = new Docker({ socketPath: engine.socketPath, version: 'v1.41' });
+    const docker = dockerClient({ socketPath: engine.socketPath });
     const seconds: Record<keyof typeof kinds, number[]> = { containers: [], processes: [] };
     const peers: number[] = [];
     for (let round = 0; round < rounds; round++) {

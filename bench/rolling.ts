@@ -1,7 +1,8 @@
 // A rolling update of 20 replicas by PhotonCloud and by Docker Swarm: start-first, five at a time, as one node each on one engine, in turn.
 // A container calls the service by name meanwhile. Swarm has no readiness probe and no proxy, which favours Swarm.
 import { setTimeout as sleep } from 'node:timers/promises';
-import Docker from 'dockerode';
+import type Docker from 'dockerode';
+import { dockerClient } from '#agent/drivers/docker/client.ts';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
@@ -42,7 +43,7 @@ export async function rolling(): Promise<Figure[]> {
   const engine = await startPrivateDocker({ liveRestore: false });
   try {
     await ensureBenchImage(engine);
-    const docker = new Docker({ socketPath: engine.socketPath, version: 'v1.41' });
+    const docker = dockerClient({ socketPath: engine.socketPath });
     const cluster = await startCluster({ name: 'rolling', nodes: 1, docker: withoutProxy(engine), caddy: false });
     try {
       await addNodes(cluster);

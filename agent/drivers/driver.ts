@@ -49,8 +49,13 @@ export interface Driver {
   readonly pushes?: PushStore;
   readonly directories?: VolumeDirectories;
   readonly oneShots?: OneShots;
-  /** The directory with images and volumes; undefined if it is on another machine, or not known yet. */
-  storageDirectory?(): string | undefined;
+  storageDirectories?(): StorageDirectories;
+}
+
+/** Where a driver keeps its data. A directory is undefined if it is on another machine, or not known yet. */
+export interface StorageDirectories {
+  images?: string | undefined;
+  volumes?: string | undefined;
 }
 
 /** What the agent gives to each driver. */

@@ -2,7 +2,7 @@
 // Guarantees: an image is offered only if the engine and a controller have just answered. Without a state file, no image is the agent's own.
 // A problem here never delays a pass or a start.
 import { asPhotonError } from '#model/errors.ts';
-import { stillPulled, unusedImages } from '#plan/node/images/unused-images.ts';
+import { stillPulled, unusedImages, usedPercent } from '#plan/node/images/unused-images.ts';
 import type { PulledImage, UnusedImage } from '#plan/node/images/view.ts';
 import type { NodeSnapshot } from '#plan/node/snapshot.ts';
 import type { DiskSpace } from '#plan/usage/usage.ts';
@@ -35,7 +35,9 @@ export class ImageCleaner implements Part {
   #saving = Promise.resolve();
   #searchedAtMs: number | undefined;
   #found: { image: UnusedImage; atMs: number } | undefined;
+  /** With the images. */
   #disk: DiskSpace | undefined;
+  #volumeDisk: DiskSpace | undefined;
 
   constructor(options: ImageCleanerOptions) {
     this.#options = options;
@@ -67,7 +69,9 @@ export class ImageCleaner implements Part {
     const found = this.#found && nowMs - this.#found.atMs < freshMs ? this.#found.image : undefined;
     // It may have been pushed again since the search.
     const isUnused = found && this.#pulled.some(({ id, usedAtMs }) => id === found.id && usedAtMs === found.usedAtMs);
-    return { ...(isUnused && { unusedImage: found }), ...(this.#disk && { engineDisk: this.#disk }) };
+    const engineDisk =
+      this.#disk && (!this.#volumeDisk || usedPercent(this.#disk) > usedPercent(this.#volumeDisk)) ? this.#disk : this.#volumeDisk;
+    return { ...(isUnused && { unusedImage: found }), ...(engineDisk && { engineDisk }) };
   }
 
   /** Call before a removal: if it fails, the next search decides again. */
@@ -78,7 +82,8 @@ export class ImageCleaner implements Part {
   async #search(): Promise<void> {
     const { interfaces, onFound } = this.#options;
     try {
-      this.#disk = await interfaces.engineDisk?.();
+      this.#disk = await interfaces.engineDisk?.('images');
+      this.#volumeDisk = await interfaces.engineDisk?.('volumes');
       const image = await this.#find();
       if (!image) return;
       this.#found = { image, atMs: interfaces.clock.monotonic() };

@@ -3,7 +3,7 @@
 import { constants } from 'node:fs';
 import { access, stat, statfs } from 'node:fs/promises';
 import type { DriverName } from '#model/generated.ts';
-import type { Driver } from '#agent/drivers/driver.ts';
+import type { Driver, StorageDirectories } from '#agent/drivers/driver.ts';
 import { isFull } from '#plan/node/disks.ts';
 import type { UnusableDisk } from '#plan/node/snapshot.ts';
 import type { Unit } from '#plan/shared/unit.ts';
@@ -43,9 +43,9 @@ export function createMeasure(dataDir: string, drivers: readonly Driver[]): Meas
   };
 }
 
-/** The disk with the node's images and volumes; undefined if it is on another machine, or not known yet. */
-export async function engineDiskOf(drivers: readonly Driver[]): Promise<DiskSpace | undefined> {
-  return (await spaceOf(storageOf(drivers)))[0];
+/** The disk with the node's images, or with its volumes; undefined if it is on another machine, or not known yet. */
+export async function engineDiskOf(drivers: readonly Driver[], content: keyof StorageDirectories): Promise<DiskSpace | undefined> {
+  return (await spaceOf(drivers.flatMap((driver) => driver.storageDirectories?.()[content] ?? [])))[0];
 }
 
 /** Those of `dataDir` and the drivers' storage that are full or read-only. */
@@ -67,7 +67,8 @@ function writeError(path: string): Promise<string | undefined> {
 }
 
 function storageOf(drivers: readonly Driver[]): string[] {
-  return drivers.flatMap((driver) => driver.storageDirectory?.() ?? []);
+  const all = drivers.map((driver) => driver.storageDirectories?.() ?? {});
+  return [...new Set(all.flatMap(({ images, volumes }) => [volumes, images]))].filter((path) => path !== undefined);
 }
 
 async function ofMachine(): Promise<Usage> {

@@ -7,7 +7,8 @@ import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, readFileSync, realpath
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import Docker from 'dockerode';
+import type Docker from 'dockerode';
+import { dockerClient } from '#agent/drivers/docker/client.ts';
 
 const run = promisify(execFile);
 const digestLabel = 'photoncloud.content';
@@ -33,7 +34,7 @@ interface Image {
 }
 
 export async function ensureImages(engine: { socketPath: string }): Promise<void> {
-  const docker = new Docker({ socketPath: engine.socketPath, version: 'v1.41' });
+  const docker = dockerClient({ socketPath: engine.socketPath });
   for (const image of images()) {
     if ((await builtDigest(docker, image.name)) !== image.digest) await build(docker, image);
   }
@@ -42,7 +43,7 @@ export async function ensureImages(engine: { socketPath: string }): Promise<void
 /** Builds only `benchImage`, which is small. */
 export async function ensureBenchImage(engine: { socketPath: string }): Promise<void> {
   const image = images().find(({ name }) => name === benchImage);
-  const docker = new Docker({ socketPath: engine.socketPath, version: 'v1.41' });
+  const docker = dockerClient({ socketPath: engine.socketPath });
   if (image && (await builtDigest(docker, image.name)) !== image.digest) await build(docker, image);
 }
 
@@ -50,7 +51,7 @@ export const ensureEtcdImage = (engine: { socketPath: string }): Promise<void> =
 export const ensureNginxImage = (engine: { socketPath: string }): Promise<void> => ensureServerImage(engine, nginxImage, 'nginx');
 
 async function ensureServerImage(engine: { socketPath: string }, name: string, program: string): Promise<void> {
-  const docker = new Docker({ socketPath: engine.socketPath, version: 'v1.41' });
+  const docker = dockerClient({ socketPath: engine.socketPath });
   const path = (await run('/bin/sh', ['-c', `command -v ${program}`])).stdout.trim();
   const image: Image = {
     name,
@@ -66,7 +67,7 @@ async function ensureServerImage(engine: { socketPath: string }, name: string, p
 
 /** Builds `programsImage`. */
 export async function ensureProgramsImage(engine: { socketPath: string }): Promise<void> {
-  const docker = new Docker({ socketPath: engine.socketPath, version: 'v1.41' });
+  const docker = dockerClient({ socketPath: engine.socketPath });
   const programs = ['/usr/bin/tini', '/usr/bin/caddy', '/usr/sbin/setcap', '/usr/sbin/sshd', '/usr/bin/ssh', '/usr/bin/ssh-keygen'];
   const dockerfile = [
     'FROM scratch',

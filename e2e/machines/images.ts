@@ -1,6 +1,6 @@
 // Puts images into the Docker of booted machines, which reach no registry.
 // For a variant, build on the machine: machine.must('docker build -t localhost/mine:1 -', { input: `FROM ${busyboxImage}\n…` }).
-import Docker from 'dockerode';
+import { dockerClient } from '#agent/drivers/docker/client.ts';
 import type { Readable } from 'node:stream';
 import { quote } from '#cli/machines/shell.ts';
 import { type DatabaseName, databaseImages, databaseImport } from '#e2e/harness/database-images.ts';
@@ -41,7 +41,7 @@ export async function loadImage(name: string, machines: readonly Machine[]): Pro
   const engine = await ensureDocker();
   try {
     await ensureImages(engine);
-    const image = new Docker({ socketPath: engine.socketPath, version: 'v1.41' }).getImage(name);
+    const image = dockerClient({ socketPath: engine.socketPath }).getImage(name);
     await onAll(machines, async (machine) => machine.must('docker load', { input: (await image.get()) as Readable }));
   } finally {
     await engine.stop();

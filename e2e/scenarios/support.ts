@@ -5,7 +5,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
-import Docker from 'dockerode';
+import type Docker from 'dockerode';
+import { dockerClient } from '#agent/drivers/docker/client.ts';
 import type { ReasonDetails } from '#model/generated.ts';
 import { type Cluster, type ClusterOptions, run, startCluster } from '#e2e/harness/cluster.ts';
 import type { DockerEngineHandle } from '#e2e/harness/servers/dockerd.ts';
@@ -199,7 +200,7 @@ export async function docker(engine: DockerEngineHandle, ...args: string[]): Pro
 }
 
 // The API, because waits call it often and processes are slow.
-const apiOf = ({ socketPath }: DockerEngineHandle): Docker => new Docker({ socketPath, version: 'v1.41', timeout: patienceMs });
+const apiOf = ({ socketPath }: DockerEngineHandle): Docker => dockerClient({ socketPath, timeout: patienceMs });
 
 /** Containers of a cluster, or of one of its services, in any state, sorted by id. */
 export async function containers(engine: DockerEngineHandle, cluster: Cluster, service?: string): Promise<Container[]> {

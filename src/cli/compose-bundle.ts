@@ -84,7 +84,8 @@ export async function collectBundle(
   const registries = new RegistryClient();
   const answers = await Promise.all(
     images.map(async (image) => {
-      const text = (await askLocalDocker(`/images/${image}/json`, env)) ?? (await registries.configurationOf(image).catch(() => undefined));
+      const local = await askLocalDocker<object>(`/images/${image}/json`, env).catch(() => undefined);
+      const text = local ? JSON.stringify(local) : await registries.configurationOf(image).catch(() => undefined);
       return text === undefined ? [] : [[image, volumesIn(text)] as const];
     }),
   );

@@ -32,9 +32,9 @@ const socket = join(dir, 'docker.sock');
 const engine = createServer((request, answer) =>
   answer.end(
     JSON.stringify(
-      request.url === '/info'
+      request.url === '/v1.50/info'
         ? { LiveRestoreEnabled: true }
-        : { Version: '28.2.2', Components: [{ Name: 'Engine' }, { Name: 'runc', Version: '1.3.3' }] },
+        : { Version: '28.2.2', ApiVersion: '1.50', Components: [{ Name: 'Engine' }, { Name: 'runc', Version: '1.3.3' }] },
     ),
   ),
 );

@@ -11,7 +11,8 @@ import { bytesText } from '#model/bytes.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { LocalDirectories } from '#ops/stacks/directories.ts';
 import { isWithin } from '#plan/access/host-access.ts';
-import { exchange } from '#platform/net/http-request.ts';
+import { apiMismatchOf } from '#plan/shared/engine-api.ts';
+import { askEngine, readEngineVersion } from '#platform/system/engine-request.ts';
 import { unmountedDiskOf } from '#platform/system/fstab.ts';
 import type { Environment } from './options.ts';
 
@@ -20,15 +21,16 @@ export function localDirectories(env: Environment): LocalDirectories {
   return { measure, read, isMissing, writers: (path) => writersOf(path, env) };
 }
 
-/** An answer of this machine's Docker; undefined if there is none, or it is an error. */
-export async function askLocalDocker(
+/** Returns an answer of this machine's Docker; undefined if there is none, or it is an error. Throws if no version of the API is common. */
+export async function askLocalDocker<T>(
   path: string,
   { DOCKER_HOST: host = 'unix:///var/run/docker.sock' }: Environment,
-): Promise<string | undefined> {
+): Promise<T | undefined> {
   if (!host.startsWith('unix://')) return undefined;
-  const request = { socketPath: host.slice('unix://'.length), path, headers: { host: 'docker' } };
-  const answer = await exchange(request, { timeoutMs: 5000, largestAnswer: 4_000_000 }).catch(() => undefined);
-  return answer?.status === 200 ? answer.text : undefined;
+  const socketPath = host.slice('unix://'.length);
+  const engine = await readEngineVersion(socketPath).catch(() => undefined);
+  if (!engine) return undefined;
+  return askEngine<T>(socketPath, path, engine).catch((error: Error) => (apiMismatchOf(engine) ? Promise.reject(error) : undefined));
 }
 
 function unsendable(path: string, why: string): PhotonError {
@@ -86,10 +88,8 @@ async function measure(path: string): ReturnType<LocalDirectories['measure']> {
 }
 
 async function writersOf(path: string, env: Environment): Promise<string[]> {
-  const containers = JSON.parse((await askLocalDocker('/containers/json', env)) ?? '[]') as {
-    Names: string[];
-    Mounts: { Source: string; RW: boolean }[] | null;
-  }[];
+  type Container = { Names: string[]; Mounts: { Source: string; RW: boolean }[] | null };
+  const containers = (await askLocalDocker<Container[]>('/containers/json', env)) ?? [];
   const paths = [path, await realpath(path)];
   return containers
     .filter(({ Mounts: mounts }) => mounts?.some(({ RW, Source }) => RW && paths.some((one) => isWithin(Source, one))))

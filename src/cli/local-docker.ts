@@ -14,6 +14,7 @@ import type { ImageContent, LocalImage } from '#api/image-protocol.ts';
 import type { ImageBuild } from '#compose/build.ts';
 import { PhotonError } from '#model/errors.ts';
 import { imageReference } from '#model/validation/startable.ts';
+import { type StoreInfo, usesContainerdStore } from '#plan/shared/engine-api.ts';
 import type { Environment } from './options.ts';
 
 const dockerProgram = 'docker';
@@ -52,16 +53,15 @@ export class LocalDocker {
   readonly find = async (name: string): Promise<LocalImage> => {
     if (!imageReference.test(name)) throw new PhotonError('invalid_argument', `${JSON.stringify(name)} is not the name of an image`);
     const text = await this.#output(`find the image ${name}`, this.#start(dockerProgram, ['image', 'inspect', name]));
-    const [{ Architecture: arch, Descriptor: manifest, Id: own }] = JSON.parse(text) as [
-      { Id: string; Architecture?: string; Descriptor?: object },
-    ];
+    const [{ Architecture: arch, Id: own }] = JSON.parse(text) as [{ Id: string; Architecture?: string }];
+    const info = await this.#output('read the settings of Docker', this.#start(dockerProgram, ['info', '--format', '{{json .}}']));
     const open = (): Promise<ImageContent & { id: string }> => {
       const saved = this.#saved.get(own) ?? this.#save(own, name);
       this.#saved.set(own, saved);
       return saved;
     };
     // With containerd's image store, Docker's id is that of a manifest, and changes with each build.
-    return { id: manifest ? (await open()).id : own, name, arch: arch || undefined, open };
+    return { id: usesContainerdStore(JSON.parse(info) as StoreInfo) ? (await open()).id : own, name, arch: arch || undefined, open };
   };
 
   async close(): Promise<void> {

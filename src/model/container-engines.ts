@@ -12,6 +12,9 @@ export function reportedEngineOf({ enabled, engine }: { enabled: boolean; engine
   return enabled && engine === 'podman' ? engine : undefined;
 }
 
+/** Exists while the snap of Docker is installed and enabled. */
+export const dockerSnapUnit = '/etc/systemd/system/snap.docker.dockerd.service';
+
 /** From `[docker]` of an agent's configuration. Without a path, a client of Docker reads DOCKER_HOST. */
 export function engineSocketOf({ engine, socket }: { engine?: ContainerEngineName; socket?: string }): {
   socketPath?: string;

@@ -949,11 +949,11 @@ export interface Run {
      */
     strict?: boolean;
     /**
-     * Security profiles of the engine that do not apply to the container. They need a grant.
+     * Security profiles of the engine that do not apply to the container; `mounts` lets an old runc start it even if the agent can't check its mounts. They need a grant.
      *
-     * @maxItems 3
+     * @maxItems 4
      */
-    unconfined?: ('seccomp' | 'apparmor' | 'selinux')[];
+    unconfined?: ('seccomp' | 'apparmor' | 'selinux' | 'mounts')[];
   };
   /**
    * Working directory in the container. Default: that of the image.

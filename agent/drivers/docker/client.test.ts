@@ -7,6 +7,8 @@ import type { AddressInfo, Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { createEngineServer } from '#agent/testing/engine-server.ts';
+import { isAtLeast } from '#plan/shared/engine-api.ts';
 import { dockerClient, usedApi } from './client.ts';
 import { familyOf } from './errors.ts';
 
@@ -63,7 +65,7 @@ test('each request belongs to one family; a command in a container is EXEC', () 
 
 test('a request to attach has no body, so that HAProxy passes it on', async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'photoncloud-attach-'));
-  const engine = createServer().listen(join(dir, 'docker.sock'));
+  const engine = createEngineServer().listen(join(dir, 'docker.sock'));
   t.after(() => {
     engine.close();
     rmSync(dir, { recursive: true });
@@ -84,11 +86,41 @@ test('a client follows no redirect of the engine', async (t) => {
   const target = createServer((_, answer) => answer.end('{}')).listen(0, '127.0.0.1');
   await once(target, 'listening');
   const location = `http://127.0.0.1:${(target.address() as AddressInfo).port}/`;
-  const engine = createServer((_, answer) => answer.writeHead(301, { location }).end()).listen(socketPath);
+  const engine = createEngineServer((_, answer) => answer.writeHead(301, { location }).end()).listen(socketPath);
   t.after(() => {
     for (const server of [engine, target]) server.close().closeAllConnections();
     rmSync(directory, { recursive: true, force: true });
   });
   await once(engine, 'listening');
   await assert.rejects(dockerClient({ socketPath }).getImage('any').inspect(), /redirects/);
+});
+
+test('a client uses the newest common version of the API, also after the engine is replaced, and says if there is none', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'photoncloud-client-'));
+  const socketPath = join(directory, 'docker.sock');
+  let [least, most] = ['1.12', '1.41'];
+  const engine = createEngineServer(
+    ({ url = '' }, answer) => {
+      const [, used = ''] = /^\/v([\d.]+)\/info$/.exec(url) ?? [];
+      if (isAtLeast(used, least) && isAtLeast(most, used)) return void answer.end(JSON.stringify({ used }));
+      answer.writeHead(400).end(JSON.stringify({ message: `client version ${used} is too ${isAtLeast(used, least) ? 'new' : 'old'}.` }));
+    },
+    () => ({ Version: '1.2.3', ApiVersion: most, MinAPIVersion: least }),
+  ).listen(socketPath);
+  t.after(() => {
+    engine.close().closeAllConnections();
+    rmSync(directory, { recursive: true, force: true });
+  });
+  await once(engine, 'listening');
+  const client = dockerClient({ socketPath });
+  const usedWith = async (...range: [string, string]): Promise<string> => {
+    [least, most] = range;
+    return ((await client.info()) as { used: string }).used;
+  };
+  assert.equal(await usedWith('1.12', '1.41'), '1.41');
+  assert.equal(await usedWith('1.44', '1.52'), '1.51');
+  assert.equal(await usedWith('1.24', '1.45'), '1.45');
+  await assert.rejects(usedWith('1.60', '1.70'), { message: /Docker 1.2.3 .* 1.60 to 1.70/, next: /upgrade PhotonCloud/ });
+  await assert.rejects(usedWith('1.12', '1.40'), { code: 'engine_unreachable', next: /install Docker 20.10/ });
+  assert.equal(await usedWith('1.44', '1.44'), '1.44');
 });

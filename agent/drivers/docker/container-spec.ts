@@ -98,7 +98,7 @@ function nanoCpus(millicores: number, cpus: number): number {
 
 /** Docker treats empty values as absent ones. */
 function optionsOf({ devices = [], extra_hosts = {}, gpus = [], group_add = [], init, ...limits }: ContainerOptions): HostConfig {
-  const { network, pid, privileged, shm_bytes = 0, sysctls = {}, ulimits = [] } = limits;
+  const { network, pid, privileged, shm_bytes = 0, ulimits = [] } = limits;
   return {
     Devices: devices.map(({ permissions = 'rwm', source, target }) => ({
       PathOnHost: source,
@@ -119,9 +119,15 @@ function optionsOf({ devices = [], extra_hosts = {}, gpus = [], group_add = [], 
     ...(limits.dns_options && { DnsOptions: limits.dns_options }),
     ...(privileged && { Privileged: true }),
     ShmSize: shm_bytes,
-    Sysctls: sysctls,
     Ulimits: ulimits.map(({ name, soft, hard }) => ({ Name: name, Soft: soft, Hard: hard })),
   };
+}
+
+const interfaceSysctl = /^(net\.[^.]+\.[^.]+)\.eth0\./;
+
+function endpointOptionsOf(sysctls: readonly [string, string][]): Record<string, string> {
+  const settings = sysctls.map(([name, value]) => `${name.replace(interfaceSysctl, '$1.IFNAME.')}=${value}`);
+  return { 'com.docker.network.endpoint.sysctls': settings.join() };
 }
 
 /** By default, the same limit as for the process driver. Other log drivers reject these options or have their own limits. */
@@ -223,6 +229,8 @@ interface Circumstances {
   readsFiles: boolean;
   /** Whether the engine can make the mounts below a directory read-only. If not, a read-only mount leaves them out. */
   protectsSubmounts?: boolean;
+  /** Whether the engine takes the sysctls of an interface with its endpoint. From API 1.48 on, it refuses them among the others. */
+  hasEndpointSysctls?: boolean;
   /** Whether the agent's seccomp profile may replace that of the engine. */
   replacesSeccomp?: boolean;
   /** Limits that the engine's machine can't enforce. */
@@ -245,16 +253,19 @@ export function containerBody(spec: UnitSpec, secretEnv: Record<string, string>,
   return withoutLimits(requestedBody(spec, secretEnv, circumstances), circumstances.missingLimits ?? []);
 }
 
-function requestedBody(
-  spec: UnitSpec,
-  secretEnv: Record<string, string>,
-  { cgroupDriver, cpus, files = [], healthcheck, logs, protectsSubmounts = false, readsFiles, replacesSeccomp }: Circumstances,
-): ContainerCreateOptions {
+function requestedBody(spec: UnitSpec, secretEnv: Record<string, string>, circumstances: Circumstances): ContainerCreateOptions {
+  const { cgroupDriver, cpus, files = [], healthcheck, logs, protectsSubmounts = false, readsFiles, replacesSeccomp } = circumstances;
   const { address, container = {}, dns, network, sandbox } = spec;
   const resolvConf = readsFiles ? spec.resolvConf : undefined;
   const servers = [...(dns ?? []), ...(container.dns ?? [])];
   const ports = bindingsOf(spec);
-  const endpoint = { Aliases: [spec.labels.instance], ...(address === undefined ? {} : { IPAMConfig: { IPv4Address: address } }) };
+  const sysctls = Object.entries(container.sysctls ?? {});
+  const ofInterface = sysctls.filter(([name]) => network && circumstances.hasEndpointSysctls && interfaceSysctl.test(name));
+  const endpoint = {
+    Aliases: [spec.labels.instance],
+    ...(address === undefined ? {} : { IPAMConfig: { IPv4Address: address } }),
+    ...(ofInterface.length > 0 && { DriverOpts: endpointOptionsOf(ofInterface) }),
+  };
   const labels = Object.fromEntries(Object.entries(labelNames).map(([key, name]) => [name, spec.labels[key as keyof UnitLabels]]));
   return {
     Image: spec.image ?? '',
@@ -285,13 +296,14 @@ function requestedBody(
       CapAdd: sandbox.capAdd,
       SecurityOpt: [
         ...(sandbox.noNewPrivileges ? ['no-new-privileges'] : []),
-        ...(sandbox.unconfined ?? []).map((profile) => withoutProfile[profile]),
+        ...profiles.filter((profile) => sandbox.unconfined?.includes(profile)).map((profile) => withoutProfile[profile]),
         ...(replacesSeccomp && hasConfinedCalls(spec) ? [confinedCalls] : []),
       ],
       ...(sandbox.pidsLimit === undefined ? {} : { PidsLimit: sandbox.pidsLimit }),
       ReadonlyRootfs: sandbox.readOnlyRoot,
       Tmpfs: tmpfsOf(spec),
       ...optionsOf(container),
+      Sysctls: Object.fromEntries(sysctls.filter((one) => !ofInterface.includes(one))),
       // systemd takes the name of a slice. Without systemd, a relative path would start at the engine's own cgroup.
       ...(spec.cgroup === undefined ? {} : { CgroupParent: cgroupDriver === 'systemd' ? spec.cgroup : `/${spec.cgroup}` }),
       Mounts: [

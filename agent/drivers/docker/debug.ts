@@ -9,6 +9,7 @@ import { type DebugSpec, debugContainerBody, debugLabel, debugRunOf, labelNames,
 import { engineError, statusOf } from './errors.ts';
 import { connectedRun, startCopy, startExec } from './exec.ts';
 import type { HeldStarts } from './held-starts.ts';
+import type { DockerImages } from './images.ts';
 import { copyCommand } from '#agent/debug/copy-command.ts';
 import { PhotonError } from '#model/errors.ts';
 import { type LocalPolicy, refused } from '#agent/policy.ts';
@@ -24,7 +25,7 @@ export interface DebugContainersOptions extends EngineSocket {
   nodeId: string;
   /** If the person names none. */
   image: string;
-  engine: ContainerEngine & { held: HeldStarts };
+  engine: ContainerEngine & { held: HeldStarts; images: Pick<DockerImages, 'localName'> };
   policy: LocalPolicy;
   clock: Clock;
   log: Log;
@@ -118,7 +119,8 @@ export class DebugContainers {
     const { digest } = await engine.images.ensure(image, signal);
     await policy.admitImage(digest);
     const name = `${containerName(clusterId, labels.instance)}-debug-${randomBytes(4).toString('hex')}`;
-    const spec = { clusterId, nodeId, image: digest, target, ...(command && { command }), ...(terminal && { term: terminal.type }) };
+    const local = await engine.images.localName(digest);
+    const spec = { clusterId, nodeId, image: local, target, ...(command && { command }), ...(terminal && { term: terminal.type }) };
     this.#used.add(name);
     const remove = (): Promise<void> => {
       this.#used.delete(name);

@@ -47,6 +47,6 @@ export function openDockerDriver({ clock, config, log }: Pick<DriverContext, 'cl
       void containers.clean();
       return (service, instanceId) => containers.find(service, instanceId);
     },
-    storageDirectory: () => stats.directory(),
+    storageDirectories: () => engine.storage.directories(),
   };
 }

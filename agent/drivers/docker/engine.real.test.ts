@@ -8,7 +8,8 @@ import { createServer } from 'node:net';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import Docker from 'dockerode';
+import type Docker from 'dockerode';
+import { dockerClient } from './client.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
 import { benchImage, demoImages, ensureImages } from '#e2e/harness/images.ts';
 import { startRegistry } from '#e2e/harness/servers/registry.ts';
@@ -82,7 +83,7 @@ const signal = new AbortController().signal;
 describe('docker', () => {
   before(async () => {
     handle = await startPrivateDocker();
-    docker = new Docker({ socketPath: handle.socketPath, version: 'v1.41' });
+    docker = dockerClient({ socketPath: handle.socketPath });
     await ensureImages(handle);
   });
   after(() => handle?.stop());
@@ -468,7 +469,7 @@ describe('docker', () => {
 
   it('lists the bridge of a network that was created while the request for the list waited', async (t) => {
     const engine = engineOf('node-3');
-    const slow = new Docker({ socketPath: handle.agentSocketPath });
+    const slow = dockerClient({ socketPath: handle.agentSocketPath });
     t.mock.method(slow, 'listNetworks', async (asked: Docker.NetworkListOptions) => {
       await engine.networks.ensure('late');
       return docker.listNetworks(asked);

@@ -7,11 +7,12 @@ import type Docker from 'dockerode';
 import { PhotonError } from '#model/errors.ts';
 import { containerName } from '#model/unit-names.ts';
 import { canReadPrivateFiles, type EngineInfo, hasUsualSeccomp, missingLimits } from '#plan/shared/engine-limits.ts';
+import { isAtLeast } from '#plan/shared/engine-api.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { FileMount } from '#plan/shared/unit.ts';
 import type { Clock, ContainerEngine, Log, Output, Unit, UnitSpec } from '#platform/ports.ts';
-import { dockerClient, type EngineSocket } from './client.ts';
+import { apiVersionOf, dockerClient, type EngineSocket, forgetApiVersion } from './client.ts';
 import { DataRoot } from './data-root.ts';
 import { engineError, isAddressTaken, isSourceMissing, statusOf, wordsOf } from './errors.ts';
 import { DockerEvents } from './events.ts';
@@ -40,6 +41,7 @@ import type { PullGuard } from '#agent/packet-filter/pull-guard.ts';
 import { dockerConfigDirectory } from '#registry/logins.ts';
 import { holdOpen } from './shared-files.ts';
 import { StartQueue } from './start-queue.ts';
+import { EngineStorage, type StorageInfo } from './storage.ts';
 import { DockerVolumes } from './volumes.ts';
 import type { Subnet } from '#plan/shared/subnet.ts';
 
@@ -70,8 +72,6 @@ export interface DockerOptions extends EngineSocket {
   log?: Log;
 }
 
-/** The first version with `StartInterval` and `ReadOnlyForceRecursive`, for engines that have it: those from this release on. */
-const newerApi = { apiVersion: 'v1.44', release: 25 };
 const questionTimeoutMs = 15_000;
 /** Under load an engine needs seconds for each create or start. */
 const workFactor = 8;
@@ -91,29 +91,27 @@ const podmanHealthMs = 2000;
 /** Contacts Docker only when a call needs it. Throws `invalid_config` if the pool of networks is invalid. */
 export function createDockerEngine(
   options: DockerOptions,
-): ContainerEngine & Pick<DockerEngine, 'held' | 'images' | 'oneShots' | 'volumes'> {
+): ContainerEngine & Pick<DockerEngine, 'held' | 'images' | 'oneShots' | 'storage' | 'volumes'> {
   return new DockerEngine(options);
 }
 
 /** Facts about the engine that affect a container's limits. */
-interface EngineMachine extends EngineInfo {
+interface EngineMachine extends EngineInfo, StorageInfo {
   NCPU: number;
   LoggingDriver?: string;
   CgroupDriver?: string;
-  /** Host name of its machine. */
-  Name?: string;
-  ServerVersion?: string;
+  /** The negotiated version of the API; undefined for Podman. */
+  api: string | undefined;
   KernelVersion?: string;
 }
 
-function hasNewerApi({ ServerVersion: version = '' }: EngineMachine): boolean {
-  return Number.parseInt(version) >= newerApi.release;
+/** Podman states a version of Docker's API, but lacks some of its fields. */
+function hasApi({ api }: EngineMachine, version: string): boolean {
+  return api !== undefined && isAtLeast(api, version);
 }
 
-/** Linux has it since 5.12. */
 function hasRecursiveReadOnly(machine: EngineMachine): boolean {
-  const { KernelVersion: version = '0' } = machine;
-  return hasNewerApi(machine) && version.localeCompare('5.12', 'en', { numeric: true }) >= 0;
+  return hasApi(machine, '1.44') && isAtLeast(machine.KernelVersion ?? '0', '5.12');
 }
 
 interface Observed {
@@ -131,12 +129,11 @@ class DockerEngine implements ContainerEngine {
   readonly #log: Log;
   readonly #ask: Docker;
   readonly #work: Docker;
-  /** Creates containers that need `newerApi`. */
-  readonly #newer: Docker;
   readonly #stream: Docker;
   readonly images: DockerImages;
   readonly networks: DockerNetworks;
   readonly volumes: DockerVolumes;
+  readonly storage = new EngineStorage(() => this.#asked());
   readonly held: HeldStarts;
   readonly oneShots: DockerOneShots;
   readonly #starts: StartQueue;
@@ -171,11 +168,9 @@ class DockerEngine implements ContainerEngine {
     this.#log = options.log ?? silentLog;
     const { isPodman, socketPath, timeoutMs = questionTimeoutMs } = options;
     const socket = { isPodman, socketPath };
-    const work = { ...socket, timeout: timeoutMs * workFactor };
     this.title = isPodman ? 'Podman' : 'the Docker engine';
     this.#ask = dockerClient({ ...socket, timeout: timeoutMs });
-    this.#work = dockerClient(work);
-    this.#newer = dockerClient({ ...work, version: newerApi.apiVersion });
+    this.#work = dockerClient({ ...socket, timeout: timeoutMs * workFactor });
     this.#stream = dockerClient(socket);
     this.images = new DockerImages({
       unary: this.#ask,
@@ -197,7 +192,14 @@ class DockerEngine implements ContainerEngine {
     this.#configFiles = new ConfigFiles(options.filesDirectory);
     const owner = `${options.clusterId} ${options.nodeId} ${options.filesDirectory}`;
     this.#mounts = new ContainerMounts({ owner, ceiling: options.ceiling, volumes: this.volumes, log: this.#log });
-    this.#targets = new MountTargets(this.#ask, this.#mounts, this.volumes, options.filesDirectory, isPodman);
+    this.#targets = new MountTargets({
+      ...options,
+      docker: this.#ask,
+      mounts: this.#mounts,
+      volumes: this.volumes,
+      storage: this.storage,
+      log: this.#log,
+    });
     const [create, start] = [this.create.bind(this), this.#startInTurn.bind(this)];
     this.oneShots = new DockerOneShots({ ...options, docker: this.#work, stream: this.#stream, images: this.images, create, start });
     void holdOpen(options.sharedFiles ?? []);
@@ -349,16 +351,15 @@ class DockerEngine implements ContainerEngine {
     const name = containerName(this.#options.clusterId, spec.labels.instance);
     const machine = await this.#asked();
     const { NCPU: cpus, LoggingDriver: logs, CgroupDriver: cgroupDriver } = machine;
-    const isNewer = hasNewerApi(machine);
     const { check, image = '' } = spec;
     const ofImage = check && !check.command ? await this.images.configOf(image) : {};
-    const healthcheck = check && healthcheckOf(check, ofImage.Healthcheck, isNewer);
-    const protectsSubmounts = hasRecursiveReadOnly(machine) && spec.volumes.some(({ readOnly }) => readOnly);
-    const client = (healthcheck && isNewer) || protectsSubmounts ? this.#newer : this.#work;
+    const healthcheck = check && healthcheckOf(check, ofImage.Healthcheck, hasApi(machine, '1.44'));
+    const protectsSubmounts = hasRecursiveReadOnly(machine);
     const body = containerBody({ ...spec, image: await this.images.localName(image) }, secretEnv, {
       cgroupDriver,
       cpus,
       files,
+      hasEndpointSysctls: hasApi(machine, '1.46'),
       healthcheck,
       logs,
       missingLimits: missingLimits(machine),
@@ -370,7 +371,7 @@ class DockerEngine implements ContainerEngine {
     for (;;) {
       try {
         // _query and _body keep the environment out of the URL, and so out of logs.
-        const made = await client.createContainer({ _query: { name }, _body: body } as Docker.ContainerCreateOptions);
+        const made = await this.#work.createContainer({ _query: { name }, _body: body } as Docker.ContainerCreateOptions);
         this.#ours.add(made.id);
         const { address, joined, labels } = spec;
         this.#last.set(made.id, {
@@ -396,10 +397,14 @@ class DockerEngine implements ContainerEngine {
     }
   }
 
-  /** Asked only once. The engine may run on another machine. */
+  /** Asked once for each connection of the event stream. The engine may run on another machine. */
   async #asked(): Promise<EngineMachine> {
     try {
-      this.#machine ??= (await this.#ask.info()) as EngineMachine;
+      const { isPodman, socketPath, timeoutMs: timeout = questionTimeoutMs } = this.#options;
+      this.#machine ??= {
+        ...((await this.#ask.info()) as EngineMachine),
+        api: isPodman ? undefined : await apiVersionOf({ socketPath, timeout }),
+      };
       this.#starts.cpus = this.#machine.NCPU;
       return this.#machine;
     } catch (error) {
@@ -617,8 +622,10 @@ class DockerEngine implements ContainerEngine {
     });
   }
 
-  /** The event stream is down, so cached answers may be outdated. */
+  /** The event stream is down, so cached answers may be outdated: Docker may even have been upgraded. */
   #stopCaching(): void {
+    forgetApiVersion(this.#options);
+    this.#machine = undefined;
     this.#dataRoot.forget();
     this.#firewall?.forget();
     this.#live = false;

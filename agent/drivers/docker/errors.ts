@@ -35,6 +35,11 @@ export function wordsOf(thrown: unknown): string {
   return (failure.message ?? String(thrown)).replace(/^\(HTTP code \d+\) [^-]* - /, '').trim();
 }
 
+/** Whether the engine has refused the API version of a request. */
+export function isVersionRefused(thrown: unknown): boolean {
+  return statusOf(thrown) === 400 && /client version \S+ is too (old|new)/.test(wordsOf(thrown));
+}
+
 /** Another container of the network has the fixed address. The message about a port in use begins with a lower-case letter. */
 const addressTaken = /(^|: )Address already in use$/;
 

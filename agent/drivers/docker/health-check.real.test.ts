@@ -5,7 +5,8 @@ import { chmod, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, afterEach, before, describe, it } from 'node:test';
-import Docker from 'dockerode';
+import type Docker from 'dockerode';
+import { dockerClient } from './client.ts';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
@@ -28,7 +29,7 @@ describe('health checks in containers', () => {
 
   before(async () => {
     handle = await startPrivateDocker();
-    docker = new Docker({ socketPath: handle.socketPath, version: 'v1.41' });
+    docker = dockerClient({ socketPath: handle.socketPath });
     await ensureBenchImage(handle);
     const source = await docker.createContainer({ Image: benchImage });
     const changes = `HEALTHCHECK --retries=1 CMD ${JSON.stringify(readsFile)}`;

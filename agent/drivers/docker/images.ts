@@ -200,7 +200,9 @@ export class DockerImages implements ImageStore, PushStore {
     const found = await this.#inspect(image);
     if (!found) return undefined;
     const { digest, name } = referenceOf(image);
-    const digests = found.RepoDigests ?? [];
+    if (this.#pushedIds(found.RepoTags).includes(image)) return { digest: image, id: found.Id };
+    // With containerd's image store, images that no registry has get such digests too.
+    const digests = (found.RepoDigests ?? []).filter((one) => digest !== undefined || !one.startsWith('localhost/'));
     // One image may have several digests: one for each manifest that contains it.
     const own = digests.find((one) => one === `${name}@${digest}`) ?? digests.find((one) => one.startsWith(`${name}@`));
     return { digest: own ?? digests[0] ?? found.Id, id: found.Id };
@@ -310,8 +312,9 @@ async function readProgress(stream: AsyncIterable<Buffer | string>, onProgress: 
   const take = (line: string): void => {
     if (failure !== undefined || line.trim() === '') return;
     try {
-      const { error } = JSON.parse(line) as { error?: string };
-      if (error) failure = error;
+      // `error` is deprecated since API 1.48, but Podman may send only that.
+      const { error, errorDetail } = JSON.parse(line) as { error?: string; errorDetail?: { message?: string } };
+      failure = errorDetail?.message || error || undefined;
     } catch {
       // The line is incomplete. The inspection after the pull decides.
     }

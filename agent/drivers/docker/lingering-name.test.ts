@@ -1,7 +1,6 @@
 // Tests a container name that stays in use after the container's removal, with a fake engine, because a real one does this only at random.
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
-import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -9,6 +8,7 @@ import { unitSpec } from '#agent/testing/unit-spec.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';
 import type { PhotonError } from '#model/errors.ts';
+import { createEngineServer } from '#agent/testing/engine-server.ts';
 import { createDockerEngine } from './engine.ts';
 
 const name = /\/containers\/create\?name=pc-c-web-0/;
@@ -18,7 +18,7 @@ async function createWhileTaken(takenMs: number): Promise<{ id: string | undefin
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-linger-'));
   const clock = new SimulatedClock();
   let asked = 0;
-  const server = createServer((incoming, outgoing) => {
+  const server = createEngineServer((incoming, outgoing) => {
     incoming.resume();
     const answer = (status: number, body: object): void => {
       outgoing.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body));

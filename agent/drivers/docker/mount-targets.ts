@@ -1,7 +1,8 @@
 // Keeps an old runc from mounting anything of an app over /dev, /proc or /sys of its container (ADR 14), and Docker from opening a device
 // or a FIFO as its /etc/passwd.
-// Guarantees: an agent that is root checks each start, with the files that the container has by then. No other container with one of its
-// volumes is created or started between the check and the end of the start.
+// Guarantees: an agent that is root checks each start, with the files that the container has by then; if it can't read them, an old
+// runc starts only a container with a grant for that. No other container with one of its volumes is created or started between the check
+// and the end of the start.
 import { existsSync } from 'node:fs';
 import { lstat, mkdir, readlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -13,12 +14,13 @@ import { networkFiles } from '#model/joins.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
 import { type TargetMount, targetProblem, userFileProblem } from '#plan/access/mount-targets.ts';
 import { isRuncFixed, runcVersionOf } from '#plan/shared/runc.ts';
-import type { UnitSpec } from '#platform/ports.ts';
+import type { Log, UnitSpec } from '#platform/ports.ts';
 import { orderOf } from './container-spec.ts';
 import { engineError } from './errors.ts';
-import { type ContainerMounts, isFileOfVolume } from './mounts.ts';
+import { type ContainerMounts, isFileOfVolume, mayStartUnchecked } from './mounts.ts';
 import { joinedOf } from './observed-unit.ts';
 import { isLayerInUse } from './pins.ts';
+import type { EngineStorage } from './storage.ts';
 import type { DockerVolumes } from './volumes.ts';
 import { harmlessFiles } from '#plan/access/host-access.ts';
 
@@ -36,21 +38,24 @@ const mostUserBytes = 16 * 1024 * 1024;
 /** Has an empty file for each shared volume, and for each container that has shared a namespace. */
 const sharedDirectory = '/run/photoncloud-shared-volumes';
 
+export interface MountTargetsOptions {
+  docker: Docker;
+  mounts: ContainerMounts;
+  volumes: DockerVolumes;
+  storage: EngineStorage;
+  filesDirectory: string;
+  isPodman?: boolean | undefined;
+  log: Log;
+}
+
 export class MountTargets {
-  readonly #docker: Docker;
-  readonly #mounts: ContainerMounts;
-  readonly #volumes: DockerVolumes;
-  readonly #filesDirectory: string;
-  readonly #isPodman: boolean;
+  readonly #options: MountTargetsOptions;
   /** The last create or start, by the name of a volume. */
   readonly #turns = new Map<string, Promise<unknown>>();
+  #hasWarned = false;
 
-  constructor(docker: Docker, mounts: ContainerMounts, volumes: DockerVolumes, filesDirectory: string, isPodman = false) {
-    this.#docker = docker;
-    this.#mounts = mounts;
-    this.#volumes = volumes;
-    this.#filesDirectory = filesDirectory;
-    this.#isPodman = isPodman;
+  constructor(options: MountTargetsOptions) {
+    this.#options = options;
   }
 
   /** Calls `start` if Docker and runc can start this container safely. Its pins must exist. Throws `process_failed` and `unit_broken`. */
@@ -69,7 +74,7 @@ export class MountTargets {
       });
     await this.#noteJoined(found, volumes);
     // Without mounts, only a container with a common namespace can have changed its /dev. Podman also keeps the image's links there.
-    const hasTargets = this.#isPodman || hasOwn || existsSync(join(sharedDirectory, found.Id));
+    const hasTargets = this.#options.isPodman || hasOwn || existsSync(join(sharedDirectory, found.Id));
     return this.#inTurn(volumes, async () => {
       await this.#noteShared(found.Id, volumes);
       await this.#check(found, mounts, hasTargets ? await this.#oldRunc() : undefined);
@@ -96,7 +101,8 @@ export class MountTargets {
   #mountsOf({ HostConfig: host, Mounts: mounts }: Docker.ContainerInspectInfo): Mount[] {
     const own = [
       ...mounts.map(({ Destination: target, Name: volume, Source: source }) => {
-        const isOfApp = [`${this.#filesDirectory}/`, ...memoryPrefixes].some((one) => source.startsWith(one)) || isFileOfVolume(source);
+        const isOfApp =
+          [`${this.#options.filesDirectory}/`, ...memoryPrefixes].some((one) => source.startsWith(one)) || isFileOfVolume(source);
         return { target, isGranted: !volume && !isOfApp && !harmlessFiles.includes(source), source, volume: volume || undefined };
       }),
       ...[...Object.keys(host.Tmpfs ?? {}), ...(host.Init ? [initFile] : [])].map((target) => ({ target, isGranted: false })),
@@ -107,19 +113,20 @@ export class MountTargets {
 
   /** Its version, if it is old. Asked each time, so that an update of runc needs no restart. */
   async #oldRunc(): Promise<string | undefined> {
-    const answer = await this.#docker.version().catch((error: unknown) => Promise.reject(engineError(error, 'read the version of runc')));
+    const answer = await this.#options.docker
+      .version()
+      .catch((error: unknown) => Promise.reject(engineError(error, 'read the version of runc')));
     const version = runcVersionOf(answer);
     return isRuncFixed(version) ? undefined : version;
   }
 
   /** Checks the targets of the mounts only with `oldRunc`. */
   async #check(found: Docker.ContainerInspectInfo, mounts: Mount[], oldRunc: string | undefined): Promise<void> {
-    const { LowerDir: lower, UpperDir: upper } = (found.GraphDriver?.Data ?? {}) as { LowerDir?: string; UpperDir?: string };
-    const layers = lower && upper ? [upper, ...lower.split(':')] : [];
-    // Docker has another storage driver, or runs on another machine.
-    if (oldRunc === undefined && !(upper && existsSync(upper))) return;
+    const layers = await this.#options.storage.layersOf(found);
+    if (!layers) return this.#admitUnchecked(found, oldRunc);
+    const [upper, lower] = layers;
     // Through such a file, the other container could change the layer after the check.
-    if (found.State.Status !== 'created' && upper && layers[1] && (await isLayerInUse(upper, layers[1])))
+    if (found.State.Status !== 'created' && upper && lower && (await isLayerInUse(upper, lower)))
       throw new PhotonError('unit_broken', 'could not start the container safely: another one keeps its files open');
     const refusal = await this.#refusalOf(found.Id, layers, mounts, oldRunc).catch((error: Error) =>
       unsafe(`the agent can't check its files: ${error.message}`, oldRunc),
@@ -127,13 +134,20 @@ export class MountTargets {
     if (refusal) throw refusal;
   }
 
+  /** Throws unless a container whose files the agent can't read may start. */
+  #admitUnchecked({ Config: config }: Docker.ContainerInspectInfo, oldRunc: string | undefined): void {
+    const { isPodman, log } = this.#options;
+    const cause = isPodman
+      ? 'Podman does not use the storage driver overlay'
+      : 'Docker runs on another machine, or uses neither the storage driver overlay2 nor overlayfs';
+    if (oldRunc !== undefined && !mayStartUnchecked(config.Labels))
+      throw unsafe(`the agent can't check its files: ${cause}`, oldRunc, 'Add mounts to run.sandbox.unconfined, which needs a grant');
+    if (!this.#hasWarned) log.warn({ cause }, 'could not check /etc/passwd, /etc/group and the mounts of containers before their start');
+    this.#hasWarned = true;
+  }
+
   async #refusalOf(id: string, layers: readonly string[], mounts: Mount[], oldRunc: string | undefined): Promise<PhotonError | undefined> {
-    if (layers.length === 0) {
-      const [engine, driver] = this.#isPodman ? ['Podman', 'overlay'] : ['Docker', 'overlay2'];
-      const problem = `the agent can't check its files: ${engine} does not use the storage driver ${driver}`;
-      return unsafe(problem, oldRunc, `Let ${engine} use ${driver}`);
-    }
-    return this.#mounts.withLayers(id, layers, async (root) => {
+    return this.#options.mounts.withLayers(id, layers, async (root) => {
       const ofUsers = await userFileProblem(
         (path) => linkAt(`${root}/${path}`),
         (path) => isHarmless(root + path),
@@ -142,7 +156,7 @@ export class MountTargets {
       if (oldRunc === undefined) return undefined;
       // Docker mounts the directory in a pool at its own one only during the start.
       for (const mount of mounts) {
-        const directory = mount.volume === undefined ? undefined : await this.#volumes.directoryOf(mount.volume);
+        const directory = mount.volume === undefined ? undefined : await this.#options.volumes.directoryOf(mount.volume);
         if (directory !== undefined) mount.source = directory;
       }
       const ofTargets = await targetProblem(mounts, {
@@ -162,7 +176,7 @@ export class MountTargets {
    */
   async #noteShared(id: string, volumes: readonly string[]): Promise<void> {
     if (volumes.length === 0) return;
-    const running = await this.#docker
+    const running = await this.#options.docker
       .listContainers({ filters: { volume: [...volumes] } })
       .catch((error: unknown) => Promise.reject(engineError(error, 'list the containers of a volume')));
     const others = running.filter(({ Id }) => Id !== id);
@@ -174,7 +188,7 @@ export class MountTargets {
   async #noteJoined(found: Docker.ContainerInspectInfo, volumes: readonly string[]): Promise<void> {
     const id = joinedOf(found);
     if (id === undefined) return;
-    const target = await this.#docker
+    const target = await this.#options.docker
       .getContainer(id)
       .inspect()
       .catch((error: unknown) => Promise.reject(engineError(error, 'inspect the container to join')));

@@ -6,7 +6,8 @@ import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { after, before, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import Docker from 'dockerode';
+import type Docker from 'dockerode';
+import { dockerClient } from './client.ts';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
@@ -23,7 +24,7 @@ let top: string;
 
 before(async () => {
   handle = await startPrivateDocker();
-  docker = new Docker({ socketPath: handle.socketPath, version: 'v1.41' });
+  docker = dockerClient({ socketPath: handle.socketPath });
   top = mkdtempSync(join(tmpdir(), 'photoncloud-mounts-'));
   for (const [directory, text] of Object.entries({ 'app/cache': 'app\n', host: 'host\n' })) {
     mkdirSync(join(top, directory), { recursive: true });

@@ -28,6 +28,17 @@ export function isFileOfVolume(source: string): boolean {
 interface Mounted {
   sources: Source[];
   given: string[];
+  /** The service has `mounts` in `run.sandbox.unconfined`. */
+  isUnconfined?: boolean | undefined;
+}
+
+function mountedOf(labels: Record<string, string>): Mounted {
+  return JSON.parse(labels[mountsLabel] ?? '{"sources":[],"given":[]}') as Mounted;
+}
+
+/** Whether a container with these labels has a grant to start with an old runc, even if the agent can't check its mounts. */
+export function mayStartUnchecked(labels: Record<string, string>): boolean {
+  return mountedOf(labels).isUnconfined === true;
 }
 
 export interface MountsOptions {
@@ -68,8 +79,9 @@ export class ContainerMounts {
     return this.#hold(spec.labels.instance, sources, (given) => {
       const rest = [...given];
       const replaced = <Mount>(mounts: Mount[]): Mount[] => mounts.map((mount) => ({ ...mount, source: rest.shift() }));
+      const isUnconfined = spec.sandbox.unconfined?.includes('mounts');
       // Also an empty list: otherwise the container would have the label of its image.
-      const labels = { ...container.labels, [mountsLabel]: JSON.stringify({ sources, given } satisfies Mounted) };
+      const labels = { ...container.labels, [mountsLabel]: JSON.stringify({ sources, given, isUnconfined } satisfies Mounted) };
       return create({ ...spec, volumes: replaced(volumes), container: { ...container, devices: replaced(devices), labels } });
     });
   }
@@ -88,7 +100,7 @@ export class ContainerMounts {
 
   /** Calls `start` for a container with these labels. Throws as `forCreate`, and `unit_broken` if only a new container is safe. */
   forStart(instance: string, labels: Record<string, string>, start: () => Promise<void>): Promise<void> {
-    const { given: before, sources } = JSON.parse(labels[mountsLabel] ?? '{"sources":[],"given":[]}') as Mounted;
+    const { given: before, sources } = mountedOf(labels);
     // A directory that has vanished may have had data.
     const existing = sources.map((source) => ({ ...source, creates: false }));
     return this.#hold(instance, existing, (given) => {

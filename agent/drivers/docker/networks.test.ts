@@ -1,12 +1,12 @@
 // What a real engine does only for a moment, or only on other machines: a fake one answers as the test says.
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
-import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { PhotonError } from '#model/errors.ts';
 import type { ContainerEngine } from '#platform/ports.ts';
+import { createEngineServer } from '#agent/testing/engine-server.ts';
 import { createDockerEngine } from './engine.ts';
 
 type Answer = readonly [status: number, body: object];
@@ -16,7 +16,7 @@ async function withEngine(
   use: (engine: ContainerEngine) => Promise<void>,
 ): Promise<void> {
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-networks-'));
-  const server = createServer(({ method }, answer) => {
+  const server = createEngineServer(({ method }, answer) => {
     void Promise.resolve(answerTo(method)).then(([status, body]) =>
       answer.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body)),
     );

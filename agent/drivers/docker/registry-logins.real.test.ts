@@ -3,7 +3,8 @@ import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, beforeEach, describe, it } from 'node:test';
-import Docker from 'dockerode';
+import type Docker from 'dockerode';
+import { dockerClient } from './client.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { ensureBenchImage } from '#e2e/harness/images.ts';
 import {
@@ -72,7 +73,7 @@ describe('images of a registry with a login', () => {
     for (const dir of [config, join(scratch.dir, 'bin')]) mkdirSync(dir);
     process.env['PATH'] = `${join(scratch.dir, 'bin')}:${path}`;
     handle = await ensureDocker();
-    docker = new Docker({ socketPath: handle.socketPath, version: 'v1.41' });
+    docker = dockerClient({ socketPath: handle.socketPath });
     await ensureBenchImage(handle);
     [basic, tokens] = [await startPasswordRegistry(scratch), await startTokenRegistry(scratch)];
     await pushPrivate(handle, `${basic}/team/app`);

@@ -5,7 +5,8 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import Docker from 'dockerode';
+import type Docker from 'dockerode';
+import { dockerClient } from './client.ts';
 import { benchImage, ensureBenchImage, ensureProgramsImage, programsImage } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
@@ -22,7 +23,7 @@ let filesDirectory: string;
 
 before(async () => {
   handle = await startPrivateDocker();
-  docker = new Docker({ socketPath: handle.socketPath, version: 'v1.41' });
+  docker = dockerClient({ socketPath: handle.socketPath });
   filesDirectory = await mkdtemp(join(tmpdir(), 'photoncloud-files-'));
   await ensureBenchImage(handle);
   await ensureProgramsImage(handle);

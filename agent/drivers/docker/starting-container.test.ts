@@ -1,12 +1,12 @@
 // A real engine answers an inspection of a starting container only after the start. The fake one does too, and its start ends on request.
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
-import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
+import { createEngineServer } from '#agent/testing/engine-server.ts';
 import { createDockerEngine } from './engine.ts';
 
 const labels = { cluster: 'c', node: 'n', service: 'web', instance: 'web-0', revision: 'r' };
@@ -37,7 +37,7 @@ test('a container that is starting does not delay the list of containers, and a 
     if (isStarting) await started.promise;
     return path.endsWith('/start') ? undefined : inspected();
   };
-  const server = createServer((incoming, outgoing) => {
+  const server = createEngineServer((incoming, outgoing) => {
     incoming.resume();
     // After its timeout, the client reports the same error.
     if (incoming.url?.includes('c0ffee/json') && timeouts-- > 0) return void incoming.socket.destroy();

@@ -1,17 +1,17 @@
 // The signal that asks a container to stop, with a fake engine.
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
-import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { createEngineServer } from '#agent/testing/engine-server.ts';
 import { createDockerEngine } from './engine.ts';
 
 test("a container stops with its service's signal, and without one with that of its image", async () => {
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-signal-'));
   const sent: (string | null)[] = [];
   const Labels = { 'photoncloud.cluster': 'c', 'photoncloud.node': 'n' };
-  const server = createServer(({ url = '' }, answer) => {
+  const server = createEngineServer(({ url = '' }, answer) => {
     const { pathname, searchParams } = new URL(url, 'http://docker');
     const signal = searchParams.get('signal');
     if (signal === 'SIGNONE') return void answer.writeHead(400).end(JSON.stringify({ message: 'Invalid signal: SIGNONE' }));

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import Docker from 'dockerode';
+import type Docker from 'dockerode';
+import { dockerClient } from './client.ts';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { createScratch } from '#e2e/harness/scratch.ts';
@@ -20,7 +21,7 @@ let docker: Docker;
 
 before(async () => {
   handle = await startPrivateDocker();
-  docker = new Docker({ socketPath: handle.socketPath, version: 'v1.41' });
+  docker = dockerClient({ socketPath: handle.socketPath });
   await ensureBenchImage(handle);
   const sources = { calls: 'system-calls.c', sockets: '../../../e2e/machines/attacks/sockets.c' };
   for (const [name, source] of Object.entries(sources))

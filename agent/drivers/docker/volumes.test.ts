@@ -1,13 +1,13 @@
 // Which volumes count as written, with real directories, and how long a deletion may take.
 import assert from 'node:assert/strict';
 import { appendFileSync, chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:http';
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import type Docker from 'dockerode';
 import { volumeAt } from '#model/slot-volumes.ts';
 import { volumeLabelsOf } from './container-spec.ts';
+import { createEngineServer } from '#agent/testing/engine-server.ts';
 import { createDockerEngine } from './engine.ts';
 import { DockerVolumes } from './volumes.ts';
 
@@ -62,7 +62,7 @@ test('the deletion of a volume may take longer than other changes', async (t) =>
   const directory = mkdtempSync(join(tmpdir(), 'photoncloud-volumes-'));
   const [socketPath, timeoutMs] = [join(directory, 'docker.sock'), 500];
   const volume = JSON.stringify({ Name: name, Labels: volumeLabelsOf({ cluster: 'demo', node: 'a' }) });
-  const server = createServer(({ method }, response) => {
+  const server = createEngineServer(({ method }, response) => {
     if (method === 'DELETE') setTimeout(() => response.writeHead(204).end(), 9 * timeoutMs);
     else response.writeHead(200, { 'content-type': 'application/json' }).end(volume);
   });

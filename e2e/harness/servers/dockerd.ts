@@ -24,7 +24,8 @@ import { existsSync, mkdirSync, openSync, closeSync, readFileSync, rmSync, write
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import Docker from 'dockerode';
+import type Docker from 'dockerode';
+import { dockerClient } from '#agent/drivers/docker/client.ts';
 import { createCgroups, removeCgroups } from '#e2e/harness/cgroups.ts';
 import { endProcesses, idOf, kinds, ownDirectory, processesOf } from '#e2e/harness/owned.ts';
 import { startsRealPart } from '#e2e/harness/real-parts.ts';
@@ -56,13 +57,13 @@ export interface DockerEngineHandle {
 }
 
 function client(socketPath: string): Docker {
-  return new Docker({ socketPath, version: 'v1.41', timeout: 30_000 });
+  return dockerClient({ socketPath, timeout: 30_000 });
 }
 
 async function answers(socketPath: string): Promise<boolean> {
   if (!existsSync(socketPath)) return false;
   try {
-    await new Docker({ socketPath, version: 'v1.41', timeout: 3_000 }).ping();
+    await dockerClient({ socketPath, timeout: 3_000 }).ping();
     return true;
   } catch {
     return false;

@@ -6,7 +6,7 @@ import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import Docker from 'dockerode';
+import { dockerClient } from '#agent/drivers/docker/client.ts';
 import { benchImage } from '#e2e/harness/images.ts';
 import { OpensslWorkshop } from '#e2e/harness/openssl.ts';
 import { freePort, type Scratch } from '#e2e/harness/scratch.ts';
@@ -61,7 +61,7 @@ export async function startTokenRegistry(scratch: Scratch, realm?: string): Prom
 
 /** Pushes `benchImage` as `REPOSITORY:1` to a registry of `startPasswordRegistry`. The engine then lacks that name. Returns its digest. */
 export async function pushPrivate({ socketPath }: DockerEngineHandle, repository: string): Promise<string> {
-  const docker = new Docker({ socketPath, version: 'v1.41' });
+  const docker = dockerClient({ socketPath });
   await docker.getImage(benchImage).tag({ repo: repository, tag: '1' });
   const image = docker.getImage(`${repository}:1`);
   const said = await text(await image.push({ authconfig: { ...registryLogin, serveraddress: repository.split('/')[0] ?? '' } }));

@@ -164,7 +164,7 @@ async function imageWith(name: string, lines: string): Promise<string> {
 
 /** The attack would name core_pattern, which the machines share with the tests. */
 const plantNull = (directory: string): string => `ln -s /proc/sys/kernel/domainname ${directory}/null`;
-const oldRunc = (problem: string): RegExp => new RegExp(`could not start the container safely with runc 1\\.1\\.5\\S*: ${problem}`);
+const oldRunc = (problem: string): RegExp => new RegExp(`could not start the container safely with runc 1\\.1\\.\\S+: ${problem}`);
 
 /** Expects that the agent refuses the service. The control: if Docker still starts it, runc mounts the link's target. */
 async function refusedButOpen(service: string, problem: string): Promise<void> {
@@ -335,7 +335,7 @@ test('a copy from an image that fails leaves no container, and does not block it
 
 test('doctor warns about an old runc', async () => {
   const { stdout } = await machine.run('photoncloud-ctl doctor machine');
-  assert.match(stdout, /^WARN {2}runc +runc 1\.1\.5.*\n.*update runc/m);
+  assert.match(stdout, /^WARN {2}runc +runc 1\.1\..*\n.*update runc/m);
 });
 
 test('an agent whose mounts Docker does not see refuses a path, and mounts no empty directory instead', async () => {

@@ -122,7 +122,10 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   constraint_failed: ({ edit }) =>
     `correct the expression, and test for a label before reading it, as in has(node.labels.zone) && node.labels.zone == "a": ${edit}`,
   affinity_unmet: ({ service }) => `place its instances again, unless their data binds them: photoncloud-ctl rollout restart ${service}`,
-  no_node: 'free capacity on a node, add a node, or ask for less: placement, resources, ports',
+  no_node: (_, { faulty }) =>
+    faulty === undefined
+      ? 'free capacity on a node, add a node, or ask for less: placement, resources, ports'
+      : `repair ${faulty}: photoncloud-ctl why node/${faulty} says how; or add a node that fits`,
   node_unfit: ({ edit }) => `fix that on the node, or exclude the node with placement: ${edit}`,
   moves_soon: 'repair the node: photoncloud-ctl status shows its conditions',
   no_matching_node: ({ edit }) => `give a node the roles and labels that placement names, or change it: ${edit}`,
@@ -374,7 +377,10 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
       : `update runc on the node to ${fixedRunc}`,
   ports_exposed: 'update Docker to 28 or later, or close the ports: iptables -t raw -I PREROUTING ! -i lo -d 127.0.0.0/8 -j DROP',
   kill_mode: (_, { unit }) => `set KillMode=process: systemctl edit ${unit}`,
-  no_network: "if Docker's rules were flushed, restart dockerd: with live-restore, containers keep running",
+  no_network: (_, { problem }) =>
+    /No chain\/target\/match/.test(problem)
+      ? "Docker's rules were flushed, so restart dockerd: with live-restore, containers keep running"
+      : "read the engine's log on the node, and check docker.network_pool in the agent's configuration",
   bridge_unknown: 'use Docker or Podman as root. For Podman, set engine = "podman" under [docker] in the configuration of the agent',
   app_exposed: 'check that the agent runs as root, and that no other program removes its table from the packet filter',
   app_unreachable: (_, { pool }) => `let the firewall pass connections to containers. With ufw: ufw allow out to ${pool}`,

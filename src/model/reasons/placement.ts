@@ -5,10 +5,10 @@ import { row } from './row.ts';
 export const placementReasons = {
   /**
    * `nodes`: how many there are; `lacks`: what some of them lack; `node`: the only one that would do, because of the data in `volume` or
-   * because the operator placed the instance there; `task`: of a job.
+   * because the operator placed the instance there; `task`: of a job. `faulty`: a node that a fault keeps from taking instances.
    */
   no_node: row(
-    { nodes: 'number?', lacks: 'texts', node: 'text?', volume: 'text?', joins: 'text?', task: 'number?' },
+    { nodes: 'number?', lacks: 'texts', node: 'text?', volume: 'text?', joins: 'text?', task: 'number?', faulty: 'text?' },
     ({ joins, nodes = 0, lacks, node, volume }) => {
       if (joins !== undefined) return `it waits for node ${node}, where it joins ${joins}: ${lacks.join('; ')}`;
       if (node !== undefined)

@@ -112,6 +112,7 @@ function partsOf(access: string): [string, string] {
     case 'ipc':
       return ["the machine's shared memory", `reads and changes /dev/shm and the memory that programs share; may give ${fullControl}`];
     case 'unconfined':
+      if (value === 'mounts') return ['mounts that the agent may be unable to check', `with an old runc, may give ${fullControl}`];
       return [`a container without ${value}`, `the kernel restricts it less; may give ${fullControl}`];
     default:
       return ['a privileged container', fullControl];

@@ -1,5 +1,6 @@
 // What `install` and `node add` know about a machine before they change it.
 import type { UnitProgram } from '#model/installation.ts';
+import type { EngineVersion } from '#plan/shared/engine-api.ts';
 import type { Subnet } from '#plan/shared/subnet.ts';
 
 export interface MachineFacts {
@@ -11,6 +12,8 @@ export interface MachineFacts {
   docker?: DockerFacts;
   /** Absent if Podman is not installed, or if Docker is. `isListening`: its socket is active and enabled. */
   podman?: { version: string; hasNetavark: boolean; isListening: boolean };
+  /** Absent if Caddy is not installed. */
+  caddyVersion?: string;
   /** The unit of Caddy's package, if it is enabled or runs. `isUnused`: its Caddyfile is still that of the package. */
   caddyUnit?: { isUnused: boolean };
   /** TCP listeners. `owner`: the unit of the process, or else its name. */
@@ -31,7 +34,13 @@ export interface MachineFacts {
 }
 
 export interface DockerFacts {
-  /** Absent if dockerd does not answer. */
+  /** `unknown` if dockerd does not name it. */
+  version: string;
+  /** Whether it comes from a snap. */
+  isSnap?: boolean;
+  /** The versions of its API; absent if dockerd does not answer. */
+  api?: EngineVersion;
+  /** Absent if dockerd does not answer, or has no API version in common with PhotonCloud. */
   info?: { liveRestore: boolean; isInSwarm: boolean };
   /** The text of daemon.json; absent if there is none. */
   settings?: string;

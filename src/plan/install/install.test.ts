@@ -10,7 +10,7 @@ const networks = (...cidrs: string[]): Subnet[] => cidrs.flatMap((cidr) => parse
 const fresh: MachineFacts = {
   kernel: '6.1.0-28-amd64',
   missingTools: [],
-  docker: { info: { liveRestore: true, isInSwarm: false } },
+  docker: { version: '26.1.5+dfsg1', info: { liveRestore: true, isInSwarm: false } },
   listeners: [],
   networks: networks('192.168.1.0/24'),
   freeBytes: 2 ** 36,
@@ -124,14 +124,14 @@ test("Caddy's unit is disabled only if it serves its package's example on an ing
 
 test('live restore joins the settings of Docker, unless the owner or a swarm excludes it', () => {
   const after = (settings: string | undefined, isInSwarm = false): unknown =>
-    plan({ docker: { info: { liveRestore: false, isInSwarm }, ...(settings !== undefined && { settings }) } }).find('live_restore')?.[
-      'settings'
-    ];
+    plan({ docker: { version: '26.1.5', info: { liveRestore: false, isInSwarm }, ...(settings !== undefined && { settings }) } }).find(
+      'live_restore',
+    )?.['settings'];
   for (const empty of [undefined, '', ' { } ']) assert.deepEqual(JSON.parse(String(after(empty))), { 'live-restore': true });
   assert.equal(after('{"a":{"b":"$1"}}'), '{"live-restore": true,"a":{"b":"$1"}}');
   assert.equal(after('{"live-restore": false}'), undefined);
   assert.equal(after('{}', true), undefined);
-  assert.match(plan({ docker: { settings: '{"a": 1,}' } }).text, /^fail: .*daemon\.json is not a JSON object/);
+  assert.match(plan({ docker: { version: '26.1.5', settings: '{"a": 1,}' } }).text, /^fail: .*daemon\.json is not a JSON object/);
 });
 
 test('ufw gets the rules that it lacks, and another firewall gets none', () => {
@@ -163,4 +163,24 @@ test('without Docker, a usable Podman gets its socket, and any other a warning',
   assert.deepEqual([after({}), after({ isListening: true })], [['start_podman'], []]);
   assert.match(after({ version: '3.4.4' }).join(), /^Podman 3\.4\.4 is too old/);
   assert.match(after({ hasNetavark: false }).join(), /^Podman does not use netavark/);
+});
+
+test('a version of Docker, Podman or Caddy outside the tested range is a warning', () => {
+  const docker = (version: string) => ({ docker: { version, info: { liveRestore: true, isInSwarm: false } } });
+  const podman = (version: string) => ({ podman: { version, hasNetavark: true, isListening: true } });
+  for (const facts of [docker('20.10.24+dfsg1'), docker('28.5.9'), podman('5.8.6'), { caddyVersion: '2.11.4' }])
+    assert.equal(plan(facts).text, '');
+  assert.equal(plan(docker('29.1.3')).text, 'warn: Docker 29.1.3 is outside the tested range, 20.10 to 28.5');
+  assert.match(plan(podman('6.0.0')).text, /^warn: Podman 6.0.0 is outside/);
+  assert.match(plan({ caddyVersion: '2.5.2' }).text, /^warn: Caddy 2.5.2 is outside/);
+  assert.equal(plan({ caddyVersion: '2.5.2' }, {}, { isIngress: false }).text, '');
+});
+
+test('Docker from a snap, or without a common API version, fails a new installation', () => {
+  assert.match(plan({ docker: { version: 'unknown', isSnap: true } }).text, /^fail: Docker comes from a snap[^\n]*$/);
+  const { names, text } = plan({
+    docker: { version: '19.03.15', api: { Version: '19.03.15', ApiVersion: '1.40', MinAPIVersion: '1.12' } },
+  });
+  assert.match(text, /^fail: Docker 19.03.15 supports the API versions 1.12 to 1.40/);
+  assert.ok(!names.includes('start_docker'));
 });

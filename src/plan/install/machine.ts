@@ -5,8 +5,10 @@ import { installPaths, installPorts, routePorts, type UnitProgram } from '#model
 import { isObject } from '#model/json.ts';
 import { defaultConfigFile } from '#model/node-files.ts';
 import type { Trouble } from '#plan/doctor/finding.ts';
-import type { DockerFacts, MachineFacts } from './facts.ts';
+import { apiMismatchOf } from '#plan/shared/engine-api.ts';
+import type { MachineFacts } from './facts.ts';
 import { freeRange, networkPools } from './ranges.ts';
+import { isTested, type TestedProgram, testedVersions } from './tested-versions.ts';
 import { wireguardInterface, wireguardPort } from '#model/wireguard.ts';
 
 export type MachineChange =
@@ -53,8 +55,9 @@ export function planMachine(facts: MachineFacts, role: MachineRole): Planned<Mac
     { changes: facts.hasRelease ? [] : [{ change: 'link_release' }] },
     { troubles: checkSystem(facts) },
     planPorts(facts, role),
-    facts.podman ? planPodman(facts.podman) : planDocker(facts.docker),
+    facts.podman ? planPodman(facts.podman) : planDocker(facts),
     planFirewall(facts, role),
+    { troubles: checkVersions(facts, role) },
   ];
   return { troubles: parts.flatMap(({ troubles = [] }) => troubles), changes: parts.flatMap(({ changes = [] }) => changes) };
 }
@@ -99,7 +102,27 @@ function planPorts(facts: MachineFacts, { isIngress, programs }: MachineRole): P
   return { troubles, changes: isFreed ? [{ change: 'disable_caddy_unit' }] : [] };
 }
 
-function planDocker(docker: DockerFacts | undefined): Partial<Planned<MachineChange>> {
+function checkVersions({ caddyVersion, docker, podman }: MachineFacts, { isIngress }: MachineRole): Trouble[] {
+  const found = {
+    Docker: docker?.isSnap ? undefined : docker?.version,
+    Podman: podman?.version,
+    Caddy: isIngress ? caddyVersion : undefined,
+  };
+  return (Object.keys(testedVersions) as TestedProgram[]).flatMap((program) => {
+    const [version, { newest, oldest }] = [found[program], testedVersions[program]];
+    if (version === undefined || isTested(program, version)) return [];
+    const message = `${program} ${version} is outside the tested range, ${oldest} to ${newest}`;
+    return warning(message, 'check the machine with photoncloud-ctl doctor, or install a tested version: docs/install.md#what-was-tested');
+  });
+}
+
+/** Such a Docker does not see the agent's mounts, and is reported to refuse `init` and `no-new-privileges`. */
+const snapProblem = {
+  message: 'Docker comes from a snap, whose confinement keeps many containers from starting',
+  advice: 'save the data of its volumes, run snap remove docker, and install the package docker.io or docker-ce',
+};
+
+function planDocker({ configured, docker }: MachineFacts): Partial<Planned<MachineChange>> {
   if (!docker)
     return {
       troubles: [
@@ -109,6 +132,9 @@ function planDocker(docker: DockerFacts | undefined): Partial<Planned<MachineCha
         ),
       ],
     };
+  const unfit = docker.isSnap ? snapProblem : docker.api && apiMismatchOf(docker.api);
+  // A machine that is a node already must still get its other changes.
+  if (unfit) return { troubles: [(configured.includes('photoncloud-agent') ? warning : failure)(unfit.message, unfit.advice)] };
   const { info, settings = '{}\n' } = docker;
   const parsed = parseSettings(settings);
   if (!parsed) return { troubles: [failure(`${daemonJson} is not a JSON object, so dockerd cannot start`, 'correct the file')] };

@@ -1,4 +1,5 @@
 // Decides how `node add` treats a machine, from what the machine says about itself. The machine may lie.
+import { dockerSnapUnit } from '#model/container-engines.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Node } from '#model/generated.ts';
 import { type Architecture, architectures } from '#model/installation.ts';
@@ -11,7 +12,7 @@ const largestSkewS = 30;
 /** Prints what `readRemote` reads. Changes nothing. */
 export const describeScript = `echo "arch=$(uname -m)"; echo "name=$(uname -n)"; echo "id=$(cat /etc/machine-id)"; echo "now=$(date +%s)"
   echo "glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null)"; (. /etc/os-release; echo "system=$PRETTY_NAME")
-  [ ! -d /run/systemd/system ] || echo systemd=yes; [ ! -d /etc/pve ] || echo proxmox=yes
+  [ ! -d /run/systemd/system ] || echo systemd=yes; [ ! -d /etc/pve ] || echo proxmox=yes; [ ! -e ${dockerSnapUnit} ] || echo snap=yes
   for tool in apt-get podman ${Object.keys(packageOf).join(' ')}; do ! command -v $tool >/dev/null || echo $tool=yes; done`;
 
 export interface RemoteMachine {
@@ -40,7 +41,8 @@ export function readRemote(
   const skewS = Math.round(Number(text('now')) - nowMs / 1000);
   if (!(Math.abs(skewS) <= largestSkewS))
     throw unsupported(`its clock differs from this one by ${skewS} s`, 'Run on both machines: timedatectl set-ntp true');
-  const isNeeded: Record<string, boolean> = { caddy: isIngress, wg: isInMesh, dockerd: !said.has('podman') };
+  // Beside a snap, the package of Docker would take its socket. `machine prepare` says what to do.
+  const isNeeded: Record<string, boolean> = { caddy: isIngress, wg: isInMesh, dockerd: !said.has('podman') && !said.has('snap') };
   const missing = Object.entries(packageOf).flatMap(([tool, name]) => (said.has(tool) || isNeeded[tool] === false ? [] : [name]));
   if (missing.length > 0 && !said.has('apt-get'))
     throw unsupported(

@@ -373,7 +373,7 @@ export interface NodeSnapshot {
   images: ReadonlySet<string>;
   /** An image that this node may remove now. */
   unusedImage?: UnusedImage;
-  /** The disk with Docker's images and volumes; absent if it is unknown. */
+  /** The fuller one of the disks with Docker's volumes and images; absent if both are unknown. */
   engineDisk?: DiskSpace;
   unusableDisks?: readonly UnusableDisk[];
   memory: ReadonlyMap<string, InstanceMemory>;

@@ -8,6 +8,8 @@ export interface Request {
   /** Without the version. It ends with `?` if `options` become its query. */
   path: string;
   options?: Record<string, unknown>;
+  /** The body of an upload. */
+  file?: unknown;
   statusCodes?: Record<number, true | string>;
   abortSignal?: AbortSignal | undefined;
 }

@@ -9,7 +9,7 @@ import { migrateFile } from '#model/node-files.ts';
 import type { DockerdFacts, MachineFacts } from '#plan/doctor/facts.ts';
 import { missingLimits } from '#plan/shared/engine-limits.ts';
 import { runcVersionOf } from '#plan/shared/runc.ts';
-import { exchange } from '#platform/net/http-request.ts';
+import { askEngine, readEngineVersion } from '#platform/system/engine-request.ts';
 import { listTable } from '#platform/system/packet-filter.ts';
 import { listensAt } from '#platform/system/procfs.ts';
 import { known } from '#ops/doctor/known.ts';
@@ -48,23 +48,12 @@ async function isolationBy(table: string | undefined): Promise<'on' | 'missing' 
 
 /** Undefined for Podman, which has no daemon that could stop its containers. */
 async function dockerdAt(socketPath: string): Promise<DockerdFacts | undefined> {
-  const [version, info] = [await ask(socketPath, '/version'), await ask(socketPath, '/info')];
+  const version = await readEngineVersion(socketPath);
+  const info = await askEngine(socketPath, '/info', version);
   const { Components: parts = [], Version: found = 'unknown' } = version as { Components?: { Name?: string }[]; Version?: string };
   if (parts.some(({ Name: name }) => name?.startsWith('Podman'))) return undefined;
   const runc = runcVersionOf({ Components: parts });
   return { version: found, runc, liveRestore: info['LiveRestoreEnabled'] === true, missingLimits: missingLimits(info) };
-}
-
-/** Reads a path of Docker's API. Throws `engine_unreachable`. */
-export async function ask(socketPath: string, path: string): Promise<Record<string, unknown>> {
-  try {
-    const { status, text } = await exchange({ socketPath, path }, { timeoutMs: answerMs, largestAnswer: 4_000_000 });
-    // Such as from a proxy of the socket, which may refuse a part of the API.
-    if (status !== 200) throw new Error(`GET ${path} was answered with status ${status}`);
-    return JSON.parse(text) as Record<string, unknown>;
-  } catch (cause) {
-    throw new PhotonError('engine_unreachable', `could not ask the engine: ${(cause as Error).message}`, { where: socketPath, cause });
-  }
 }
 
 /** The systemd unit that runs the agent; undefined if systemd does not run it. */

@@ -4,17 +4,18 @@ import { existsSync } from 'node:fs';
 import { statfs } from 'node:fs/promises';
 import { release } from 'node:os';
 import { basename } from 'node:path';
+import { containerEngines, dockerSnapUnit } from '#model/container-engines.ts';
 import { installPaths, type UnitProgram, unitProgramNames, unitPrograms } from '#model/installation.ts';
 import type { DockerFacts, MachineFacts } from '#plan/install/facts.ts';
 import { daemonJson, startablePrograms } from '#plan/install/machine.ts';
 import { hostSubnets } from '#platform/net/host-subnets.ts';
 import { hasDocker } from '#platform/system/docker-presence.ts';
+import { askEngine, readEngineVersion } from '#platform/system/engine-request.ts';
 import { hasTool, runProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { boundPorts, processWithSocket } from '#platform/system/procfs.ts';
 import { currentRelease, unitFileOf, unitIn } from '#platform/system/release.ts';
 import { hasSystemd, readUnitState } from '#platform/system/systemd.ts';
-import { ask as askEngine } from '#cli/commands/doctor/machine.ts';
 
 /** The output of a tool; undefined if it is missing or fails. */
 export const outputOf = (name: string, ...args: string[]): Promise<string | undefined> =>
@@ -41,12 +42,13 @@ export async function readMachine(): Promise<MachineFacts> {
     readFirewall(),
     outputOf('timedatectl', 'show', '--property=NTPSynchronized', '--value'),
   ]);
-  const podman = (await hasDocker()) ? undefined : await readPodman();
+  const podman = docker || (await hasDocker()) ? undefined : await readPodman();
   return {
     kernel: release(),
     missingTools: await select(['nft', 'ip', 'caddy'], async (tool) => !(await hasTool(tool))),
     ...(docker && { docker }),
     ...(podman && { podman }),
+    ...((await hasTool('caddy')) && { caddyVersion: versionIn(await outputOf('caddy', 'version')) }),
     ...(caddyUnit && { caddyUnit }),
     ...(firewall && { firewall }),
     listeners: await Promise.all(boundPorts('tcp').flatMap(({ inode, port }) => (port < 10_000 ? [ownerOf(port, inode)] : []))),
@@ -75,13 +77,19 @@ async function ownerOf(port: number, inode: string): Promise<{ port: number; own
 }
 
 async function readDocker(): Promise<DockerFacts | undefined> {
+  // Its dockerd has a unit of another name, and takes the socket even if a package is installed too.
+  if (existsSync(dockerSnapUnit)) return { version: 'unknown', isSnap: true };
   if (!(await hasTool('dockerd'))) return undefined;
   const settings = await diskFiles.read(daemonJson);
   const { isActive } = await readUnitState('docker.service');
   // A question to the socket would start dockerd.
-  const answer = isActive ? await askDocker() : undefined;
-  return { ...(settings !== undefined && { settings }), ...(answer && { info: answer }) };
+  const api = isActive ? await readEngineVersion(containerEngines.docker.socket).catch(() => undefined) : undefined;
+  const info = api && (await askDocker());
+  const version = api?.Version ?? versionIn(await outputOf('dockerd', '--version'));
+  return { version, ...(settings !== undefined && { settings }), ...(api && { api }), ...(info && { info }) };
 }
+
+const versionIn = (output = ''): string => /\d+\.\d+[^\s,]*/.exec(output)?.[0] ?? 'unknown';
 
 async function readPodman(): Promise<MachineFacts['podman']> {
   const answer = await outputOf('podman', 'info', '--format={{.Version.Version}} {{.Host.NetworkBackend}}');
@@ -93,7 +101,7 @@ async function readPodman(): Promise<MachineFacts['podman']> {
 
 /** Undefined if dockerd does not answer. */
 export async function askDocker(): Promise<DockerFacts['info']> {
-  const info = await askEngine('/var/run/docker.sock', '/info').catch(() => undefined);
+  const info = await askEngine(containerEngines.docker.socket, '/info').catch(() => undefined);
   const swarm = info?.['Swarm'] as { LocalNodeState?: string } | undefined;
   return info && { liveRestore: info['LiveRestoreEnabled'] === true, isInSwarm: swarm?.LocalNodeState === 'active' };
 }

@@ -18,7 +18,7 @@ export interface Fault extends Kind {
 
 /** By `TYPE/REASON`, or else by type. */
 const kinds: ReadonlyMap<string, Kind> = new Map([
-  ['engine_unreachable', { text: 'has an engine that does not answer', closes: true, empties: true }],
+  ['engine_unreachable', { text: 'cannot use its engine', closes: true, empties: true }],
   ['disk_read_only', { text: 'has a read-only disk', closes: true, empties: true }],
   ['disk_full/no_space', { text: 'has a full disk', closes: true, empties: true }],
   // One write has failed, perhaps that of an image which is larger than the disk.

@@ -142,10 +142,17 @@ const closing: ReadonlyMap<string, string> = new Map([
   ['address_refused', 'states an address that the controller refuses'],
 ]);
 
+/** Whether only a fault keeps a node from taking new instances of this driver. */
+export function isFaulty(node: NodeView, driver?: DriverName): boolean {
+  return node.health === 'alive' && node.intent === 'active' && whyClosed(node, driver) !== undefined;
+}
+
 /** Why a node takes no new instances, although its agent lives. */
 function whyClosed({ entry }: NodeView, driver?: DriverName): string | undefined {
   const { conditions, joined_from: caller } = entry?.record ?? {};
   const fault = conditions && faultsOf({ conditions }, driver).find(({ closes }) => closes);
+  // The engine may be down, behind a proxy that refuses, or of an unsupported version.
+  if (fault?.condition.type === 'engine_unreachable') return `${fault.text}: ${fault.condition.message}`;
   const closed = fault?.text ?? conditions?.map(({ type }) => closing.get(type)).find((text) => text !== undefined);
   return closed ?? (caller === undefined ? undefined : 'has an address that is not verified yet');
 }

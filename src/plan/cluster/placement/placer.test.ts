@@ -53,7 +53,7 @@ test('a node with an unresponsive engine gets no new instances, and those that n
   assert.equal(placesOf(alone), '');
   assert.match(
     JSON.stringify(alone.status('web')),
-    /none of 1 node fits: 1 does not take new instances \(a has an engine that does not answer\)","reason":"no_node"/,
+    /none of 1 node fits: 1 does not take new instances \(a cannot use its engine: it does not answer\)","reason":"no_node"/,
   );
   setNode(alone, 'a', { conditions: [] });
   pass(alone, 10);

@@ -8,6 +8,7 @@
 import { routePorts } from '#model/installation.ts';
 import { addressKindOf, normalizedIp } from '#model/address.ts';
 import { ingressRole } from '#plan/cluster/ingress.ts';
+import { isFaulty } from '#plan/cluster/nodes/node-health.ts';
 import { hostPortsOf } from '#model/defaults.ts';
 import { machinePortsOf } from '#model/publish.ts';
 import { type Explained, explain } from '#model/reasons.ts';
@@ -286,7 +287,8 @@ export class Placer {
       const nodes = refused.get(name);
       return nodes ? [`${nodes.length} ${nodes.length === 1 ? 'does' : 'do'} not ${filters[name].lack(request, nodes)}`] : [];
     });
-    const reason = explain('no_node', { nodes: this.#fleet.uses.length, lacks });
+    const faulty = refused.get('active')?.find(({ view }) => isFaulty(view, request.driver))?.view.id;
+    const reason = explain('no_node', { nodes: this.#fleet.uses.length, lacks, faulty });
     return { ok: false, reason, lacksPorts: refused.has('ports') };
   }
 }

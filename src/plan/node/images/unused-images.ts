@@ -78,7 +78,7 @@ export function unusedImages({ pulled, stored, needed, disk, settings, nowMs }: 
 }
 
 /** Like `df`: without the space that only root can use. */
-function usedPercent({ free_bytes: free, used_bytes: used }: DiskSpace): number {
+export function usedPercent({ free_bytes: free, used_bytes: used }: DiskSpace): number {
   return (100 * used) / Math.max(1, free + used);
 }
 

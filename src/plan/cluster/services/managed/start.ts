@@ -5,7 +5,7 @@ import { type Explained, explain } from '#model/reasons.ts';
 import { timestamp } from '#model/time.ts';
 import { planAction, type PlanContext } from '#plan/cluster/context.ts';
 import { faultsOf, isUnfit } from '#plan/cluster/nodes/faults.ts';
-import { isPlaceable, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
+import { isFaulty, isPlaceable, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
 import { lackText } from '#plan/cluster/placement/explain.ts';
 import { lacksImage, unmetAffinity } from '#plan/cluster/placement/filters.ts';
 import { lacksArchitecture, unmetConstraint } from '#plan/cluster/placement/rules.ts';
@@ -279,7 +279,9 @@ function whyNotThere(managed: ManagedService, request: PlacementRequest, tie: Ti
   const isFailed = tie !== undefined && managed.context.nodes.get(tie.node).health === 'failed';
   const lost = isFailed ? managed.context.moves.waits.get(tie.volume ?? '') : undefined;
   if (lost) return lost;
-  return tie && explain('no_node', { ...tie, lacks: [lackOf(managed, tie.node, request)] });
+  if (!tie) return undefined;
+  const faulty = isFaulty(managed.context.nodes.get(tie.node), request.driver) ? tie.node : undefined;
+  return explain('no_node', { ...tie, lacks: [lackOf(managed, tie.node, request)], faulty });
 }
 
 /** Why an instance can't start on its only possible node. */

@@ -75,7 +75,7 @@ for (const system of ['debian-13', 'debian-testing'] as const) {
       await machine.must('docker rmi mine:1');
       await cluster.admin.apply([scripted('pushed', 'pwd', { image: id })]);
       assert.equal(await output('pushed'), '/mine\n');
-      assert.equal(await waitFor('its digest', async () => (await readRecord(cluster, 'service-status/pushed'))?.['image_digest']), id);
+      assert.equal(await waitFor('its digest', async () => (await readRecord(cluster, 'status/services/pushed'))?.['image_digest']), id);
       await machine.must('photoncloud-ctl delete service pushed --force');
       await waitFor('its removal', async () => (await machine.must('docker ps -aq --filter label=photoncloud.service=pushed')) === '');
       await cluster.configureAgent(machine, { images: { keep_h: 0, keep_at_least_h: 0 } });

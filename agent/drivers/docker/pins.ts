@@ -5,10 +5,14 @@ import { type FileHandle, mkdir, open, readdir, rename, rmdir, stat, writeFile }
 import { dirname, join } from 'node:path';
 import type { OpenPath } from '#agent/drivers/host-paths.ts';
 import { PhotonError } from '#model/errors.ts';
-import { runTool } from '#platform/system/exec.ts';
+import { runProgram, runTool } from '#platform/system/exec.ts';
 
 /** Not in `data_dir`: an operator who deletes that would delete the data of apps through a pin. */
 export const pinsDirectory = '/run/photoncloud-mounts';
+
+/** Without `--no-canonicalize`, `mount` would open a held file again by its name. */
+const asGiven = ['--no-mtab', '--no-canonicalize'];
+const mountMs = 30_000;
 
 /** The pins of one container. */
 export class Pins {
@@ -66,7 +70,10 @@ export async function withLayers<T>(name: string, layers: readonly string[], use
     await mkdir(root, { recursive: true, mode: 0o700 });
     // The real paths of many layers are too long for the options of a mount.
     const lower = handles.map(({ fd }) => `/proc/${process.pid}/fd/${fd}`).join(':');
-    await run('mount', '--types', 'overlay', '--options', `ro,nodev,noexec,nosuid,lowerdir=${lower}`, 'photoncloud', root);
+    const options = ['--types', 'overlay', '--options', `ro,nodev,noexec,nosuid,lowerdir=${lower}`];
+    // Since util-linux 2.39, `mount` prefers system calls that take only 256 bytes for an option.
+    const settings = { env: { LIBMOUNT_FORCE_MOUNT2: 'always' }, signal: AbortSignal.timeout(mountMs) };
+    await runProgram('mount', [...asGiven, ...options, 'photoncloud', root], settings);
     return await use(root);
   } finally {
     await Promise.all(handles.map((handle) => handle.close()));
@@ -97,8 +104,7 @@ async function unmount(directory: string): Promise<void> {
   await rmdir(directory);
 }
 
-/** Without `--no-canonicalize`, `mount` would open a held file again by its name. */
 async function run(tool: string, ...args: string[]): Promise<void> {
-  const { error, status } = await runTool(tool, ['--no-mtab', '--no-canonicalize', ...args]);
+  const { error, status } = await runTool(tool, [...asGiven, ...args]);
   if (status !== 0) throw new PhotonError('process_failed', error.split('\n')[0] ?? '');
 }

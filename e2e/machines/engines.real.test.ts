@@ -1,9 +1,8 @@
 // Docker as a new release sets it up: with containerd's image store, and without old versions of its API. Debian 13 has an old runc.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, describe, test } from 'node:test';
-import { readRecord } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { instances, type Manifest } from '#e2e/scenarios/support.ts';
+import { instances, type Manifest, readyInstances } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
 import { addBusyboxImage, busyboxImage } from './images.ts';
 
@@ -75,7 +74,8 @@ for (const system of ['debian-13', 'debian-testing'] as const) {
       await machine.must('docker rmi mine:1');
       await cluster.admin.apply([scripted('pushed', 'pwd', { image: id })]);
       assert.equal(await output('pushed'), '/mine\n');
-      assert.equal(await waitFor('its digest', async () => (await readRecord(cluster, 'status/services/pushed'))?.['image_digest']), id);
+      await readyInstances(cluster, 'pushed', 1);
+      assert.doesNotMatch(await machine.must('photoncloud-ctl get instances -o json'), /image_digest/, 'no registry has these images');
       await machine.must('photoncloud-ctl delete service pushed --force');
       await waitFor('its removal', async () => (await machine.must('docker ps -aq --filter label=photoncloud.service=pushed')) === '');
       await cluster.configureAgent(machine, { images: { keep_h: 0, keep_at_least_h: 0 } });

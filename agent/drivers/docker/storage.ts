@@ -17,7 +17,7 @@ export interface StorageInfo extends ContainerdInfo, StoreInfo {
 export class EngineStorage {
   readonly #info: () => Promise<StorageInfo>;
   #directories: StorageDirectories = {};
-  #finding: Promise<unknown> | undefined;
+  #isAsking = false;
   /** The answer of the engine from which `#directories` follow. */
   #source: StorageInfo | undefined;
 
@@ -36,9 +36,11 @@ export class EngineStorage {
 
   /** Returns the last known directories at once, and asks for the current ones. */
   directories(): StorageDirectories {
-    this.#finding ??= this.#find()
-      .catch(() => undefined)
-      .finally(() => (this.#finding = undefined));
+    if (!this.#isAsking) {
+      this.#isAsking = true;
+      const done = (): void => void (this.#isAsking = false);
+      this.#find().then(done, done);
+    }
     return this.#directories;
   }
 

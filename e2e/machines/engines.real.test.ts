@@ -104,6 +104,12 @@ for (const system of ['debian-13', 'debian-testing'] as const) {
       return;
     }
 
+    test('install names Docker from a snap, and what to install', async () => {
+      await cluster.first.write('/etc/systemd/system/snap.docker.dockerd.service', '');
+      await says('install --no-ingress', /Docker comes from a snap.*\n.*docker\.io or docker-ce/);
+      await cluster.first.must('rm /etc/systemd/system/snap.docker.dockerd.service');
+    });
+
     test('after an upgrade to a Docker without a common API version, each command names that cause', async () => {
       const machine = cluster.first;
       await machine.write(
@@ -118,14 +124,10 @@ for (const system of ['debian-13', 'debian-testing'] as const) {
       await machine.write('/root/compose.yaml', `services: { web: { image: "${busyboxImage}" } }`);
       await machine.must('systemctl daemon-reload; systemctl restart docker');
       const cause = /Docker 40\.0\.0 supports the API versions 1\.60 to 1\.70/;
-      assert.match(await says(`why node/${machine.name}`, cause), /upgrade PhotonCloud/);
-      for (const args of ['stack deploy shop -f /root/compose.yaml --timeout 5s', 'why shop-web', 'doctor', 'install --no-ingress'])
-        assert.doesNotMatch(await says(args, cause), /restart dockerd|free capacity|start Docker/, args);
-    });
-
-    test('install names Docker from a snap, and what to install', async () => {
-      await cluster.first.write('/etc/systemd/system/snap.docker.dockerd.service', '');
-      await says('install --no-ingress', /Docker comes from a snap.*\n.*docker\.io or docker-ce/);
+      await says(`why node/${machine.name}`, /node node-1: engine_unreachable.*Docker 40.*\n.*upgrade PhotonCloud/);
+      for (const args of ['stack deploy shop -f /root/compose.yaml --wait --timeout 5s', 'why shop-web', 'doctor', 'install --no-ingress'])
+        assert.doesNotMatch(await says(args, cause), /restart dockerd|free capacity|start Docker|is ready\. Next/, args);
+      await says('doctor', /FAIL +containers .*Docker 40/);
     });
   });
 }

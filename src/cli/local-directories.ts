@@ -11,8 +11,8 @@ import { bytesText } from '#model/bytes.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { LocalDirectories } from '#ops/stacks/directories.ts';
 import { isWithin } from '#plan/access/host-access.ts';
-import { apiMismatchOf } from '#plan/shared/engine-api.ts';
-import { askEngine, readEngineVersion } from '#platform/system/engine-request.ts';
+import { ApiMismatch } from '#plan/shared/engine-api.ts';
+import { askEngine } from '#platform/system/engine-request.ts';
 import { unmountedDiskOf } from '#platform/system/fstab.ts';
 import type { Environment } from './options.ts';
 
@@ -27,10 +27,9 @@ export async function askLocalDocker<T>(
   { DOCKER_HOST: host = 'unix:///var/run/docker.sock' }: Environment,
 ): Promise<T | undefined> {
   if (!host.startsWith('unix://')) return undefined;
-  const socketPath = host.slice('unix://'.length);
-  const engine = await readEngineVersion(socketPath).catch(() => undefined);
-  if (!engine) return undefined;
-  return askEngine<T>(socketPath, path, engine).catch((error: Error) => (apiMismatchOf(engine) ? Promise.reject(error) : undefined));
+  return askEngine<T>(host.slice('unix://'.length), path).catch((error: unknown) =>
+    error instanceof ApiMismatch ? Promise.reject(error) : undefined,
+  );
 }
 
 function unsendable(path: string, why: string): PhotonError {

@@ -38,8 +38,8 @@ export class EngineStorage {
   directories(): StorageDirectories {
     if (!this.#isAsking) {
       this.#isAsking = true;
-      const done = (): void => void (this.#isAsking = false);
-      this.#find().then(done, done);
+      const release = (): void => void (this.#isAsking = false);
+      this.#find().then(release, release);
     }
     return this.#directories;
   }

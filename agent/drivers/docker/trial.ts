@@ -13,6 +13,7 @@ import { trialHost, trialMs, trialService } from '#model/trial.ts';
 import { containerName } from '#model/unit-names.ts';
 import type { Trial } from '#plan/doctor/facts.ts';
 import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
+import { ApiMismatch } from '#plan/shared/engine-api.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import type { UnitNetwork } from '#platform/ports.ts';
 import { diskFiles } from '#platform/system/files.ts';
@@ -98,8 +99,8 @@ class NetworkTrial {
         networks.push(network);
       }
     } catch (thrown) {
-      const { code, message } = asPhotonError(thrown);
-      if (code === 'engine_failed') return { refusal: message };
+      const { code, message, next } = asPhotonError(thrown);
+      if (code === 'engine_failed' || thrown instanceof ApiMismatch) return { refusal: message, advice: next };
       throw thrown;
     }
     return this.#send(...(networks as [UnitNetwork, UnitNetwork]));

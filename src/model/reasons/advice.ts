@@ -377,10 +377,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
       : `update runc on the node to ${fixedRunc}`,
   ports_exposed: 'update Docker to 28 or later, or close the ports: iptables -t raw -I PREROUTING ! -i lo -d 127.0.0.0/8 -j DROP',
   kill_mode: (_, { unit }) => `set KillMode=process: systemctl edit ${unit}`,
-  no_network: (_, { problem }) =>
-    /No chain\/target\/match/.test(problem)
-      ? "Docker's rules were flushed, so restart dockerd: with live-restore, containers keep running"
-      : "read the engine's log on the node, and check docker.network_pool in the agent's configuration",
+  no_network: "read the engine's log on the node",
   bridge_unknown: 'use Docker or Podman as root. For Podman, set engine = "podman" under [docker] in the configuration of the agent',
   app_exposed: 'check that the agent runs as root, and that no other program removes its table from the packet filter',
   app_unreachable: (_, { pool }) => `let the firewall pass connections to containers. With ufw: ufw allow out to ${pool}`,

@@ -90,7 +90,7 @@ export const diagnosisReasons = {
     ({ unit, mode }) => `${unit} has KillMode=${mode}: a restart of the agent stops every process that it started`,
   ),
   // Real packets of containers. `pool`: the network of all containers.
-  no_network: row({ problem: 'text' }, ({ problem }) => `no new service can start here: ${problem}`),
+  no_network: row({ problem: 'text', advice: 'text?' }, ({ problem }) => `no new service can start here: ${problem}`),
   bridge_unknown: row(
     {},
     () => "the agent does not find the engine's bridges, as with a rootless Docker, or with Podman without docker.engine",

@@ -153,7 +153,7 @@ export interface Packets {
 }
 
 /** `refusal`: why the engine created no network for the containers. */
-export type Trial = Packets | { refusal: string };
+export type Trial = Packets | { refusal: string; advice?: string | undefined };
 
 /** The settings of this machine's kernel, Docker and systemd. */
 export interface MachineFacts {

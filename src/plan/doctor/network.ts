@@ -9,7 +9,9 @@ import { checkFindings, fail, type Finding, isKnown, type Known, notChecked, typ
 /** With what the agent of this machine reports about names. */
 export function checkNetwork({ isolation, trial }: MachineFacts, nodes: Known<readonly Node[]>, nodeId: string): Finding[] {
   const untried = trial
-    ? troublesOf(trial, (one) => ['refusal' in one ? fail(reasonOf('no_network', { problem: one.refusal })) : undefined])
+    ? troublesOf(trial, (one) => [
+        'refusal' in one ? fail(reasonOf('no_network', { problem: one.refusal, advice: one.advice })) : undefined,
+      ])
     : [];
   const packets = trial && isKnown(trial) && 'app' in trial.value ? trial.value : undefined;
   const count = packets ? 1 : 0;

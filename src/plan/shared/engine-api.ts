@@ -29,10 +29,13 @@ export function apiMismatchOf(engine: EngineVersion): { message: string; advice:
   return { message, advice: `upgrade PhotonCloud, or set DOCKER_MIN_API_VERSION=${newest} in the environment of docker.service` };
 }
 
-/** Returns the newest version that both sides support. Throws `engine_unreachable` if there is none. */
+/** An `engine_unreachable` that no retry and no restart fixes. */
+export class ApiMismatch extends PhotonError {}
+
+/** Returns the newest version that both sides support. Throws `ApiMismatch` if there is none. */
 export function negotiateApi(engine: EngineVersion): string {
   const mismatch = apiMismatchOf(engine);
-  if (mismatch) throw new PhotonError('engine_unreachable', mismatch.message, { next: mismatch.advice });
+  if (mismatch) throw new ApiMismatch('engine_unreachable', mismatch.message, { next: mismatch.advice });
   const { ApiVersion: most = spokenApi.oldest } = engine;
   return isAtLeast(most, spokenApi.newest) ? spokenApi.newest : most;
 }

@@ -63,6 +63,8 @@ for (const system of ['debian-13', 'debian-testing'] as const) {
     test('a container that turns its /etc/passwd into a FIFO does not start again', async () => {
       await cluster.admin.apply([scripted('fifo', 'rm -f /etc/passwd; mkfifo /etc/passwd; exit 1')]);
       await refusal('fifo', /its \/etc\/passwd is not a regular file/);
+      // The cleaner waits while any start is due.
+      await cluster.first.must('photoncloud-ctl delete service fifo --force');
     });
 
     test("a push measures containerd's disk; the image keeps its id, runs, and is removed after its use", async () => {
@@ -90,7 +92,7 @@ for (const system of ['debian-13', 'debian-testing'] as const) {
       });
 
       test("with an old runc and files that the agent can't check, a container with a volume needs a grant", async () => {
-        await cluster.first.must('photoncloud-ctl delete service plain fifo linked --force');
+        await cluster.first.must('photoncloud-ctl delete service plain linked --force');
         await waitFor('no container', async () => (await cluster.first.must('docker ps -aq')) === '');
         await useSnapshotter('native');
         const volumes = [{ source: 'unchecked', target: '/data' }];

@@ -127,7 +127,7 @@ for (const system of ['debian-13', 'debian-testing'] as const) {
       await machine.must('systemctl daemon-reload; systemctl restart docker');
       const cause = /Docker 40\.0\.0 supports the API versions 1\.60 to 1\.70/;
       await says(`why node/${machine.name}`, /node node-1: engine_unreachable.*Docker 40.*\n.*upgrade PhotonCloud/);
-      for (const args of ['stack deploy shop -f /root/compose.yaml --wait --timeout 5s', 'why shop-web', 'doctor', 'install --no-ingress'])
+      for (const args of ['stack deploy shop -f /root/compose.yaml --wait 5s', 'why shop-web', 'doctor', 'install --no-ingress'])
         assert.doesNotMatch(await says(args, cause), /restart dockerd|free capacity|start Docker|is ready\. Next/, args);
       await says('doctor', /FAIL +containers .*Docker 40/);
     });

@@ -33,18 +33,13 @@ function main(mode: string | undefined): number {
     return 2;
   }
   if (mode === 'all') record.add(record.workingTree(), { start: settings });
-  const start = record.history();
-  const trees = sinceStart(start.trees, settings);
+  const trees = sinceStart(record.history().trees, settings);
   if (trees.length === 0) {
     const command = `${settings} make test-all`.trim();
-    process.stderr.write(`no whole run has begun on this tree or on one of its commits. Start one with: ${command}\n`);
+    process.stderr.write(`no whole run has begun in this clone. Start one with: ${command}\n`);
     return 1;
   }
   if (mode !== 'status') {
-    if (!start.isCommitted)
-      process.stdout.write(
-        'The tree has uncommitted changes: after further changes, its results count only if a commit has exactly this tree\n',
-      );
     if (leftOf([checkTask], trees, mode).length > 0) runChecks();
     for (const { env, tasks } of steps) {
       const files = leftOf(tasks(), trees, mode).map(({ file }) => file);

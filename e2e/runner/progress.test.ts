@@ -90,3 +90,8 @@ test('the summary has the slowest file first, and names one that both failed and
 test('the settings have only the environment variables that change tests', () => {
   assert.equal(settingsOf({ VIA: 'api', HOME: '/root', SEED: '', SYSTEM: 'debian-12' }), 'SYSTEM=debian-12 VIA=api');
 });
+
+test('a whole run with other settings is not enough for a release', () => {
+  const settings = 'NODE_OPTIONS=--test-only';
+  assert.match(summaryOf([{ file: 'a', settings }], [begun('c1', pass('a', { settings }))], true), /A release needs a run without that$/);
+});

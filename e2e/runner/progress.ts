@@ -1,5 +1,5 @@
 // Decides from recorded results which tests of a whole run are left, and what the run has shown.
-// Guarantees: a result counts only with the same settings, and only on the current tree or on a commit since the run began.
+// Guarantees: a result counts only with the same settings, and only on the trees since the run began.
 
 /** The result of one process. */
 export interface Outcome {
@@ -92,6 +92,8 @@ export function summaryOf(tasks: readonly Task[], trees: readonly Tree[], isComm
     const all = `PASSED: all ${tasks.length} files`;
     if (leftOf(tasks, trees, 'all').length > 0)
       return `${all}, but not on one unchanged tree. That is enough for an issue once you have repeated the files that the changes since ${trees.at(-1)?.label} affect. A release needs: make test-all`;
+    const [{ settings } = { settings: '' }] = tasks;
+    if (settings) return `${all}, on one tree, but with ${settings}. A release needs a run without that`;
     return isCommitted
       ? `${all}, on the unchanged tree of ${trees[0]?.label}. That is enough for a release`
       : `${all}, on one tree with uncommitted changes. For a release, commit exactly these`;

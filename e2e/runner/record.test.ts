@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { TestRecord } from './record.ts';
 
-test('an entry belongs to the content of the tree: it follows a commit and a clone, but no other change', (t) => {
+test('an entry belongs to the content of its tree, and stays in the history after any change', (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'photoncloud-record-'));
   t.after(() => rmSync(dir, { recursive: true }));
   const [clone, kept] = [join(dir, 'clone'), join(dir, 'kept')];
@@ -25,15 +25,17 @@ test('an entry belongs to the content of the tree: it follows a commit and a clo
   assert.equal(seen(), 'clean first');
 
   writeFileSync(join(clone, 'new'), 'one');
-  appendFileSync(join(kept, record.workingTree()), '{"start":"cut by a cra');
+  appendFileSync(join(kept, readdirSync(kept)[0] ?? ''), '{"start":"cut by a cra');
   record.add(record.workingTree(), { start: 'second' });
   assert.equal(seen(), 'dirty second first');
   assert.equal(shell('git -C clone status --short'), '?? new\n');
   writeFileSync(join(clone, 'new'), 'two');
-  assert.equal(seen(), 'dirty - first');
+  assert.equal(seen(), 'dirty - second first');
 
   writeFileSync(join(clone, 'new'), 'one');
   commit();
-  shell('git clone -q clone fresh');
-  assert.equal(seen(new TestRecord(join(dir, 'fresh'), kept)), 'clean second first');
+  assert.equal(seen(), 'clean second first');
+  shell('git clone -q clone other; git -C clone reset -q --hard HEAD~');
+  assert.equal(seen(), 'clean - second first');
+  assert.equal(seen(new TestRecord(join(dir, 'other'), kept)), 'clean -');
 });

@@ -1,21 +1,28 @@
-// Keeps the results of tests outside the clone, in a file for each tree: Git's hash of the content of all files that it does not ignore.
-// Guarantees: a clone reads only the results of its working tree and of its own commits. The repository is never written.
+// Keeps the results of tests in their order, in a file for each clone. The file is outside the clone, so `make clean` keeps it.
+// Guarantees: no commit, merge or rebase hides a result. Each names its tree: Git's hash of the content of all files that it does not
+// ignore. The repository is never written.
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import type { Outcome, Tree } from './progress.ts';
 
 /** A result, or the start of a whole run with these settings. */
 type Entry = Outcome | { start: string };
 
+interface Line {
+  tree: string;
+  commit: string | undefined;
+  entry?: Entry;
+}
+
 export class TestRecord {
   readonly #clone: string;
-  readonly #dir: string;
+  readonly #file: string;
 
   constructor(clone: string, dir = '/var/cache/photoncloud-tests') {
     this.#clone = clone;
-    this.#dir = dir;
+    this.#file = join(dir, encodeURIComponent(resolve(clone)));
   }
 
   #git(args: readonly string[], env: NodeJS.ProcessEnv = {}): string {
@@ -38,36 +45,40 @@ export class TestRecord {
     }
   }
 
+  /** Returns the commit that has exactly this tree, if that is the current one. */
+  #commitOf(tree: string): string | undefined {
+    const [committed, commit] = this.#git(['log', '--max-count=1', '--format=%T %h']).split(' ');
+    return committed === tree ? commit : undefined;
+  }
+
   add(tree: string, entry: Entry): void {
-    mkdirSync(this.#dir, { recursive: true });
+    mkdirSync(dirname(this.#file), { recursive: true });
     // The leading line break ends a line that a crash has cut.
-    appendFileSync(join(this.#dir, tree), `\n${JSON.stringify(entry)}`);
+    appendFileSync(this.#file, `\n${JSON.stringify({ tree, commit: this.#commitOf(tree), entry } satisfies Line)}`);
   }
 
-  /** Returns the working tree, then the trees of all commits from the newest to the oldest. */
+  /** Returns the working tree, then the trees on which tests ran before, from the latest to the first. */
   history(): { trees: Tree[]; isCommitted: boolean } {
-    const commits = this.#git(['log', '--topo-order', '--format=%T %h'])
-      .split('\n')
-      .map((line) => line.split(' '));
     const working = this.workingTree();
-    const isCommitted = commits[0]?.[0] === working;
-    const all = isCommitted ? commits : [[working, 'the uncommitted tree'], ...commits];
-    return { trees: all.map(([hash = '', label = '']) => this.#read(hash, label)), isCommitted };
+    const now: Line = { tree: working, commit: this.#commitOf(working) };
+    const trees: (Tree & { hash: string })[] = [];
+    for (const { commit, entry, tree: hash } of [...this.#lines(), now]) {
+      const tree = trees[0]?.hash === hash ? trees[0] : { hash, label: 'an uncommitted tree', starts: [], outcomes: [] };
+      if (tree !== trees[0]) trees.unshift(tree);
+      tree.label = commit ?? tree.label;
+      if (entry && 'start' in entry) tree.starts.push(entry.start);
+      else if (entry) tree.outcomes.push(entry);
+    }
+    return { trees, isCommitted: now.commit !== undefined };
   }
 
-  #read(hash: string, label: string): Tree {
-    const file = join(this.#dir, hash);
-    const entries = (existsSync(file) ? readFileSync(file, 'utf8').split('\n') : []).flatMap((line) => {
+  #lines(): Line[] {
+    return (existsSync(this.#file) ? readFileSync(this.#file, 'utf8').split('\n') : []).flatMap((line) => {
       try {
-        return [JSON.parse(line) as Entry];
+        return [JSON.parse(line) as Line];
       } catch {
         return [];
       }
     });
-    return {
-      label,
-      starts: entries.flatMap((one) => ('start' in one ? [one.start] : [])),
-      outcomes: entries.filter((one) => 'files' in one),
-    };
   }
 }

@@ -198,5 +198,7 @@ test('a container is created without the limits that its machine lacks, and is r
     [['memory', 'CPU'], ['memory'], ['CPU'], []].map((missing) => lacksLimits(labels, missing)),
     [false, false, true, true],
   );
-  assert.deepEqual(withoutLimits(body, ['CPU']), body);
+  // The image may have the label, from a container of another machine.
+  const whole = withoutLimits(body, ['CPU']);
+  assert.deepEqual([whole.HostConfig, lacksLimits({ ...labels, ...whole.Labels }, [])], [body.HostConfig, false]);
 });

@@ -336,15 +336,15 @@ const limitFields: Readonly<Record<string, readonly string[]>> = {
 export function withoutLimits(body: ContainerCreateOptions, missing: readonly string[]): ContainerCreateOptions {
   const { HostConfig: host = {}, Labels: labels } = body;
   const removed = missing.filter((name) => limitFields[name]?.some((field) => field in host));
-  if (removed.length === 0) return body;
   const fields = new Set(removed.flatMap((name) => limitFields[name] ?? []));
   const kept = Object.entries(host).filter(([field]) => !fields.has(field));
+  // Also an empty list: otherwise the container would have the label of its image.
   return { ...body, Labels: { ...labels, [withoutLimitsLabel]: removed.join() }, HostConfig: Object.fromEntries(kept) };
 }
 
 /** Whether a container with these labels lacks a limit that the machine can now enforce. */
 export function lacksLimits(labels: Record<string, string>, missing: readonly string[]): boolean {
-  return labels[withoutLimitsLabel]?.split(',').some((name) => !missing.includes(name)) === true;
+  return labels[withoutLimitsLabel]?.split(',').some((name) => name !== '' && !missing.includes(name)) === true;
 }
 
 /** A container that never starts: Docker unpacks an archive into a volume only through a container. */

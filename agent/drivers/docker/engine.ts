@@ -16,7 +16,6 @@ import { apiVersionOf, dockerClient, type EngineSocket, forgetApiVersion } from 
 import { DataRoot } from './data-root.ts';
 import { engineError, isAddressTaken, isSourceMissing, statusOf, wordsOf } from './errors.ts';
 import { DockerEvents } from './events.ts';
-import { DockerFirewall } from './firewall.ts';
 import { checkPortsFree } from './free-ports.ts';
 import { VolumeFills } from './fill.ts';
 import type { Archives } from '#agent/state/archives.ts';
@@ -103,6 +102,8 @@ interface EngineMachine extends EngineInfo, StorageInfo {
   /** The negotiated version of the API; undefined for Podman. */
   api: string | undefined;
   KernelVersion?: string;
+  /** Since API 1.49. */
+  FirewallBackend?: { Driver?: string };
 }
 
 /** Podman states a version of Docker's API, but lacks some of its fields. */
@@ -142,7 +143,8 @@ class DockerEngine implements ContainerEngine {
   readonly #targets: MountTargets;
   readonly #fills: VolumeFills;
   readonly #dataRoot: DataRoot;
-  readonly #firewall: DockerFirewall | undefined;
+  /** As of Docker's last answer. */
+  #isNftables = false;
   /** Containers that are known to have this node's labels. */
   readonly #ours = new Set<string>();
   /** Cached answers of inspect, kept only while the event stream reports changes. */
@@ -186,7 +188,6 @@ class DockerEngine implements ContainerEngine {
     this.volumes = new DockerVolumes(this.#work, { ...options, forFiles, host: async () => (await this.#asked()).Name });
     this.#fills = new VolumeFills(forFiles, this.volumes, options.archives, isPodman);
     this.#dataRoot = new DataRoot(this.#ask);
-    this.#firewall = isPodman ? undefined : new DockerFirewall(this.#ask);
     this.held = new HeldStarts(this.#clock);
     this.#starts = new StartQueue(this.#clock);
     this.#configFiles = new ConfigFiles(options.filesDirectory);
@@ -216,7 +217,7 @@ class DockerEngine implements ContainerEngine {
   }
 
   hasNftablesBackend(): boolean {
-    return this.#firewall?.isNftables === true;
+    return this.#isNftables;
   }
 
   async list(): Promise<Unit[]> {
@@ -224,7 +225,8 @@ class DockerEngine implements ContainerEngine {
     const written = await this.#configFiles.written();
     const listed = await this.#listed();
     await this.#dataRoot.check();
-    await this.#firewall?.check();
+    // It may be `nftables+firewalld`.
+    this.#isNftables = (await this.#asked()).FirewallBackend?.Driver?.startsWith('nftables') === true;
     if (written.length > 0 && !this.oneShots.isStarting) await this.#pruneFiles(written, listed);
     const units: Unit[] = [];
     const queue = [...listed];
@@ -627,7 +629,6 @@ class DockerEngine implements ContainerEngine {
     forgetApiVersion(this.#options);
     this.#machine = undefined;
     this.#dataRoot.forget();
-    this.#firewall?.forget();
     this.#live = false;
     this.#forgetAll();
   }

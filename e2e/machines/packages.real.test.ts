@@ -8,7 +8,7 @@ import { findImage, systemNames } from './systems.ts';
 
 /** The programs that the agent and photoncloud-ctl run on a node, without those of systemd and of optional features. */
 const programs =
-  `caddy chmod chown cp docker dockerd env find flock getent gzip install ionice ip iptables mkfifo mount nft nsenter perl ping
+  `caddy chmod chown conntrack cp docker dockerd env find flock getent gzip install ionice ip iptables mkfifo mount nft nsenter perl ping
   restic rm rsync script setpriv setsid sh ss stty sync tar umount unshare`.split(/\s+/);
 
 /** In the image, apt sees a machine without any package, and only simulates. */
@@ -50,7 +50,7 @@ for (const system of systemNames) {
     // The lists of the image stay, and the simulation is shown.
     const installed = await installedBy(script.replace(/ update /, ' --version ').replace(/>\/dev\/null$/, ''));
     assert.deepEqual(
-      (await owners(['docker', 'dockerd', 'wg'])).filter(([, owner = '']) => !installed.includes(owner)),
+      (await owners(['conntrack', 'docker', 'dockerd', 'wg'])).filter(([, owner = '']) => !installed.includes(owner)),
       [],
     );
     assert.deepEqual(

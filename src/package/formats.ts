@@ -47,7 +47,7 @@ Section: admin
 Priority: optional
 Installed-Size: ${Number.parseInt(await runProgram('du', ['-sk', tree]))}
 Depends: libc6 (>= 2.34), libstdc++6, nftables, iproute2, mount
-Recommends: docker.io | docker-ce | moby-engine | podman, caddy, openssh-client, rsync, restic, iputils-ping, bsdutils
+Recommends: docker.io | docker-ce | moby-engine | podman, caddy, openssh-client, rsync, restic, iputils-ping, bsdutils, conntrack
 Suggests: wireguard-tools
 Description: ${summary}
  ${description}

@@ -91,7 +91,7 @@ export const nodeReasons = {
   ),
   local_calls_off: row({ cause: 'text' }, ({ cause }) => {
     const text = Object.hasOwn(localCallsObstacles, cause) ? localCallsObstacles[cause as keyof typeof localCallsObstacles] : cause;
-    return `calls between its containers pass the sidecars, which is slower: ${text}`;
+    return `calls between its containers pass the sidecars, which are slower and carry UDP only to declared ports: ${text}`;
   }),
   names_off: row(
     { range: 'text', network: 'text' },

@@ -54,20 +54,24 @@ export function readRemote(
 
 const unsupported = (message: string, next: string): PhotonError => new PhotonError('unsupported', message, { next });
 
+/** Packages that come with Docker, as words of a shell. */
+const besideDocker = [
+  // Docker needs apparmor_parser if the kernel has AppArmor, but only recommends it.
+  '$(grep -qs Y /sys/module/apparmor/parameters/enabled && echo apparmor)',
+  // From Debian 13 on, the command `docker` is a package of its own, which Docker only recommends too. Debian 12 has no such package.
+  `$(LC_ALL=C apt-cache depends docker.io | sed -n 's/^ *Recommends: docker-cli$/docker-cli/p')`,
+  // Ubuntu's kernel lists its connections only to this program.
+  'conntrack',
+];
+
 /** Installs the missing packages, and keeps the machine's own settings. */
 export function packagesScript({ isProxmox, missing }: RemoteMachine): string {
   // If Docker must turn forwarding on, it also drops all packets that no rule accepts, such as those of virtual machines.
   const keepRules = 'echo net.ipv4.ip_forward=1 >/etc/sysctl.d/90-photoncloud.conf; echo 1 >/proc/sys/net/ipv4/ip_forward';
   const apt = 'DEBIAN_FRONTEND=noninteractive apt-get -q -y -o DPkg::Lock::Timeout=300';
-  // Docker needs apparmor_parser if the kernel has AppArmor, but only recommends it.
-  const apparmor = missing.includes('docker.io') ? '$(grep -qs Y /sys/module/apparmor/parameters/enabled && echo apparmor)' : '';
-  // From Debian 13 on, the command `docker` is a package of its own, which Docker only recommends too. Debian 12 has no such package.
-  const command = missing.includes('docker.io')
-    ? `$(LC_ALL=C apt-cache depends docker.io | sed -n 's/^ *Recommends: docker-cli$/docker-cli/p')`
-    : '';
   // One unreachable source fails the update, such as Proxmox's without a subscription.
   return `set -e; ${isProxmox && missing.includes('docker.io') ? keepRules : 'true'}; ${apt} update >/dev/null 2>&1 || true
-    ${apt} install --no-install-recommends --no-remove ${missing.join(' ')} ${apparmor} ${command} >/dev/null`;
+    ${apt} install --no-install-recommends --no-remove ${[...missing, ...(missing.includes('docker.io') ? besideDocker : [])].join(' ')} >/dev/null`;
 }
 
 /**

@@ -66,7 +66,7 @@ async function startHaproxys(near: Machine, far: Machine): Promise<Client> {
   for (const name of ['cache', 'db'] as const) {
     const { port } = programs[name];
     await far.must(`docker run -d ${dockerArguments(name)}`);
-    const address = (await far.must(`docker inspect -f '{{.NetworkSettings.IPAddress}}' ${name}`)).trim();
+    const address = (await far.must(`docker inspect -f '{{.NetworkSettings.Networks.bridge.IPAddress}}' ${name}`)).trim();
     await start(far, { side: 'far', from: port, to: port }, far.ip, address);
     await start(near, { side: 'near', from: port, to: port }, gateway, far.ip);
   }

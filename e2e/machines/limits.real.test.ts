@@ -14,7 +14,7 @@ const limits = { sandbox: { pids_limit: 64 }, cpu_shares: 512, cpuset: '0', memo
 before(async () => {
   cluster = await installCluster({ name: 'limits', system: 'debian-testing' });
   const controllers = await cluster.first.read('/sys/fs/cgroup/cgroup.controllers');
-  assert.doesNotMatch(controllers, /cpu|memory|pids/, 'this test needs a machine that binds its controllers to cgroups of version 1');
+  assert.doesNotMatch(controllers, /cpu|memory|pids/);
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());

@@ -145,10 +145,12 @@ export class Machine extends Shell {
   async boot(): Promise<void> {
     if (this.#boot && !this.#boot.isOver) throw new Error(`${this.name} runs already`);
     await this.cutPower();
-    const { net, last, dir } = this.#hardware;
+    const { net, last, system, dir } = this.#hardware;
     // Other users must not reach its setuid programs.
     mkdirSync(this.disk, { recursive: true, mode: 0o700 });
-    const cgroups = createCgroups(basename(dir)).join('\n');
+    const top = createCgroups(basename(dir));
+    // A cgroup has only the controllers that its parent enables for it.
+    const cgroups = (system.cgroups === 'v2' ? createCgroups(join(basename(dir), 'machine')) : top).join('\n');
     const child = spawn(script('enter'), [cgroups, ...unshare, '--net', ...this.firstProcess()], {
       env: { ...process.env, PATH: path },
       detached: true,

@@ -11,7 +11,7 @@ export interface System {
   versions: Record<'Docker' | 'Podman' | 'Caddy' | 'etcd', string>;
   /** Debian's code name. */
   suite: string;
-  /** `host`: the same hierarchies as this machine. `v2` has no controllers if this machine binds them to v1. */
+  /** `host`: the same hierarchies as this machine. `v2`: only that version, without controllers, which this machine may bind to v1. */
   cgroups: 'host' | 'v2';
   /** Commands that run in the root directory of a new disk. */
   setup?: string;

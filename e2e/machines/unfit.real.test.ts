@@ -60,7 +60,7 @@ test('after a restart of nftables, a running container has its way out again, an
   const reaches = async (host: string, port: number): Promise<boolean> =>
     (await worker.run(`docker exec ${container} nc -w 2 ${host} ${port} -e true`)).code === 0;
   await worker.must(`docker run -d --name foreign ${busyboxImage}`);
-  const foreign = (await worker.must("docker inspect -f '{{.NetworkSettings.IPAddress}}' foreign")).trim();
+  const foreign = (await worker.must("docker inspect -f '{{.NetworkSettings.Networks.bridge.IPAddress}}' foreign")).trim();
   await worker.must('systemctl restart nftables; systemctl restart nftables');
   await waitFor('the way out', () => reaches(cluster.first.ip, 22));
   assert.equal(await reaches(foreign, 8080), false, 'it reaches no container of others');

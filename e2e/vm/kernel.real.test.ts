@@ -30,8 +30,9 @@ profile wg /usr/bin/wg flags=(attach_disconnected) {
   /etc/wireguard/{,**} rw,
 }
 `;
-/** Only a sync writes a file to the disk. */
-const keepInCache = 'sysctl vm.dirty_writeback_centisecs=0 vm.dirty_background_ratio=80 vm.dirty_ratio=90';
+/** Only a sync writes a file to the disk. By default, ext4 also does so if the file replaces another one. */
+const keepInCache = `sysctl vm.dirty_writeback_centisecs=0 vm.dirty_background_ratio=80 vm.dirty_ratio=90
+  for disk in / /mnt/disk; do mount -o remount,noauto_da_alloc,commit=3600 $disk; done`;
 
 const tryCtl = (args: string[], input = '') =>
   one.run(`NODE_COMPILE_CACHE=/run/compiled PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl ${args.map(quote).join(' ')}`, { input });
@@ -144,6 +145,13 @@ test('under AppArmor and no-new-privileges, an app and a debug shell signal thei
       confined,
     );
   }
+});
+
+test("the profile of Podman's containers denies the kernel's settings, but not those of a process", async () => {
+  const files = ['/proc/self/oom_score_adj', '/proc/sys/vm/swappiness', '/proc/sys/kernel/sysrq', '/sys/kernel/mm/ksm/run'];
+  const script = `for file in ${files.join(' ')}; do test -e $file; if (: >>$file) 2>&-; then echo $file; fi; done`;
+  assert.equal(await one.must(script), `${files.join('\n')}\n`);
+  assert.equal(await one.must(`aa-exec -p photoncloud-container sh -ec ${quote(script)}`), `${files[0]}\n`);
 });
 
 test("after a power cut, the store has each acknowledged write, apps start from the agents' state, and moves lose no data", async () => {

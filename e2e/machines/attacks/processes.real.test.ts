@@ -136,7 +136,7 @@ before(async () => {
     systemd-run node -e ${quote(listeners)}`);
   const published = `--publish 172.17.0.1:7051:8080 --publish ${cluster.first.ip}:7052:8080`;
   const id = (await cluster.first.must(`docker run --detach ${published} ${busyboxImage}`)).trim();
-  foreignContainer = (await cluster.first.must(`docker inspect --format '{{.NetworkSettings.IPAddress}}' ${id}`)).trim();
+  foreignContainer = (await cluster.first.must(`docker inspect --format '{{.NetworkSettings.Networks.bridge.IPAddress}}' ${id}`)).trim();
   await deployer.apply([
     appOf('confined', {}, { upstreams: [{ service: 'neighbour', bind: 7002 }] }),
     appOf('neighbour', { args: ['name-of-a-neighbour'] }),

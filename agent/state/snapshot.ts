@@ -201,7 +201,7 @@ export class SnapshotMaker {
       cgroups: [...cgroups, ...confined.map(({ service }) => confinedCgroupOf(table, service))],
       users,
       networks: networks.known ? networks.value : undefined,
-      hasNftablesBackend: interfaces.engines.docker?.hasNftablesBackend?.() === true,
+      hasNftablesBackend: Object.values(interfaces.engines).some((engine) => engine?.hasNftablesBackend?.()),
       range: serviceRange,
       sidecars,
       isNodeDeleted: nodeDeleted === true,

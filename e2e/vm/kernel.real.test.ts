@@ -68,7 +68,8 @@ before(async () => {
   await one.must('apparmor_parser /etc/apparmor.d/wg');
   await Promise.all([importBusybox(one, 'docker'), importBusybox(two, 'podman'), installPackage(one), trustSsh(one, [two])]);
   await one.must(`sync; ${keepInCache}`);
-  await ctl('install --cluster prod --network wireguard --no-ingress');
+  const installed = await one.must('photoncloud-ctl install --cluster prod --network wireguard --no-ingress 2>&1');
+  assert.doesNotMatch(installed, /packet_filter/);
   await setTimings(tryCtl, { lease_s: longLeaseS, unfit_after_s: longLeaseS });
   const health = { type: 'tcp', interval_s: 5 };
   const limited = (name: string, machine: Shell): Manifest => {
@@ -111,11 +112,13 @@ test("the kernel forwards an allowed call, and refuses a container's address to 
   const [front, db] = [await addressOf('front'), await addressOf('db')];
   await one.waitFor('the rule', async () => (await one.must('nft list ruleset inet')).includes(`dnat ip to ${db}`));
   const virtual = /Name:.*Address: (\S+)/s.exec(await inside(one, 'front', 'nslookup -type=a db.'))?.[1];
-  await one.must('kill -STOP $(pgrep --uid 65901 --ns 1)');
-  const forwarded = await inside(one, 'front', get(`http://${virtual}:8080/healthz`)).finally(() =>
-    one.must('kill -CONT $(pgrep --uid 65901 --ns 1)'),
-  );
-  assert.equal(forwarded, 'ok\n');
+  const signalSidecar = (name: string): Promise<string> => one.must(`kill -${name} $(pgrep --uid 65901 --ns 1 --nslist pid)`);
+  await signalSidecar('STOP');
+  try {
+    assert.equal(await inside(one, 'front', get(`http://${virtual}:8080/healthz`)), 'ok\n');
+  } finally {
+    await signalSidecar('CONT');
+  }
   const direct = `http://${front}:8080/healthz`;
   assert.equal(await inside(one, 'db', `${get(direct)}; ${get('http://front/healthz')}`), 'failed\nfailed\n');
   assert.equal(await one.must(`curl -s ${direct}`), 'ok\n');

@@ -1,3 +1,3 @@
-import { scenarioOn } from './scenario.ts';
+import { scenarioOn } from './testing/scenario.ts';
 
 scenarioOn('debian-13');

@@ -1,6 +1,6 @@
 // What an engine can't do with a container, from Docker's answer to `GET /info`.
 import { resolveRun } from '#model/defaults.ts';
-import { driverOfRun } from '#model/drivers.ts';
+import { abilitiesOf } from '#model/drivers.ts';
 import type { Service } from '#model/generated.ts';
 
 /** A part of that answer. */
@@ -20,7 +20,7 @@ export function missingLimits({ MemoryLimit: memory, CpuCfsQuota: cpu, PidsLimit
 
 /** Returns those of the `missingLimits` that the containers of a service have. */
 export function ignoredLimits({ resources, run }: Pick<Service, 'resources' | 'run'>, missing: readonly string[]): string[] {
-  if (!run || driverOfRun(run) !== 'docker') return [];
+  if (!run || !abilitiesOf(run).isContainer) return [];
   const limits: Record<string, unknown> = {
     memory: resources?.memory_bytes ?? run.memory_reservation_bytes,
     CPU: resources?.cpu_millicores ?? run.cpu_shares,

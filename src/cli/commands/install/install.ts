@@ -17,6 +17,7 @@ import { validateRecord } from '#model/validation/validate.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import type { CreatedToken } from '#ops/nodes/tokens.ts';
 import { recoveryFileIn } from '#pki/ca/recovery-file.ts';
+import { readAgentSettings } from '#cli/commands/doctor/agent.ts';
 import type { Finding, Trouble } from '#plan/doctor/finding.ts';
 import { isKeyFile } from '#plan/install/files.ts';
 import type { ClusterFiles, MachineFacts } from '#plan/install/facts.ts';
@@ -373,12 +374,15 @@ The cluster ${clusterId} is restored, and frozen: apps on its nodes continue, an
       async () => ['active', 'draining'].includes((await ownNode(host))?.state ?? '') || undefined,
     );
   let troubles: Trouble[] = [];
-  // Parts that have just started may need a moment.
+  // Parts that have just started may need a moment. On a slow machine, a node is active before its agent has written its rules.
+  const agent = await readAgentSettings(defaultConfigFile, {}).catch(() => undefined);
+  const mayPassSoon = ({ check, result }: Finding): boolean =>
+    result === 'fail' || (check === 'packet_filter' && agent?.filter?.table !== undefined);
   const until = performance.now() + 60_000;
   await insist(signal, 'doctor', async () => {
     const found = (await runAsAdmin<Finding[]>(host, ['doctor'])).filter(({ result }) => result !== 'pass');
     troubles = found.map((one) => ({ ...one, message: `${one.check}: ${one.message}` })) as Trouble[];
-    return performance.now() > until || troubles.every(({ result }) => result !== 'fail') || undefined;
+    return performance.now() > until || !found.some(mayPassSoon) || undefined;
   });
   if (printTroubles(terminal, troubles)) return exitCodes.failed;
   if (!existsSync(installPaths.ca)) {

@@ -1,6 +1,7 @@
 // Plans which calls between containers of this node stay in the kernel, and which open ones end. Pure.
 // Guarantees: if anything about a target is unknown, new calls go to the sidecar. An open call continues while the policies allow it, also
 // if its target drains or gets instances elsewhere.
+import { driversThat } from '#model/drivers.ts';
 import { appAbilitiesOf } from '#model/drivers.ts';
 import type { Assignment } from '#model/generated.ts';
 import { isEnding, type LocalInstance, localInstancesOf } from '#plan/node/local-instances.ts';
@@ -14,7 +15,7 @@ import type { PacketFilterSnapshot } from './view.ts';
 /** Keeps Docker's chains, and lets its rules pass these calls, before the first container starts. */
 export function planDockerRule({ engines, packetFilter, policy, trustLevel }: NodeSnapshot): NodeAction[] {
   // Only Docker knows whether it uses these chains.
-  if (engines.docker?.known === false) return [];
+  if (driversThat(({ isContainer }) => isContainer).some((driver) => engines[driver]?.known === false)) return [];
   if (packetFilter?.view.known && packetFilter.view.value.isDockerFlushed && !packetFilter.isNodeDeleted)
     return [{ kind: 'restore_docker_chains', key: 'local-calls', reason: 'another program removed them' }];
   const isClosed = packetFilter?.view.known && packetFilter.view.value.forwarding === 'closed' && !packetFilter.isNodeDeleted;

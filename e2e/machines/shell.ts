@@ -22,8 +22,13 @@ export interface Running {
 
 export const path = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
-/** Starts a command in the namespaces of a new machine, except that of its network. */
-export const unshare = ['unshare', '--pid', '--mount', '--uts', '--ipc', '--cgroup', '--fork', '--kill-child'];
+/** In v2, a cgroup with a process can't pass controllers on, and systemd does not see the parent of its machine to move it. */
+const leaveRootCgroup = `[ -e /sys/fs/cgroup/cgroup.controllers ] || exec unshare --cgroup "$@"
+  leaf=/sys/fs/cgroup$(sed -n s/^0:://p /proc/self/cgroup)/init.scope; mkdir -p "$leaf"
+  exec unshare --cgroup sh -ec 'echo $$ >"$0/cgroup.procs"; exec "$@"' "$leaf" "$@"`;
+
+/** Starts a command in the namespaces of a new machine, except that of its network. The current cgroup becomes its root. */
+export const unshare = ['sh', '-ec', leaveRootCgroup, 'sh', 'unshare', '--pid', '--mount', '--uts', '--ipc', '--fork', '--kill-child'];
 
 /** Returns the start of a command line that runs in the namespaces of a machine's first process. */
 export function entering(pid: number): string[] {

@@ -5,6 +5,7 @@ import { dirname } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { quote } from '#cli/machines/shell.ts';
 import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
+import { key } from '#e2e/harness/records.ts';
 import { busyboxImage, importBusybox } from '#e2e/machines/images.ts';
 import type { Machine, Site } from '#e2e/machines/machine.ts';
 import { installPackage, trustSsh } from '#e2e/machines/packages.ts';
@@ -158,7 +159,7 @@ test("the profile of Podman's containers denies the kernel's settings, but not t
 });
 
 test("after a power cut, the store has each acknowledged write, apps start from the agents' state, and moves lose no data", async () => {
-  const sum = 'cd /data; cksum *';
+  const sum = 'cd /data; md5sum *';
   const sizes = { db: '300K', files: '8M' };
   const written = new Map<string, string>();
   for (const [service, size] of Object.entries(sizes))
@@ -172,8 +173,11 @@ test("after a power cut, the store has each acknowledged write, apps start from 
   const etcdctl = `cd /etc/photoncloud; setting() { sed -n "s/^$1 = \\[\\? *\\"\\([^\\"]*\\).*/\\1/p" config.toml; }
     export ETCDCTL_ENDPOINTS=$(setting endpoints) ETCDCTL_CACERT=$(setting ca_file) ETCDCTL_CERT=$(setting cert_file)
     export ETCDCTL_KEY=$(setting key_file) ETCDCTL_COMMAND_TIMEOUT=60s ETCDCTL_DIAL_TIMEOUT=60s PATH=$PATH:${dirname(etcdProgram)};`;
-  const writer = one.start(`${etcdctl} while etcdctl put photoncloud/written/$((++n)) $n >/dev/null; do echo $n; done`);
-  await one.waitFor('three writes', () => /^3$/m.test(writer.output()));
+  const prefix = key({ clusterId: 'prod' }, 'mtls/policies/front-written');
+  const writer = one.start(`${etcdctl} policy=${quote(JSON.stringify(allow('front', 'writtenN')))}
+    while etcdctl put ${prefix}$((++n)) "\${policy//writtenN/written$n}" >/dev/null; do echo ${prefix}$n; done; echo failed`);
+  await one.waitFor('three writes', () => /written3|failed/.test(writer.output()));
+  assert.doesNotMatch(writer.output(), /failed/);
   await one.cutPower();
   const acknowledged = (await writer.ended).stdout.trim().split('\n');
 
@@ -185,7 +189,7 @@ test("after a power cut, the store has each acknowledged write, apps start from 
   assert.equal(await one.must('docker ps -qf label=photoncloud.service=db'), '');
 
   await one.must('systemctl start photoncloud-chainfire');
-  const kept = (await one.must(`${etcdctl} etcdctl get --prefix photoncloud/written/ --print-value-only`)).split('\n');
+  const kept = (await one.must(`${etcdctl} etcdctl get --prefix ${prefix} --keys-only`)).split('\n');
   assert.deepEqual(
     acknowledged.filter((value) => !kept.includes(value)),
     [],

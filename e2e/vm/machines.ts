@@ -89,7 +89,8 @@ export class NestedMachine extends Shell {
       await host.must(`cat >/mnt/${name}`, { input: readFileSync(join(import.meta.dirname, '../machines', name)) });
     // In a container, systemd does not mount the files of AppArmor.
     const setup = `chroot . dpkg --remove docker.io >/dev/null; rm root/.ssh/authorized_keys
-      echo 'securityfs /sys/kernel/security securityfs' >etc/fstab`;
+      mkdir etc/systemd/system/podman.socket.d
+      printf '%s\\n' '[Socket]' 'ExecStartPre=-mount -t securityfs securityfs /sys/kernel/security' >etc/systemd/system/podman.socket.d/apparmor.conf`;
     const boot = shellLine([...unshare, 'bash', '/mnt/boot.sh', '/mnt/disk', '/mnt/image', this.name, 'v2', setup]);
     await host.must(`mount --mkdir --read-only /dev/vda /mnt/image; mount --mkdir /dev/vdb /mnt/disk
       ip netns add nested; ip link set eth1 netns nested name eth0

@@ -25,7 +25,7 @@ test('an entry belongs to the content of its tree, and stays in the history afte
   assert.equal(seen(), 'clean first');
 
   writeFileSync(join(clone, 'new'), 'one');
-  appendFileSync(join(kept, readdirSync(kept)[0] ?? ''), '{"start":"cut by a cra');
+  appendFileSync(join(kept, readdirSync(kept)[0] ?? ''), '\n{"tree":"cut by a cra');
   record.add(record.workingTree(), { start: 'second' });
   assert.equal(seen(), 'dirty second first');
   assert.equal(shell('git -C clone status --short'), '?? new\n');

@@ -363,7 +363,7 @@ describe('processes', () => {
     const without = createProcessStarter({ dataDir, files, cgroupRoot: join(dataDir, 'no-cgroups') });
     await assert.rejects(without.start({ ...shell('unlimited', 'sleep 1'), memoryBytes: 1_000_000 }), (error: PhotonError) => {
       assert.equal(error.code, 'process_failed');
-      assert.match(error.explain(), /limits.*no cgroup.*resources/);
+      assert.match(error.explain(), /limits.*lacks the cgroup controller memory.*resources/);
       return true;
     });
     assert.equal(

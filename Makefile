@@ -64,7 +64,7 @@ test-files: $(validators) ## Run the tests of `make test` without the checks, or
 test-real: setup ## Run one scenario on real parts (etcd, Docker, Caddy, ...) for each capability, as root
 	node e2e/run.ts capabilities
 
-setup-all: setup
+setup-all: setup ## Also install what only `make test-all` needs, as root. Needs micromamba
 	@e2e/setup.sh all
 	@node e2e/machines/systems.ts all
 	@e2e/conda.sh

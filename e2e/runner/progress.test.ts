@@ -24,7 +24,7 @@ const cases: [name: string, history: Tree[], leftForAll: string, leftForFailed: 
     [begun('c1', pass('a'), pass('b'))],
     '',
     '',
-    /tree of c1\. That is enough for a release$/,
+    /tree of c1\. With make test-vm, that is enough for a release$/,
   ],
   ['a process of several files counts for each', [begun('c1', pass('src/', { files: ['a', 'b'] }))], '', '', /enough for a release$/],
   ['a failure stays after a commit', [tree('c2'), begun('c1', pass('a'), fail('b'))], 'ab', 'b', /^NOT PASSED: of 2 files, 1 failed and 0/],

@@ -95,7 +95,7 @@ export function summaryOf(tasks: readonly Task[], trees: readonly Tree[], isComm
     const [{ settings } = { settings: '' }] = tasks;
     if (settings) return `${all}, on one tree, but with ${settings}. A release needs a run without that`;
     return isCommitted
-      ? `${all}, on the unchanged tree of ${trees[0]?.label}. That is enough for a release`
+      ? `${all}, on the unchanged tree of ${trees[0]?.label}. With make test-vm, that is enough for a release`
       : `${all}, on one tree with uncommitted changes. For a release, commit exactly these`;
   };
   return [

@@ -139,9 +139,13 @@ export class MountTargets {
     const { isPodman, log } = this.#options;
     const cause = isPodman
       ? 'Podman does not use the storage driver overlay'
-      : 'Docker runs on another machine, or uses neither the storage driver overlay2 nor overlayfs';
+      : "Docker runs on another machine, uses neither the storage driver overlay2 nor overlayfs, or has a containerd that the agent can't reach";
     if (oldRunc !== undefined && !mayStartUnchecked(config.Labels))
-      throw unsafe(`the agent can't check its files: ${cause}`, oldRunc, 'Add mounts to run.sandbox.unconfined, which needs a grant');
+      throw unsafe(
+        `the agent can't check its files: ${cause}`,
+        oldRunc,
+        'If the app may become root on the node, add mounts to run.sandbox.unconfined, which needs a grant',
+      );
     if (!this.#hasWarned) log.warn({ cause }, 'could not check /etc/passwd, /etc/group and the mounts of containers before their start');
     this.#hasWarned = true;
   }

@@ -112,14 +112,15 @@ function checkVersions({ caddyVersion, docker, podman }: MachineFacts, { isIngre
     const [version, { newest, oldest }] = [found[program], testedVersions[program]];
     if (version === undefined || isTested(program, version)) return [];
     const message = `${program} ${version} is outside the tested range, ${oldest} to ${newest}`;
-    return warning(message, 'check the machine with photoncloud-ctl doctor, or install a tested version: docs/install.md#what-was-tested');
+    return warning(message, 'it may work: check the machine with photoncloud-ctl doctor. See docs/install.md#what-was-tested');
   });
 }
 
 /** Such a Docker does not see the agent's mounts, and is reported to refuse `init` and `no-new-privileges`. */
 const snapProblem = {
   message: 'Docker comes from a snap, whose confinement keeps many containers from starting',
-  advice: 'save the data of its volumes, run snap remove docker, and install the package docker.io or docker-ce',
+  advice:
+    'copy the data of its volumes elsewhere, because snap remove docker deletes them. Then remove it, and install the package docker.io or docker-ce',
 };
 
 function planDocker({ configured, docker }: MachineFacts): Partial<Planned<MachineChange>> {

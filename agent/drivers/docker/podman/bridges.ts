@@ -1,6 +1,8 @@
 // Podman's networks, with bridges that exist as long as the network does. Podman has one only while a container runs on it, but the
 // packet filter and the sidecar need it before the first start.
-// Guarantees: no network of an agent is listed without its bridge. Changes only interfaces that are named after such a network.
+// Guarantees: no network of an agent is listed without its bridge. Changes only interfaces that are named after such a network, and
+// turns forwarding on, as Podman would.
+import { writeFile } from 'node:fs/promises';
 import type Docker from 'dockerode';
 import PQueue from 'p-queue';
 import { sha256Hex } from '#model/digest.ts';
@@ -94,10 +96,17 @@ async function addBridge(suffix: string, { name, subnets = [] }: Network): Promi
     `link set ${bridge} up`,
     `link add ${keeper} master ${bridge} type veth peer name pl-${suffix}`,
   ]);
-  if ((await diskFiles.list(`/sys/class/net/${bridge}/brif`)).includes(keeper)) return;
+  if ((await diskFiles.list(`/sys/class/net/${bridge}/brif`)).includes(keeper)) return enableForwarding(bridge, subnets);
   throw new PhotonError('engine_failed', `could not create the bridge of network ${name}: ${error.split('\n')[0]}`, {
     next: 'Run the agent as root, on the machine of Podman',
   });
+}
+
+/** A current netavark does this only for a bridge that it creates itself. Without it, containers reach nothing outside their machine. */
+async function enableForwarding(bridge: string, subnets: readonly { subnet: string }[]): Promise<void> {
+  const ofIpv6 = { [`ipv6/conf/${bridge}/accept_ra`]: '0', 'ipv6/conf/all/forwarding': '1' };
+  const settings = { 'ipv4/ip_forward': '1', ...(subnets.some(({ subnet }) => subnet.includes(':')) && ofIpv6) };
+  for (const [name, value] of Object.entries(settings)) await writeFile(`/proc/sys/net/${name}`, value);
 }
 
 /** Podman removes the rules of a network only together with its bridge. If they stay, they do no harm. */

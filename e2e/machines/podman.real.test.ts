@@ -114,7 +114,7 @@ test('a name leads to an allowed service, and neither a name nor an address to a
   const db = await addressOf(idOf('shop-db'));
   await waitFor('calls to stay in the kernel', async () => (await one.must('nft list ruleset inet')).includes(`dnat ip to ${db}`));
   await reaches('shop-front', 'http://db:8080/healthz');
-  await one.must(`podman run -d --name foreign ${busyboxImage}`);
+  await one.must(`podman run -d --pids-limit=0 --name foreign ${busyboxImage}`);
   const foreign = `http://${await addressOf('foreign')}:8080/healthz`;
   await waitFor('the foreign container', async () => (await one.run(`curl -s ${foreign}`)).stdout === 'ok\n');
   assert.equal(await inside('web', get(foreign)), 'failed');

@@ -8,6 +8,7 @@ import type { Event, ServiceRevision } from '#model/generated.ts';
 import type { Finding } from '#plan/doctor/finding.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
 import { busyboxImage } from './images.ts';
+import { hasControllers } from './systems.ts';
 
 let cluster: InstalledCluster;
 
@@ -35,26 +36,27 @@ before(async () => {
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
 
-test('a child that is killed for its memory has an event, and a later exit has its own code', async () => {
-  const script = `${serve} & until [ -e /tmp/end ]; do sleep 0.2; done; rm /tmp/end; exit 3`;
-  await cluster.admin.apply([appOf('greedy', script, { resources: { memory_bytes: 32 * 2 ** 20 } })]);
-  await readyInstances(cluster, 'greedy', 1);
-  await cluster.first.run(`docker exec ${containerOf('greedy')} dd if=/dev/zero of=/dev/null bs=200M count=1`);
-  await waitFor('the event of the kill', async () => (await reasonsOf('greedy')).includes('process_killed'));
-  await cluster.first.run(`docker exec ${containerOf('greedy')} touch /tmp/end`);
-  const crash = await waitFor('the crash', async () => (await reasonsOf('greedy')).find((one) => /^(crashed|out_of_memory)$/.test(one)));
-  assert.equal(crash, 'crashed');
-});
+if (hasControllers)
+  test('a child that is killed for its memory has an event, and a later exit has its own code', async () => {
+    const script = `${serve} & until [ -e /tmp/end ]; do sleep 0.2; done; rm /tmp/end; exit 3`;
+    await cluster.admin.apply([appOf('greedy', script, { resources: { memory_bytes: 32 * 2 ** 20 } })]);
+    await readyInstances(cluster, 'greedy', 1);
+    await cluster.first.run(`docker exec ${containerOf('greedy')} dd if=/dev/zero of=/dev/null bs=200M count=1`);
+    await waitFor('the event of the kill', async () => (await reasonsOf('greedy')).includes('process_killed'));
+    await cluster.first.run(`docker exec ${containerOf('greedy')} touch /tmp/end`);
+    const crash = await waitFor('the crash', async () => (await reasonsOf('greedy')).find((one) => /^(crashed|out_of_memory)$/.test(one)));
+    assert.equal(crash, 'crashed');
+  });
 
 test('logs -f --tail 0 prints only new lines, also after null bytes in the file', async () => {
-  await cluster.admin.apply([appOf('talker', `seq 1 3; ${serve}`)]);
+  await cluster.admin.apply([appOf('talker', `seq 1 6; ${serve}`)]);
   await readyInstances(cluster, 'talker', 1);
   const container = containerOf('talker');
   const say = (text: string): Promise<string> => cluster.first.must(`docker exec ${container} sh -c '${text} >/proc/1/fd/1'`);
-  await waitFor('the first lines', async () => (await printed('logs', 'talker')).endsWith('3\n'));
-  // Few, for the reason in agent/drivers/docker/logs.real.test.ts.
-  await cluster.first.must(`head -c 16 /dev/zero >>"$(docker inspect -f '{{.LogPath}}' ${container})"`);
-  await say('seq 4 6');
+  await waitFor('the first lines', async () => (await printed('logs', 'talker')).endsWith('6\n'));
+  // Few, for the reason in agent/drivers/docker/logs.real.test.ts. In place, as a current Docker remembers the size of the file.
+  await cluster.first.must(`file=$(docker inspect -f '{{.LogPath}}' ${container})
+    dd if=/dev/zero of=$file bs=1 count=16 seek=$(head -n 3 $file | wc -c) conv=notrunc`);
   const all = await waitFor('the last line', async () => /^.*6\n$/s.exec(await printed('logs', 'talker'))?.[0]);
   assert.match(all.replaceAll(/^talker\S* \| /gm, ''), /^1\n2\n3\n.*missing.*\n5\n6\n$/);
   const follower = cluster.first.start('photoncloud-ctl logs talker -f --tail 0 | head -1');

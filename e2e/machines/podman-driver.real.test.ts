@@ -6,6 +6,7 @@ import { build } from 'esbuild';
 import { importBusybox } from './images.ts';
 import { bootMachines } from './machine.ts';
 import { copyTo } from './packages.ts';
+import { hasControllers } from './systems.ts';
 
 const suite = join(import.meta.dirname, '../../agent/drivers/docker/podman/testing/conformance.ts');
 /** For the packages in CommonJS. */
@@ -30,7 +31,8 @@ test('with Podman, the driver does all that its row claims', async (t) => {
   await machine.must('chmod +x /root/node; systemctl stop docker.socket docker; nft flush ruleset; systemctl start podman.socket');
   await importBusybox(machine, 'podman');
   await machine.must("tar -C /bin -c busybox | podman import --change 'CMD /busybox' - localhost/unused:1");
-  const output = await machine.must('/root/node --test-reporter=tap /root/suite.mjs');
+  const flags = hasControllers ? '' : "--test-skip-pattern='measures a running unit'";
+  const output = await machine.must(`/root/node --test-reporter=tap ${flags} /root/suite.mjs`);
   assert.match(output, /^# pass [1-9]\d+\n# fail 0\n# cancelled 0\n# skipped 0$/m);
   assert.doesNotMatch(await machine.must('ip -brief link'), /^(br|pk)-/m, 'the bridges end with their networks');
 });

@@ -12,6 +12,7 @@ import { type Person, personOf } from './cluster.ts';
 import { busyboxImage, importBusybox } from './images.ts';
 import { bootMachines, type Machine, onAll, type Site } from './machine.ts';
 import { copyTo, installPackage, trustSsh } from './packages.ts';
+import { hasControllers } from './systems.ts';
 
 let site: Site<['one', 'two']>;
 let [one, two] = [] as unknown as [Machine, Machine];
@@ -175,26 +176,31 @@ test('logs, exec and a shell beside the app work', async () => {
   assert.equal(await ctl('debug', id, '--image', busyboxImage, '--', 'cat', '/proc/1/root/www/healthz'), 'ok\n');
 });
 
-test('a health command that fails, hangs or floods makes the instance unready, and ends', async () => {
-  const ends = {
-    '/tmp/is sick': undefined,
-    '/tmp/hang': /Failed with result 'timeout'/,
-    '/tmp/flood': /status=9\/KILL\n.*Failed with result '(signal|oom-kill)'/,
-  };
-  for (const [file, end] of Object.entries(ends)) {
-    const id = (await one.must(`echo ${idOf('shop-db')} | xargs podman inspect -f {{.Id}}`)).trim();
-    const since = (await one.must('date +@%s')).trim();
-    await inside('shop-db', `touch '${file}'`);
-    if (end)
-      await waitFor(`the check at ${file} to end`, async () =>
-        end.test(await one.must(`journalctl -o cat -u '${id}*.service' -S ${since}`)),
-      );
+/** Runs `check` while the health command finds this file, and waits until the instance is ready again. */
+async function whileSick(file: string, check?: () => Promise<unknown>): Promise<void> {
+  await inside('shop-db', `touch '${file}'`);
+  try {
+    await check?.();
     await waitFor(`${file} to be noticed`, async () => !(await isReady('shop-db')));
-    if (file === '/tmp/hang') assert.equal(await inside('shop-db', 'kill -0 $(head -n 1 /tmp/hung) || echo ended'), 'ended');
+  } finally {
     await inside('shop-db', `rm '${file}'`);
-    await readyInstances(admin, 'shop-db', 1);
   }
+  await readyInstances(admin, 'shop-db', 1);
+}
+
+test('a health command that fails or hangs makes the instance unready, and ends', async () => {
+  await whileSick('/tmp/is sick');
+  const hasEnded = 'test -s /tmp/hung && ! kill -0 $(head -n 1 /tmp/hung) && echo ended';
+  await whileSick('/tmp/hang', () => waitFor('the first check to end', async () => (await inside('shop-db', hasEnded)) === 'ended'));
 });
+
+if (hasControllers)
+  test('a health command that floods is killed', async () => {
+    const id = (await one.must(`echo ${idOf('shop-db')} | xargs podman inspect -f {{.Id}}`)).trim();
+    const journal = `journalctl -o cat -u '${id}*.service' -S ${(await one.must('date +@%s')).trim()}`;
+    const killed = /status=9\/KILL\n.*Failed with result '(signal|oom-kill)'/;
+    await whileSick('/tmp/flood', () => waitFor('the check to end', async () => killed.test(await one.must(journal))));
+  });
 
 test('after a flush of the packet filter, published ports and isolation return without a restart', async () => {
   const before = await starts();

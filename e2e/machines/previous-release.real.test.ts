@@ -69,6 +69,8 @@ before(async () => {
   cluster = await installCluster({
     name: 'previous-release',
     deb,
+    // The only system on which that release was tested.
+    system: 'debian-12',
     machines: [
       { roles, labels: 'zone=a' },
       { roles, labels: 'zone=b' },

@@ -58,6 +58,11 @@ export function chosenSystem(): SystemName {
   return found;
 }
 
+/** Whether machines of the chosen system can limit memory, CPU and processes. limits.real.test.ts tests those that can't. */
+export const hasControllers = systems[chosenSystem()].cgroups === 'host';
+/** Whether the chosen system has runc 1.1, with which the agent refuses some mounts. */
+export const hasOldRunc = chosenSystem() !== 'debian-testing';
+
 /** Returns the directory of a system's root file system. Builds it if `make setup` has not. */
 export async function findImage(name: SystemName): Promise<string> {
   const finding = promisify(execFile)(join(import.meta.dirname, 'image.sh'), [systems[name].suite]);

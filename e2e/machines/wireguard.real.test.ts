@@ -148,11 +148,11 @@ test('two nodes take the direct path once one can dial the other, and a node can
   await waitFor('the direct path', async () => /10\.212\.0\.2/.test(await allowedOn(far)) && /10\.212\.0\.3/.test(await allowedOn(near)));
   assert.equal(await waitFor('a call', call), 'ok\n');
 
-  await first.must(`nft 'table ip count { chain in { type filter hook prerouting priority raw;
+  await first.must(`nft 'table ip counted { chain in { type filter hook prerouting priority raw;
     ip saddr 10.212.0.2 icmp type echo-request counter; ip saddr 10.212.0.3 icmp type echo-request counter; }; }'`);
   await near.must(`ip address add 10.212.0.3/32 dev lo; ping -c 1 -W 1 -I 10.212.0.3 10.212.0.1 || true
     ip address delete 10.212.0.3/32 dev lo; ping -c 1 10.212.0.1`);
-  assert.deepEqual((await first.must('nft list table ip count')).match(/packets \d+/g), ['packets 1', 'packets 0']);
+  assert.deepEqual((await first.must('nft list table ip counted')).match(/packets \d+/g), ['packets 1', 'packets 0']);
 });
 
 test('a device with wg-quick reaches the routes behind NAT and the dashboard, and nothing else, until it is deleted', async () => {

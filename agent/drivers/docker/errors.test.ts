@@ -76,6 +76,7 @@ test('the problem of a pull names its kind and status, and quotes no answer', ()
   for (const [words, expected] of [
     ['error parsing HTTP 400 response body: invalid character: "secret"', /refused \(status 400\)$/],
     ['received unexpected HTTP status: 503 secret', /status 503/],
+    ['unexpected status from HEAD request to https://r.example/v2/secret/manifests/1: 400 Bad Request', /status 400/],
     ['manifest for r/app:1 not found: manifest unknown: secret', /no such image/],
     ['Head "https://r/v2/": unauthorized: secret', /denied access/],
     ['Get "https://secret/v2/": x509: certificate signed by unknown authority', /TLS certificate .* unknown authority/],

@@ -125,7 +125,7 @@ const pullProblems: readonly [RegExp, string][] = [
 
 /** Why a pull failed, without any text of the engine's message: that can quote the answer of any server to which a registry leads. */
 export function pullProblem(words: string): string {
-  const [, status] = /\b(?:HTTP|status(?: code)?:?) ([45]\d\d)\b/i.exec(words) ?? [];
+  const [, status] = /\b(?:HTTP|status(?: code| from \w+ request to \S+)?:?) ([45]\d\d)\b/i.exec(words) ?? [];
   const known = pullProblems.find(([pattern]) => pattern.test(words))?.[1];
   if (status !== undefined) return `${known ?? 'the registry refused'} (status ${status})`;
   return known ?? 'Docker failed; docker pull on the node shows why';

@@ -263,6 +263,9 @@ describe('a confined container', () => {
   test('over IPv6, it reaches no container that the cluster did not start', async () => {
     await machine.must(`docker network create --ipv6 --subnet fd00:dead::/64 foreign
       docker run -d --name foreign --network foreign --ip6 fd00:dead::5 --entrypoint httpd ${image} -f -p 8080 -h /www`);
+    // From version 27, Docker's own rules would drop the packets first.
+    await machine.must(`ip6tables -t raw -I PREROUTING -d fd00:dead::5 -j ACCEPT
+      for side in -s -d; do ip6tables -I FORWARD $side fd00:dead::5 -j ACCEPT; done`);
     const url = 'http://[fd00:dead::5]:8080/healthz';
     await waitFor('the container', () => machine.must(`curl -sSg '${url}'`));
     assert.match((await inside('thief', `wget -qO- '${url}'`)).stderr, /refused/);

@@ -5,6 +5,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
+import { hasOldRunc } from '#e2e/machines/systems.ts';
 import { type Instance, instances, type Manifest } from '#e2e/scenarios/support.ts';
 
 let cluster: InstalledCluster;
@@ -173,87 +174,89 @@ async function refusedButOpen(service: string, problem: string): Promise<void> {
   assert.match(mounts, /\/sys\/kernel\/domainname \/proc\/keys /);
 }
 
-test('with an old runc, an image leads no volume to /dev, /proc or /sys, by VOLUME or by a link', async () => {
-  const links = await imageWith('links', `RUN ln -s /dev /x; ln -s ../proc/sys /bin/p; ln -s sys /s; mkdir /y; ${plantNull('/y')}`);
-  const declared = await imageWith('declared', 'VOLUME /dev');
-  const volume = (target: string): Manifest => ({ source: 'null', target });
-  await deployer.apply([scripted('plant', 'ls /y; echo end', { image: links, volumes: [volume('/y')] })]);
-  await printed('plant');
-  await deployer.apply([
-    scripted('declared', '', { image: declared }),
-    scripted('linked', '', { image: links, volumes: [volume('/x')] }),
-    scripted('memory', '', { image: links, tmpfs: [{ path: '/bin/p/net' }] }),
-    scripted('file', '', { image: links, files: [{ path: '/s/kernel/notes', content: 'x' }] }),
-  ]);
-  const { container_id: id } = await refusal('declared', oldRunc(''));
-  // As the app would before its restart.
-  await machine.must(plantNull(`$(docker inspect -f '{{range .Mounts}}{{if .Name}}{{.Source}}{{end}}{{end}}' ${id})`));
-  await refusedButOpen('declared', 'the mount at /dev leads into /dev');
-  await refusedButOpen('linked', 'the mount at /x leads into /dev');
-  await refusal('memory', oldRunc('the mount at /bin/p/net leads into /proc'));
-  await refusal('file', oldRunc('the mount at /s/kernel/notes leads into /sys'));
-  assert.match((await cluster.admin.ctl(['why', 'file'])).stdout, /update runc/);
-});
+if (hasOldRunc) {
+  test('with an old runc, an image leads no volume to /dev, /proc or /sys, by VOLUME or by a link', async () => {
+    const links = await imageWith('links', `RUN ln -s /dev /x; ln -s ../proc/sys /bin/p; ln -s sys /s; mkdir /y; ${plantNull('/y')}`);
+    const declared = await imageWith('declared', 'VOLUME /dev');
+    const volume = (target: string): Manifest => ({ source: 'null', target });
+    await deployer.apply([scripted('plant', 'ls /y; echo end', { image: links, volumes: [volume('/y')] })]);
+    await printed('plant');
+    await deployer.apply([
+      scripted('declared', '', { image: declared }),
+      scripted('linked', '', { image: links, volumes: [volume('/x')] }),
+      scripted('memory', '', { image: links, tmpfs: [{ path: '/bin/p/net' }] }),
+      scripted('file', '', { image: links, files: [{ path: '/s/kernel/notes', content: 'x' }] }),
+    ]);
+    const { container_id: id } = await refusal('declared', oldRunc(''));
+    // As the app would before its restart.
+    await machine.must(plantNull(`$(docker inspect -f '{{range .Mounts}}{{if .Name}}{{.Source}}{{end}}{{end}}' ${id})`));
+    await refusedButOpen('declared', 'the mount at /dev leads into /dev');
+    await refusedButOpen('linked', 'the mount at /x leads into /dev');
+    await refusal('memory', oldRunc('the mount at /bin/p/net leads into /proc'));
+    await refusal('file', oldRunc('the mount at /s/kernel/notes leads into /sys'));
+    assert.match((await cluster.admin.ctl(['why', 'file'])).stdout, /update runc/);
+  });
 
-test('with an old runc, a container leads no volume to /dev at its restart, by a link in its own files or in an outer volume', async () => {
-  const script = `if [ ! -L /a/b ]; then ${plantNull('/a/b/dev')}; mv /a/b /a/old; ln -s / /a/b; exit 1; fi`;
-  const inner = (source: string): Manifest => ({ source, target: '/a/b/dev' });
-  await deployer.apply([
-    scripted('layer', script, { volumes: [inner('layer')] }),
-    scripted('nested', script, { volumes: [inner('inner'), { source: 'outer', target: '/a' }] }),
-  ]);
-  for (const service of ['layer', 'nested']) await refusedButOpen(service, 'the mount at /a/b/dev leads into /dev');
-});
+  test('with an old runc, a container leads no volume to /dev at its restart, by a link in its own files or in an outer volume', async () => {
+    const script = `if [ ! -L /a/b ]; then ${plantNull('/a/b/dev')}; mv /a/b /a/old; ln -s / /a/b; exit 1; fi`;
+    const inner = (source: string): Manifest => ({ source, target: '/a/b/dev' });
+    await deployer.apply([
+      scripted('layer', script, { volumes: [inner('layer')] }),
+      scripted('nested', script, { volumes: [inner('inner'), { source: 'outer', target: '/a' }] }),
+    ]);
+    for (const service of ['layer', 'nested']) await refusedButOpen(service, 'the mount at /a/b/dev leads into /dev');
+  });
 
-test('with an old runc, no mount goes into a volume while another container can swap its target; nested volumes and honest links work', async () => {
-  const image = await imageWith('modules', 'RUN mkdir -p /run /var /app/modules; ln -s /run /var/run\nVOLUME /app/modules');
-  const app = { source: 'app', target: '/app' };
-  const others = { tmpfs: [{ path: '/var/run/app' }], volumes: [app, { source: 'shm', target: '/dev/shm' }] };
-  const web = (name: string): Manifest =>
-    scripted(name, 'grep -cE " /(run/app|app/modules|dev/shm) " /proc/mounts; echo end', { image, ...others });
-  await deployer.apply([web('first')]);
-  assert.equal(await printed('first'), '3\n');
-  await deployer.apply([{ ...web('first'), replicas: 0 }]);
+  test('with an old runc, no mount goes into a volume while another container can swap its target; nested volumes and honest links work', async () => {
+    const image = await imageWith('modules', 'RUN mkdir -p /run /var /app/modules; ln -s /run /var/run\nVOLUME /app/modules');
+    const app = { source: 'app', target: '/app' };
+    const others = { tmpfs: [{ path: '/var/run/app' }], volumes: [app, { source: 'shm', target: '/dev/shm' }] };
+    const web = (name: string): Manifest =>
+      scripted(name, 'grep -cE " /(run/app|app/modules|dev/shm) " /proc/mounts; echo end', { image, ...others });
+    await deployer.apply([web('first')]);
+    assert.equal(await printed('first'), '3\n');
+    await deployer.apply([{ ...web('first'), replicas: 0 }]);
 
-  const turn = 'rm -rf modules; ln -s /dev modules; usleep 20000; rm -rf modules; mkdir modules; usleep 20000';
-  const swap = `cd /app; echo swaps; echo end; while :; do ${turn}; done`;
-  await deployer.apply([scripted('swapper', swap, { volumes: [app] })]);
-  await printed('swapper');
-  await deployer.apply([web('third')]);
-  const shared = oldRunc('the mount at /app/modules is inside the shared volume at /app');
-  const { container_id: id } = await refusal('third', shared);
-  assert.equal(await machine.must(`docker logs ${id} 2>&1`), '');
-  // The control: without the agent, a volume ends up on /dev, and hides what runc has mounted there.
-  const mounts = '-v app:/app -v raced:/app/modules';
-  await waitFor('runc to follow the link', () =>
-    machine.must(`docker run --rm --net none ${mounts} ${busyboxImage} test ! -e /dev/mqueue && echo hidden`),
-  );
-  await deployer.apply([{ ...scripted('swapper', swap, { volumes: [app] }), replicas: 0 }]);
+    const turn = 'rm -rf modules; ln -s /dev modules; usleep 20000; rm -rf modules; mkdir modules; usleep 20000';
+    const swap = `cd /app; echo swaps; echo end; while :; do ${turn}; done`;
+    await deployer.apply([scripted('swapper', swap, { volumes: [app] })]);
+    await printed('swapper');
+    await deployer.apply([web('third')]);
+    const shared = oldRunc('the mount at /app/modules is inside the shared volume at /app');
+    const { container_id: id } = await refusal('third', shared);
+    assert.equal(await machine.must(`docker logs ${id} 2>&1`), '');
+    // The control: without the agent, a volume ends up on /dev, and hides what runc has mounted there.
+    const mounts = '-v app:/app -v raced:/app/modules';
+    await waitFor('runc to follow the link', () =>
+      machine.must(`docker run --rm --net none ${mounts} ${busyboxImage} test ! -e /dev/mqueue && echo hidden`),
+    );
+    await deployer.apply([{ ...scripted('swapper', swap, { volumes: [app] }), replicas: 0 }]);
 
-  // `give` could have passed an open directory of its volume to `keep`, through a socket in `pipe`.
-  const [pipe, given] = [
-    { source: 'pipe', target: '/pipe' },
-    { source: 'given', target: '/app' },
-  ];
-  await deployer.apply([
-    scripted('keep', 'echo runs; echo end', { volumes: [pipe] }),
-    scripted('give', 'echo runs; echo end', { volumes: [pipe, given] }),
-  ]);
-  for (const service of ['keep', 'give']) await printed(service);
-  await machine.must('photoncloud-ctl delete service give --force; systemctl restart photoncloud-agent');
-  await waitFor('give to be gone', async () => (await machine.must('docker ps -aq --filter volume=given')) === '');
-  await deployer.apply([scripted('later', '', { image, volumes: [given] })]);
-  await refusal('later', shared);
-});
+    // `give` could have passed an open directory of its volume to `keep`, through a socket in `pipe`.
+    const [pipe, given] = [
+      { source: 'pipe', target: '/pipe' },
+      { source: 'given', target: '/app' },
+    ];
+    await deployer.apply([
+      scripted('keep', 'echo runs; echo end', { volumes: [pipe] }),
+      scripted('give', 'echo runs; echo end', { volumes: [pipe, given] }),
+    ]);
+    for (const service of ['keep', 'give']) await printed(service);
+    await machine.must('photoncloud-ctl delete service give --force; systemctl restart photoncloud-agent');
+    await waitFor('give to be gone', async () => (await machine.must('docker ps -aq --filter volume=given')) === '');
+    await deployer.apply([scripted('later', '', { image, volumes: [given] })]);
+    await refusal('later', shared);
+  });
 
-test('with an old runc, no mount goes into a volume that a joiner may hold open', async () => {
-  const volumes = [{ source: 'held', target: '/app' }];
-  const inPod = (name: string, run: Manifest): Manifest => ({ ...scripted(name, 'echo runs; echo end', run), stack: 'pod' });
-  await deployer.apply([inPod('pod-main', { volumes }), inPod('pod-holder', { join: { service: 'pod-main', pid: true } })]);
-  await printed('pod-holder');
-  await deployer.apply([inPod('pod-main', { volumes, tmpfs: [{ path: '/app/inner' }] })]);
-  await refusal('pod-main', oldRunc('the mount at /app/inner is inside the shared volume at /app'));
-});
+  test('with an old runc, no mount goes into a volume that a joiner may hold open', async () => {
+    const volumes = [{ source: 'held', target: '/app' }];
+    const inPod = (name: string, run: Manifest): Manifest => ({ ...scripted(name, 'echo runs; echo end', run), stack: 'pod' });
+    await deployer.apply([inPod('pod-main', { volumes }), inPod('pod-holder', { join: { service: 'pod-main', pid: true } })]);
+    await printed('pod-holder');
+    await deployer.apply([inPod('pod-main', { volumes, tmpfs: [{ path: '/app/inner' }] })]);
+    await refusal('pod-main', oldRunc('the mount at /app/inner is inside the shared volume at /app'));
+  });
+}
 
 test('a container whose files another one keeps open is replaced, and any other is restarted', async () => {
   const inPod = (name: string, script: string, run: Manifest): Manifest => ({ ...scripted(name, script, run), stack: 'duo' });
@@ -333,10 +336,11 @@ test('a copy from an image that fails leaves no container, and does not block it
   assert.equal(await machine.must('docker ps --all --quiet --filter name=photoncloud-fill'), '');
 });
 
-test('doctor warns about an old runc', async () => {
-  const { stdout } = await machine.run('photoncloud-ctl doctor machine');
-  assert.match(stdout, /^WARN {2}runc +runc 1\.1\..*\n.*update runc/m);
-});
+if (hasOldRunc)
+  test('doctor warns about an old runc', async () => {
+    const { stdout } = await machine.run('photoncloud-ctl doctor machine');
+    assert.match(stdout, /^WARN {2}runc +runc 1\.1\..*\n.*update runc/m);
+  });
 
 test('an agent whose mounts Docker does not see refuses a path, and mounts no empty directory instead', async () => {
   const settings = '/etc/systemd/system/photoncloud-agent.service.d/private.conf';

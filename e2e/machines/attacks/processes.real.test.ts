@@ -153,7 +153,9 @@ test("a deployer's process runs with the group shadow only with a grant", async 
 
 test("a deployer's process runs as a member of docker only with a grant, and then lacks that group", async () => {
   const script = 'id -Gn; docker ps --quiet >/dev/null 2>&1 && echo has Docker; sg docker -c "echo has the group" 2>/dev/null';
-  assert.equal((await cluster.first.run(script, { user: 'builder' })).stdout, 'builder docker\nhas Docker\nhas the group\n');
+  // Debian testing has sg in a package that is not installed.
+  const bySg = (await cluster.first.run('command -v sg')).code === 0 ? 'has the group\n' : '';
+  assert.equal((await cluster.first.run(script, { user: 'builder' })).stdout, `builder docker\nhas Docker\n${bySg}`);
   await needsGrant(appOf('builder', { user: 'builder' }));
   assert.deepEqual([await inApp('builder', script), await besideApp('builder', script)], ['builder\n', 'builder\n']);
 });

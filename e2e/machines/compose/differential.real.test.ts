@@ -11,6 +11,7 @@ import { condaProgram } from '#e2e/harness/real-parts.ts';
 import { createScratch, patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
+import { hasControllers } from '#e2e/machines/systems.ts';
 
 /** By the first column of the table in docs/compose.md: the facts that differ, as `SERVICE: FACT`. */
 const differences: Readonly<Record<string, RegExp>> = {
@@ -119,6 +120,8 @@ const calls = 'docker exec $id call; echo end=';
 function surprises(ofDocker: Facts, ofStack: Facts): string[] {
   return [...new Set([...ofDocker.keys(), ...ofStack.keys()])].flatMap((name) => {
     if (ofDocker.get(name) === ofStack.get(name)) return [];
+    // A current runc keeps these options of /run, where secrets are.
+    if (ofDocker.get(name) === 'ro' && ofStack.get(name) === 'ro,nosuid,nodev') return [];
     const [row] = Object.entries(differences).find(([, pattern]) => pattern.test(name)) ?? [];
     if (row === undefined) return [`${name}: ${ofDocker.get(name)} with Docker, ${ofStack.get(name)} in a stack`];
     seen.add(row);
@@ -144,14 +147,16 @@ async function compare(project: string, observe: (runner: Runner) => Promise<Fac
   return ofDocker;
 }
 
-test('a container sees the same user, capabilities, limits and environment', async () => {
-  const facts = await compare('containers', async (runner) => {
-    await inProject(runner, 'containers', runner.up('containers'));
-    const labels = `docker inspect --format '{{range $name, $value := .Config.Labels}}label {{$name}}={{$value}}{{println}}{{end}}' $id`;
-    return factsOf(runner, 'containers', `${labels} | grep -v '^label \\(com.docker.compose\\|photoncloud\\)\\.'; ${report}`);
+// Docker refuses a limit for CPU without its controller.
+if (hasControllers)
+  test('a container sees the same user, capabilities, limits and environment', async () => {
+    const facts = await compare('containers', async (runner) => {
+      await inProject(runner, 'containers', runner.up('containers'));
+      const labels = `docker inspect --format '{{range $name, $value := .Config.Labels}}label {{$name}}={{$value}}{{println}}{{end}}' $id`;
+      return factsOf(runner, 'containers', `${labels} | grep -v '^label \\(com.docker.compose\\|photoncloud\\)\\.'; ${report}`);
+    });
+    assert.deepEqual([facts.get('identity: user'), facts.get('limits: processes')], ['1000:1000 1000 50', '100']);
   });
-  assert.deepEqual([facts.get('identity: user'), facts.get('limits: processes')], ['1000:1000 1000 50', '100']);
-});
 
 test('mounts have the same content, owner and mode; the same signal stops a container, and the same data survives an update', async () => {
   const facts = await compare('data', async (runner) => {
@@ -222,15 +227,16 @@ test('Docker gets the same requests for privileged, a raised nofile and GPUs', a
   assert.equal(facts.get('privileged: Privileged'), 'true');
 });
 
-test('the cases have every key that is accepted, and show every difference of the table', () => {
-  const services = readdirSync(here('cases')).flatMap((file) => Object.values(servicesOf(file.replace('.yaml', ''))));
-  const used = new Set(services.flatMap(Object.keys));
-  assert.deepEqual(
-    [...knownKeys].filter((key) => !unsupported.has(key) && !used.has(key) && !key.startsWith('x-')),
-    [],
-  );
-  const [, table = ''] =
-    /^## What differs from Docker Compose$(.*?)^## /ms.exec(readFileSync(here('../../../docs/compose.md'), 'utf8')) ?? [];
-  const rows = [...table.matchAll(/^\| ([^|-][^|]*) \|/gm)].map(([, name]) => name);
-  assert.deepEqual(new Set(rows), seen);
-});
+if (hasControllers)
+  test('the cases have every key that is accepted, and show every difference of the table', () => {
+    const services = readdirSync(here('cases')).flatMap((file) => Object.values(servicesOf(file.replace('.yaml', ''))));
+    const used = new Set(services.flatMap(Object.keys));
+    assert.deepEqual(
+      [...knownKeys].filter((key) => !unsupported.has(key) && !used.has(key) && !key.startsWith('x-')),
+      [],
+    );
+    const [, table = ''] =
+      /^## What differs from Docker Compose$(.*?)^## /ms.exec(readFileSync(here('../../../docs/compose.md'), 'utf8')) ?? [];
+    const rows = [...table.matchAll(/^\| ([^|-][^|]*) \|/gm)].map(([, name]) => name);
+    assert.deepEqual(new Set(rows), seen);
+  });

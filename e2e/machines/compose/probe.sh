@@ -23,7 +23,8 @@ fact cpus "$(status Cpus_allowed_list) $(first cpu.weight cpu/cpu.shares)"
 fact reservation "$(first memory.low memory/memory.soft_limit_in_bytes)"
 fact processes "$(first pids.max pids/pids.max)"
 cd /
-fact search "$(sed -n 's/^search //p' /etc/resolv.conf) $(grep -o 'ndots:[1-9]' /etc/resolv.conf)"
+# `search .` means no search domain.
+fact search "$(sed -n '/^search \.$/d; s/^search //p' /etc/resolv.conf) $(grep -o 'ndots:[1-9]' /etc/resolv.conf)"
 fact hosts "$(grep ^192.0.2 /etc/hosts)"
 fact oom "$(cat /proc/$$/oom_score_adj)"
 fact interfaces "$(ls /sys/class/net | grep -c '^eth\|^docker')"

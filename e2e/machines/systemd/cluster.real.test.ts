@@ -4,6 +4,7 @@ import { after, afterEach, before, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
+import { hasControllers } from '#e2e/machines/systems.ts';
 import { call, failures, instances, type Manifest, readyInstances, serviceOf, steadyCalls } from '#e2e/scenarios/support.ts';
 
 let cluster: InstalledCluster;
@@ -19,7 +20,8 @@ const server = `const { env } = process;
 function web(version: string): Manifest {
   const secrets = [{ name: 'token' }, { name: 'token', env: 'TOKEN' }];
   const run = { driver: 'process', image: undefined, command: ['node', '-e', server], env: { VERSION: version }, secrets };
-  return serviceOf('web', { routes: [{ host: 'web.example' }], resources: { memory_bytes: 2 ** 28 } }, { ...run, stop_timeout_s: 60 });
+  const resources = hasControllers ? { memory_bytes: 2 ** 28 } : {};
+  return serviceOf('web', { routes: [{ host: 'web.example' }], resources }, { ...run, stop_timeout_s: 60 });
 }
 
 const existing = (name: string, unit: string, port: number, fields: Manifest = {}): Manifest => ({
@@ -35,6 +37,8 @@ const answers = (host: string, body: string) =>
 const mainPid = async (units: string): Promise<string> => (await machine.must(`systemctl show --value -p MainPID '${units}'`)).trim();
 const logsHave = (name: string, text: RegExp) =>
   waitFor(`the line ${text}`, async () => text.test((await cluster.admin.ctl(['logs', name])).stdout));
+const usesMemory = (row: RegExp) =>
+  waitFor(`top to show ${row}`, async () => !hasControllers || row.test((await cluster.admin.ctl(['top'])).stdout));
 const instanceOf = async (service: string): Promise<string> => (await readyInstances(cluster, service, 1))[0]?.instance_id ?? '';
 const webUnits = 'photoncloud-app-web-*';
 
@@ -57,7 +61,7 @@ test("a deployer's process runs as a unit, with its secrets, logs, usage and a s
   assert.doesNotMatch(await machine.must(`systemctl show '${webUnits}'`), /swordfish/);
   await logsHave('web', /started one/);
   assert.doesNotMatch(await machine.journal(), /started one/, 'apps have a journal of their own');
-  await waitFor('its usage', async () => /^web .* [\d.]+ MiB +\d+% of 256 MiB/m.test((await cluster.admin.ctl(['top'])).stdout));
+  await usesMemory(/^web .* [\d.]+ MiB +\d+% of 256 MiB/m);
   const shell = await cluster.admin.ctl(['debug', await instanceOf('web'), '--', 'sh', '-c', 'echo $TOKEN; curl -s http://$HOST:$PORT/']);
   assert.equal(shell.stdout, 'swordfish\none swordfish swordfish', shell.stderr);
 });
@@ -80,9 +84,9 @@ test('an existing unit needs a grant, and continues if it runs', async () => {
   await cluster.admin.apply([existing('wiki', 'wiki.service', 3000)], '--allow-host-access', '--wait');
   await answers('wiki', 'wiki');
   assert.equal(await mainPid('wiki'), pid);
-  await logsHave('wiki', /url:\/healthz/);
+  await logsHave('wiki', /\/healthz/);
   assert.doesNotMatch((await cluster.admin.ctl(['logs', 'wiki'])).stdout, /starting the wiki/, 'earlier lines stay private');
-  await waitFor('its usage', async () => /^wiki .* [\d.]+ [KM]iB /m.test((await cluster.admin.ctl(['top'])).stdout));
+  await usesMemory(/^wiki .* [\d.]+ [KM]iB /m);
   assert.match((await cluster.admin.ctl(['debug', await instanceOf('wiki'), '--', 'id'])).stderr, /existing unit/);
 });
 

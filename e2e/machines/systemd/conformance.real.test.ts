@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { build } from 'esbuild';
 import { bootMachines } from '#e2e/machines/machine.ts';
 import { copyTo } from '#e2e/machines/packages.ts';
+import { hasControllers } from '#e2e/machines/systems.ts';
 
 test('with transient units, the driver process passes the conformance suite and the tests of confinement', async (t) => {
   const site = await bootMachines('units', ['one']);
@@ -23,8 +24,10 @@ test('with transient units, the driver process passes the conformance suite and 
   });
   await machine.write('/srv/suites.mjs', outputFiles[0]?.text ?? '');
   await copyTo(machine, process.execPath, '/usr/local/bin/node');
+  const withLimits = 'limits a unit|share their own files';
+  const flags = hasControllers ? '' : `--test-skip-pattern='${withLimits}'`;
   const { code, stdout, stderr } = await machine.run(
-    'chmod +x /usr/local/bin/node; STARTS_UNITS=1 node --test-reporter=spec /srv/suites.mjs',
+    `chmod +x /usr/local/bin/node; STARTS_UNITS=1 node --test-reporter=spec ${flags} /srv/suites.mjs`,
   );
   process.stdout.write(stdout.replaceAll(/^(?=.)/gm, '    '));
   assert.equal(code, 0, stderr);

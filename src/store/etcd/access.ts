@@ -2,7 +2,6 @@
 // Guarantees: existing entries stay as they are, so every step can be repeated after an interruption, also by several callers at once.
 // Callers must: have etcd's role `root` if authentication is on, and call `close`.
 import {
-  type Etcd3,
   EtcdAuthenticationFailedError,
   EtcdRoleExistsError,
   EtcdRoleNotGrantedError,
@@ -30,8 +29,9 @@ import {
   stepsToRestore,
   stepsToRevoke,
 } from '#plan/access/user-changes.ts';
-import { EtcdConnection } from './connection.ts';
+import { type Call, EtcdConnection } from './connection.ts';
 import { rangeRequest } from './convert.ts';
+import { readStatus } from './status.ts';
 import type { StoreOptions } from '#store/options.ts';
 
 /** The users and permissions of one cluster in its store. Calls reject with the `store_*` errors. */
@@ -68,8 +68,6 @@ export function openStoreAccess(clusterId: string, options: StoreOptions): Store
 const callMs = { attemptMs: 5_000, totalMs: 10_000 };
 /** Parallel reads. */
 const readsAtOnce = 16;
-
-type Call<T> = (client: Etcd3, limit: { deadline: number }) => Promise<T>;
 
 class EtcdAccess implements StoreAccess {
   readonly #clusterId: string;
@@ -152,8 +150,11 @@ class EtcdAccess implements StoreAccess {
   }
 
   members(): Promise<StoreFacts & StoreSpace & { count: number }> {
-    return this.#call('list the members', '', async ({ cluster, maintenance }, limit) => {
-      const [{ members }, { version, errors }] = await Promise.all([cluster.memberList({}, limit), maintenance.status(limit)]);
+    return this.#call('list the members', '', async (client, limit, member) => {
+      const [{ members }, { version, errors }] = await Promise.all([
+        client.cluster.memberList({}, limit),
+        readStatus(client, limit, member),
+      ]);
       return {
         version,
         peerUrls: members.flatMap(({ peerURLs }) => peerURLs),
@@ -180,7 +181,7 @@ class EtcdAccess implements StoreAccess {
     const { contact: _contact, currentEndpoints: _current, ...options } = this.#options;
     const member = new EtcdConnection({ ...options, endpoints });
     const call = { what: 'ask a member for its leader', where: '', attemptMs: callMs.attemptMs };
-    const { leader } = await member.call(call, ({ maintenance }, limit) => maintenance.status(limit)).finally(() => member.close());
+    const { leader } = await member.call(call, readStatus).finally(() => member.close());
     return leader !== '0';
   }
 

@@ -24,6 +24,9 @@ export interface CallOptions {
   open?: boolean;
 }
 
+/** One attempt of a call. `deadline`: in ms since 1970. */
+export type Call<T> = (client: Etcd3, limit: { deadline: number }, member: { endpoint: string; secrets: Secrets }) => Promise<T>;
+
 const grpcOptions = {
   'grpc.max_receive_message_length': 256 * 1024 * 1024,
   'grpc.max_send_message_length': 16 * 1024 * 1024,
@@ -75,7 +78,7 @@ export class EtcdConnection {
   }
 
   /** Runs one call, and retries connection errors and timeouts while there is time. */
-  async call<T>(options: CallOptions, run: (client: Etcd3, limit: { deadline: number }) => Promise<T>): Promise<T> {
+  async call<T>(options: CallOptions, run: Call<T>): Promise<T> {
     const started = performance.now();
     const totalMs = Math.min(options.totalMs ?? 0, this.#retryTimeoutMs);
     for (let attempt = 0; ; attempt++) {
@@ -117,14 +120,14 @@ export class EtcdConnection {
     for (const { client } of this.#clients) client.close();
   }
 
-  async #attempt<T>(options: CallOptions, run: (client: Etcd3, limit: { deadline: number }) => Promise<T>): Promise<T> {
+  async #attempt<T>(options: CallOptions, run: Call<T>): Promise<T> {
     this.#checkOpen();
     this.#renew();
     const at = this.#at;
     const { client, endpoint } = this.#clientAt(at);
     this.#asked();
     try {
-      const answer = await run(client, { deadline: Date.now() + options.attemptMs });
+      const answer = await run(client, { deadline: Date.now() + options.attemptMs }, { endpoint, secrets: this.#secrets });
       if (endpoint.startsWith('https:')) this.#options.tls?.set();
       if (!options.open || this.#failure?.code !== 'store_denied') this.#answered();
       return answer;

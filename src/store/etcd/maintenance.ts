@@ -1,8 +1,9 @@
 // Status and disk space of each member of an etcd cluster.
 // Callers must: call `close`.
-import { AlarmAction, AlarmType } from 'etcd3';
+import { AlarmAction } from 'etcd3';
 import { EtcdConnection } from './connection.ts';
 import { revisionNumber } from './convert.ts';
+import { readAlarms, readStatus } from './status.ts';
 import type { StoreOptions } from '#store/options.ts';
 
 /** What one member reports about itself. `bytes`: the size of its database file. */
@@ -40,11 +41,8 @@ export class EtcdMaintenance {
   status(): Promise<MemberStatus[]> {
     return Promise.all(
       this.#members.map(({ endpoint, connection }) =>
-        connection.call({ what: 'read the status of a member', where: endpoint, ...quick }, async ({ maintenance }, limit) => {
-          const [found, { alarms }] = await Promise.all([
-            maintenance.status(limit),
-            maintenance.alarm({ action: AlarmAction.Get, memberID: 0, alarm: AlarmType.None }, limit),
-          ]);
+        connection.call({ what: 'read the status of a member', where: endpoint, ...quick }, async (client, limit, member) => {
+          const [found, { alarms }] = await Promise.all([readStatus(client, limit, member), client.maintenance.alarm(readAlarms, limit)]);
           return {
             endpoint,
             version: found.version,
@@ -69,7 +67,7 @@ export class EtcdMaintenance {
     }
     const [first] = this.#members;
     await first?.connection.call({ what: 'clear the alarm', where: first.endpoint, ...quick }, async ({ maintenance }, limit) => {
-      const { alarms } = await maintenance.alarm({ action: AlarmAction.Get, memberID: 0, alarm: AlarmType.None }, limit);
+      const { alarms } = await maintenance.alarm(readAlarms, limit);
       for (const alarm of alarms) await maintenance.alarm({ action: AlarmAction.Deactivate, ...alarm }, limit);
     });
   }

@@ -1,13 +1,12 @@
 // Lists, adds and removes the members of an etcd cluster.
 // Guarantees: each change can be repeated. A new member has no vote until it has all data, so it cannot cost the quorum.
 // Callers must: have etcd's role `root` for changes.
-import type { Etcd3, IMember } from 'etcd3';
+import type { IMember } from 'etcd3';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { clientUrl, type Member, peerUrl } from '#plan/install/control-plane.ts';
 import type { StoreOptions } from '#store/options.ts';
-import { EtcdConnection } from './connection.ts';
-
-type Call<T> = (client: Etcd3, limit: { deadline: number }) => Promise<T>;
+import { type Call, EtcdConnection } from './connection.ts';
+import { readStatus } from './status.ts';
 
 const hostOf = (url = ''): string | undefined => URL.parse(url)?.hostname;
 
@@ -45,8 +44,8 @@ export async function listMembers(options: StoreOptions): Promise<Member[]> {
 /** Waits a few seconds for a member that starts, or for an election. */
 export async function readState(options: StoreOptions, endpoint: string): Promise<Pick<Member, 'state' | 'version'>> {
   let found: Pick<Member, 'state' | 'version'> = { state: 'unreachable' };
-  await call({ ...options, endpoints: [endpoint] }, 'read the status', 8_000, async ({ maintenance }, limit) => {
-    const { header, leader, version } = await maintenance.status(limit);
+  await call({ ...options, endpoints: [endpoint] }, 'read the status', 8_000, async (...attempt) => {
+    const { header, leader, version } = await readStatus(...attempt);
     found = { version, state: leader === '0' ? 'no_quorum' : leader === header.member_id ? 'leader' : 'follower' };
     if (found.state === 'no_quorum') throw new PhotonError('store_timeout', 'etcd has no leader');
   }).catch((thrown: unknown) => {

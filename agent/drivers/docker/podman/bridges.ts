@@ -102,15 +102,39 @@ async function addBridge(suffix: string, { name, subnets = [] }: Network): Promi
   });
 }
 
-/** A current netavark does this only for a bridge that it creates itself. Without it, containers reach nothing outside their machine. */
+/**
+ * A current netavark does this only for a bridge that it creates itself. Without it, containers reach nothing outside their machine,
+ * and a port that is published on loopback does not answer.
+ */
 async function enableForwarding(bridge: string, subnets: readonly { subnet: string }[]): Promise<void> {
   const ofIpv6 = { [`ipv6/conf/${bridge}/accept_ra`]: '0', 'ipv6/conf/all/forwarding': '1' };
-  const settings = { 'ipv4/ip_forward': '1', ...(subnets.some(({ subnet }) => subnet.includes(':')) && ofIpv6) };
+  const ofIpv4 = { [`ipv4/conf/${bridge}/route_localnet`]: '1', 'ipv4/ip_forward': '1' };
+  const settings = { ...ofIpv4, ...(subnets.some(({ subnet }) => subnet.includes(':')) && ofIpv6) };
   for (const [name, value] of Object.entries(settings)) await writeFile(`/proc/sys/net/${name}`, value);
 }
 
 /** Podman removes the rules of a network only together with its bridge. If they stay, they do no harm. */
-async function removeRules({ subnets = [] }: Network): Promise<void> {
+async function removeRules(network: Network): Promise<void> {
+  await removeFromNftables(network);
+  await removeFromIptables(network);
+}
+
+/** netavark names the chains of a network after the start of its id, and the bridge or a subnet in each other rule. */
+async function removeFromNftables({ id, network_interface: bridge, subnets = [] }: Network): Promise<void> {
+  const table = 'inet netavark';
+  const { out } = await runTool('nft', ['--handle', `list table ${table}`]).catch(() => ({ out: '' }));
+  const chainPrefix = `nv_${id.slice(0, 8)}_`;
+  const marks = [` ${chainPrefix}`, `"${bridge}"`, ...subnets.map(({ subnet }) => ` ${subnet} `)];
+  const [rules, chains]: [string[], string[]] = [[], []];
+  for (const [, chain = '', body = ''] of out.matchAll(/^\tchain (\S+) .*?\n(.*?)^\t}/gms)) {
+    if (chain.startsWith(chainPrefix)) chains.push(`delete chain ${table} ${chain}`);
+    for (const [rule, handle] of body.matchAll(/^.* # handle (\d+)$/gm))
+      if (marks.some((mark) => rule.includes(mark))) rules.push(`delete rule ${table} ${chain} handle ${handle}`);
+  }
+  if (chains.length > 0) await runTool('nft', ['--file', '-'], `${[...rules, ...chains].join('\n')}\n`);
+}
+
+async function removeFromIptables({ subnets = [] }: Network): Promise<void> {
   for (const { subnet } of subnets) {
     const iptables = (...args: string[]) => runTool(subnet.includes(':') ? 'ip6tables' : 'iptables', ['--wait', '2', ...args]);
     for (const [table, chain] of Object.entries({ filter: 'NETAVARK_FORWARD', nat: 'POSTROUTING' })) {

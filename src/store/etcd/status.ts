@@ -1,0 +1,44 @@
+// The status of one member of etcd, for any user.
+import { urlToHttpOptions } from 'node:url';
+import { AlarmAction, AlarmType, type IResponseHeader, type IStatusResponse } from 'etcd3';
+import { exchange } from '#platform/net/http-request.ts';
+import type { Call } from './connection.ts';
+import { storeError } from './errors.ts';
+
+type Status = Pick<IStatusResponse, 'dbSize' | 'errors' | 'leader' | 'version'> & {
+  header: Pick<IResponseHeader, 'member_id' | 'revision'>;
+};
+
+const largestAnswer = 2 ** 24;
+
+export const readAlarms = { action: AlarmAction.Get, memberID: 0, alarm: AlarmType.None };
+
+/** `leader` is `0` without a quorum, and `header.member_id` on the leader. */
+export const readStatus: Call<Status> = (client, limit, member) =>
+  client.maintenance.status(limit).catch(async (thrown: unknown) => {
+    // etcd 3.5.28 to 3.5.31, and 3.6 before 3.6.12, answer only the role root.
+    const found = storeError(thrown, '', '').code === 'store_denied' && (await readMetrics(client, limit, member));
+    if (!found) throw thrown;
+    return found;
+  });
+
+/** Undefined if the member has no metrics, as the embedded store. */
+const readMetrics: Call<Status | undefined> = async ({ maintenance }, limit, { endpoint, secrets: { credentials } }) => {
+  const tls = credentials && { ca: credentials.rootCertificate, cert: credentials.certChain, key: credentials.privateKey };
+  const request = { ...urlToHttpOptions(new URL('/metrics', endpoint)), ...tls };
+  const { text = '' } = await exchange(request, { timeoutMs: limit.deadline - Date.now(), largestAnswer }).catch(() => ({ text: '' }));
+  const [, version] = /^etcd_server_version\{server_version="([^"]+)"/m.exec(text) ?? [];
+  if (version === undefined) return undefined;
+  const gauge = (name: string): number => Number(new RegExp(`^etcd_${name} (\\S+)$`, 'm').exec(text)?.[1] ?? 0);
+  const known = { version, dbSize: String(gauge('mvcc_db_total_size_in_bytes')) };
+  const revision = String(gauge('debugging_mvcc_current_revision'));
+  // The alarms need a quorum.
+  if (!gauge('server_has_leader')) return { ...known, header: { member_id: '', revision }, leader: '0', errors: [] };
+  const { alarms, header } = await maintenance.alarm(readAlarms, limit);
+  return {
+    ...known,
+    header: { member_id: header.member_id, revision },
+    leader: gauge('server_is_leader') ? header.member_id : 'another',
+    errors: alarms.map(({ alarm }) => `alarm:${alarm}`),
+  };
+};

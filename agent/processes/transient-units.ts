@@ -30,7 +30,8 @@ const ofEveryUnit = [
   'Type=exec',
   'CollectMode=inactive-or-failed',
   // At a shutdown, the agent drains and stops its apps first.
-  'Before=photoncloud-agent.service',
+  // As in docker-scope.conf.
+  'Before=remote-fs.target',
   // Otherwise their journal would end before them.
   `After=network.target systemd-journald@${appJournal}.service`,
   `SuccessExitStatus=${signalled + constants.signals.SIGTERM}`,

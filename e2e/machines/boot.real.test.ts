@@ -63,6 +63,15 @@ before(async () => {
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
 
+test('a container starts while the agent stops', async () => {
+  const dropIn = '/run/systemd/system/photoncloud-agent.service.d/slow.conf';
+  await worker.write(dropIn, "[Service]\nExecStop=sh -c 'until test -e /run/go; do sleep 0.1; done'\n");
+  await worker.must('systemctl daemon-reload; systemctl restart --no-block photoncloud-agent');
+  const { code, stderr } = await worker.run(`docker run --rm --network none --entrypoint true ${image}`);
+  await worker.must(`touch /run/go; rm ${dropIn}; systemctl start photoncloud-agent; systemctl daemon-reload`);
+  assert.equal(code, 0, stderr);
+});
+
 test('a clean reboot fails no request, keeps the order of dependencies, moves nothing, and counts no crash', async () => {
   const [previous, calls] = [await ids(), load(cluster.first)];
   await calls.more();

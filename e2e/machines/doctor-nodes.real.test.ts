@@ -72,7 +72,7 @@ test('a router that reports a smaller MTU is a warning', async (t) => {
 });
 
 test('doctor os shows both signs of a pending reboot', async (t) => {
-  const runs = `runs debian 12 with kernel ${(await one.must('uname -r')).trim()}`;
+  const runs = (await one.must('. /etc/os-release; echo runs debian $VERSION_ID with kernel $(uname -r)')).trim();
   await one.write('/boot/vmlinuz-2.6.32-5-amd64', '');
   await two.must('touch /run/reboot-required');
   await three.write('/boot/vmlinuz-99.1.0-2-amd64', '');

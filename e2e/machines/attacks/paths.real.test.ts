@@ -314,19 +314,21 @@ test('a container that turns its /etc/passwd or /etc/group into a FIFO or a devi
   assert.equal(await printed('honest'), 'runs\n');
 });
 
-test('a start that hangs at a FIFO in a volume keeps no other container from starting, also after a restart of the agent', async () => {
-  await deployer.apply([
-    scripted('hangs', 'rm -f /etc/group; mkfifo /etc/group; exit 1', { volumes: [{ source: 'hangs', target: '/etc' }] }),
-  ]);
-  const waiting = `grep -ls 'wait_for_partner\\|fifo_open' $(pgrep -f '^runc init' | sed 's|.*|/proc/&/wchan|') /dev/null`;
-  await waitFor('the FIFO', () => machine.must(`test -p /var/lib/docker/volumes/hangs/_data/group && ${waiting}`));
-  await machine.must('systemctl restart photoncloud-agent');
-  await deployer.apply([scripted('beside', 'echo runs; echo end')]);
-  const beside = await waitFor('the other container', () => machine.must(`docker logs ${containersOf('beside')} | grep runs`));
-  assert.equal(beside, 'runs\n');
-  await refusal('hangs', /its last start may hang/);
-  await machine.must(`cd /var/lib/docker/volumes/hangs/_data; exec 7<>group; rm group; photoncloud-ctl delete service hangs --force`);
-});
+// A newer runc does not open the file.
+if (hasOldRunc)
+  test('a start that hangs at a FIFO in a volume keeps no other container from starting, also after a restart of the agent', async () => {
+    await deployer.apply([
+      scripted('hangs', 'rm -f /etc/group; mkfifo /etc/group; exit 1', { volumes: [{ source: 'hangs', target: '/etc' }] }),
+    ]);
+    const waiting = `grep -ls 'wait_for_partner\\|fifo_open' $(pgrep -f '^runc init' | sed 's|.*|/proc/&/wchan|') /dev/null`;
+    await waitFor('the FIFO', () => machine.must(`test -p /var/lib/docker/volumes/hangs/_data/group && ${waiting}`));
+    await machine.must('systemctl restart photoncloud-agent');
+    await deployer.apply([scripted('beside', 'echo runs; echo end')]);
+    const beside = await waitFor('the other container', () => machine.must(`docker logs ${containersOf('beside')} | grep runs`));
+    assert.equal(beside, 'runs\n');
+    await refusal('hangs', /its last start may hang/);
+    await machine.must(`cd /var/lib/docker/volumes/hangs/_data; exec 7<>group; rm group; photoncloud-ctl delete service hangs --force`);
+  });
 
 test('a copy from an image that fails leaves no container, and does not block its volume', async () => {
   await deployer.apply([scripted('magic', '', { volumes: [{ source: 'magic', target: '/bin/busybox' }] })]);

@@ -50,8 +50,13 @@ const deploy = (person: Person, ...flags: string[]): Promise<string> =>
 const containers = (): Promise<string> => cluster.machine(2).must('docker ps --quiet --filter label=photoncloud.service=shop-web');
 const page = async (): Promise<string> =>
   cluster.machine(2).must(`docker exec ${(await containers()).split('\n')[0]} cat /www/greeting /www/page`);
-const idOn = async (machine: number, image: string): Promise<string> =>
-  (await cluster.machine(machine).must(`docker image inspect --format '{{.Id}}' ${image}`)).trim();
+/** The digest of the configuration. With containerd's image store, Docker shows another id. */
+async function idOn(machine: number, image: string): Promise<string> {
+  const manifest = await cluster.machine(machine).must(`docker save ${image} | tar -xO manifest.json`);
+  return `sha256:${/"Config":"(?:blobs\/sha256\/)?([0-9a-f]{64})/.exec(manifest)?.[1] ?? assert.fail(manifest)}`;
+}
+
+const asPushed = (id: string): string => id.replace('sha256', 'localhost/photoncloud-pushed/prod');
 const pushes = async (): Promise<string[]> =>
   (await must(cluster.admin, 'audit', 'list', '--action', 'image_push_requested')).split('\n').filter((line) => line.includes('sha256:'));
 
@@ -89,7 +94,9 @@ test('an instance waits for its image, why names the command that sends it, and 
     'the advice',
     async () => /photoncloud-ctl (image push \S+ --node node-2)/.exec((await deployer.ctl(['why', 'plain'])).stdout)?.[1],
   );
-  assert.match(await must(deployer, ...command.split(' ')), /^sent .* to node-2/m);
+  const knowsId = (await cluster.first.run(`docker image inspect ${id}`)).code === 0;
+  if (!knowsId) assert.match((await deployer.ctl(command.split(' '))).stderr, /push the image by its name/);
+  assert.match(await must(deployer, ...command.replace(id, knowsId ? id : busyboxImage).split(' ')), /^sent .* to node-2/m);
   await readyInstances(cluster, 'plain', 1);
   assert.match(await must(deployer, 'image', 'push', busyboxImage), new RegExp(`node-2 already has .*\\n.*run.image: ${id}`));
   assert.equal(await idOn(2, busyboxImage), ofNode);
@@ -102,7 +109,7 @@ test('the agent removes a pushed image that nothing needs, and keeps those of se
   await cluster.first.must('docker build -t unused -', { input: `FROM ${busyboxImage}\nRUN head -c 20000000 /dev/urandom >/data\n` });
   await must(deployer, 'image', 'push', 'unused', '--node', 'node-2');
   const id = await idOn(1, 'unused');
-  assert.equal(await idOn(2, id), id);
+  assert.equal(await idOn(2, asPushed(id)), id);
   await cluster.configureAgent(node, { images: { keep_h: 0, keep_at_least_h: 0 } });
   await waitFor('the report without it', async () => !JSON.stringify(await readRecord(cluster, 'nodes/node-2')).includes(id));
   assert.equal(await pushed(), needed);
@@ -114,5 +121,5 @@ test('a viewer pushes nothing, and a node with policy.registries takes no image'
   assert.match((await (await cluster.addPerson('viewer')).ctl(push)).stderr, /this needs the role deployer/);
   await cluster.configureAgent(cluster.machine(2), { policy: { registries: ['docker.io'] } });
   await waitFor('the refusal', async () => /policy\.registries/.test((await cluster.admin.ctl(push)).stderr));
-  assert.notEqual((await cluster.machine(2).run(`docker image inspect ${await idOn(1, 'other')}`)).code, 0);
+  assert.notEqual((await cluster.machine(2).run(`docker image inspect ${asPushed(await idOn(1, 'other'))}`)).code, 0);
 });

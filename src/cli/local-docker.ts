@@ -15,6 +15,7 @@ import type { ImageBuild } from '#compose/build.ts';
 import { PhotonError } from '#model/errors.ts';
 import { imageReference } from '#model/validation/startable.ts';
 import { type StoreInfo, usesContainerdStore } from '#plan/shared/engine-api.ts';
+import { isImageId } from '#plan/shared/image.ts';
 import type { Environment } from './options.ts';
 
 const dockerProgram = 'docker';
@@ -52,16 +53,19 @@ export class LocalDocker {
   /** Throws `invalid_argument`, and `process_failed` with Docker's message. */
   readonly find = async (name: string): Promise<LocalImage> => {
     if (!imageReference.test(name)) throw new PhotonError('invalid_argument', `${JSON.stringify(name)} is not the name of an image`);
-    const text = await this.#output(`find the image ${name}`, this.#start(dockerProgram, ['image', 'inspect', name]));
-    const [{ Architecture: arch, Id: own }] = JSON.parse(text) as [{ Id: string; Architecture?: string }];
     const info = await this.#output('read the settings of Docker', this.#start(dockerProgram, ['info', '--format', '{{json .}}']));
+    // With containerd's image store, Docker's id is that of a manifest, and changes with each build.
+    const hasOtherIds = usesContainerdStore(JSON.parse(info) as StoreInfo);
+    const next =
+      hasOtherIds && isImageId(name) ? "With containerd's image store, Docker has other ids: push the image by its name" : undefined;
+    const text = await this.#output(`find the image ${name}`, this.#start(dockerProgram, ['image', 'inspect', name]), next);
+    const [{ Architecture: arch, Id: own }] = JSON.parse(text) as [{ Id: string; Architecture?: string }];
     const open = (): Promise<ImageContent & { id: string }> => {
       const saved = this.#saved.get(own) ?? this.#save(own, name);
       this.#saved.set(own, saved);
       return saved;
     };
-    // With containerd's image store, Docker's id is that of a manifest, and changes with each build.
-    return { id: usesContainerdStore(JSON.parse(info) as StoreInfo) ? (await open()).id : own, name, arch: arch || undefined, open };
+    return { id: hasOtherIds ? (await open()).id : own, name, arch: arch || undefined, open };
   };
 
   async close(): Promise<void> {
@@ -109,10 +113,12 @@ export class LocalDocker {
   }
 
   /** `task` completes `could not …`. */
-  async #output(task: string, child: ChildProcessWithoutNullStreams): Promise<string> {
+  async #output(task: string, child: ChildProcessWithoutNullStreams, next?: string): Promise<string> {
     const [code, output, problem] = await Promise.all([this.#ended(child), buffer(child.stdout), buffer(child.stderr)]);
     if (code === 0) return output.toString('utf8');
-    throw new PhotonError('process_failed', `could not ${task} on this machine: ${problem.toString('utf8').trim()}`);
+    throw new PhotonError('process_failed', `could not ${task} on this machine: ${problem.toString('utf8').trim()}`, {
+      ...(next && { next }),
+    });
   }
 }
 

@@ -29,9 +29,8 @@ const mostCredentialBytes = 2 ** 20;
 const ofEveryUnit = [
   'Type=exec',
   'CollectMode=inactive-or-failed',
-  // At a shutdown, the agent drains and stops its apps first.
-  // As in docker-scope.conf.
-  'Before=remote-fs.target',
+  // At a shutdown, the agent drains and stops its apps first: see docker-scope.conf.
+  'Before=network-online.target',
   // Otherwise their journal would end before them.
   `After=network.target systemd-journald@${appJournal}.service`,
   `SuccessExitStatus=${signalled + constants.signals.SIGTERM}`,

@@ -125,7 +125,7 @@ test('add moves the store to three machines without a failed request, and contin
   await four.must('test ! -e /etc/photoncloud/ca');
   for (const machine of [one, two]) assert.match(await succeeds(machine, 'install --dry-run'), /no changes are needed/);
   assert.match(await asAnna('audit list'), /member_added/);
-  assert.match(await asAnna('store status'), /3\.5\.\d+ +[\d.]+ [KM]iB +[1-9]\d+ +(leader|follower) +good/);
+  assert.match(await asAnna('store status'), /3\.\d+\.\d+ +[\d.]+ [KM]iB +[1-9]\d+ +(leader|follower) +good/);
 });
 
 test('the port between members accepts only members, and the store keeps its permissions', async () => {

@@ -177,7 +177,8 @@ test('the error of a pull has the status of an answer, but not its text', async 
   assert.match(problem, /could not pull .*status 400/);
   assert.ok(!`${problem}${await cluster.first.must('journalctl -u photoncloud-agent')}`.includes(secret));
   // With containerd's image store, Docker does not ask for the text.
-  assert.match((await cluster.first.run(`docker pull ${image}`)).stderr, new RegExp(`${secret}|from HEAD request`));
+  const quoted = (await cluster.first.must('docker info')).includes('io.containerd.snapshotter') ? 'from HEAD request' : secret;
+  assert.match((await cluster.first.run(`docker pull ${image}`)).stderr, new RegExp(quoted));
 });
 
 test("a name that is a path in Docker's API reaches no loopback port", async () => {

@@ -22,6 +22,7 @@ const differences: Readonly<Record<string, RegExp>> = {
   swap: /^deployed: swap$/,
   '`secrets` and `configs` without a `file`': /^variables: mount \/(text|variable|run\/secrets\/\w+)$/,
 };
+const secretMount = /: mount \S*\/(private|keystore|secrets\/\w+)$/;
 const password = 'swordfish-4711';
 const seen = new Set<string>();
 
@@ -121,7 +122,7 @@ function surprises(ofDocker: Facts, ofStack: Facts): string[] {
   return [...new Set([...ofDocker.keys(), ...ofStack.keys()])].flatMap((name) => {
     if (ofDocker.get(name) === ofStack.get(name)) return [];
     // A current runc keeps these options of /run, where secrets are.
-    if (ofDocker.get(name) === 'ro' && ofStack.get(name) === 'ro,nosuid,nodev') return [];
+    if (secretMount.test(name) && ofDocker.get(name) === 'ro' && ofStack.get(name) === 'ro,nosuid,nodev') return [];
     const [row] = Object.entries(differences).find(([, pattern]) => pattern.test(name)) ?? [];
     if (row === undefined) return [`${name}: ${ofDocker.get(name)} with Docker, ${ofStack.get(name)} in a stack`];
     seen.add(row);

@@ -1,4 +1,4 @@
-// The status of one member of etcd, for any user.
+// The status of one member of etcd, also for a user without the role root. etcd 3.5.28 and 3.6.9 refuse that user its alarms too.
 import { urlToHttpOptions } from 'node:url';
 import { AlarmAction, AlarmType, type IResponseHeader, type IStatusResponse } from 'etcd3';
 import { exchange } from '#platform/net/http-request.ts';
@@ -10,6 +10,7 @@ type Status = Pick<IStatusResponse, 'dbSize' | 'errors' | 'leader' | 'version'> 
 };
 
 const largestAnswer = 2 ** 24;
+const interruptions = new Set<unknown>(['ECONNREFUSED', 'ETIMEDOUT']);
 
 export const readAlarms = { action: AlarmAction.Get, memberID: 0, alarm: AlarmType.None };
 
@@ -26,7 +27,11 @@ export const readStatus: Call<Status> = (client, limit, member) =>
 const readMetrics: Call<Status | undefined> = async ({ maintenance }, limit, { endpoint, secrets: { credentials } }) => {
   const tls = credentials && { ca: credentials.rootCertificate, cert: credentials.certChain, key: credentials.privateKey };
   const request = { ...urlToHttpOptions(new URL('/metrics', endpoint)), ...tls };
-  const { text = '' } = await exchange(request, { timeoutMs: limit.deadline - Date.now(), largestAnswer }).catch(() => ({ text: '' }));
+  const { text } = await exchange(request, { timeoutMs: limit.deadline - Date.now(), largestAnswer }).catch((thrown: unknown) => {
+    // The call is repeated.
+    if (interruptions.has((thrown as NodeJS.ErrnoException).code)) throw thrown;
+    return { text: '' };
+  });
   const [, version] = /^etcd_server_version\{server_version="([^"]+)"/m.exec(text) ?? [];
   if (version === undefined) return undefined;
   const gauge = (name: string): number => Number(new RegExp(`^etcd_${name} (\\S+)$`, 'm').exec(text)?.[1] ?? 0);

@@ -171,6 +171,8 @@ test("a published UDP port and a neighbour's broadcast from 0.0.0.0 send nothing
   };
   for (let round = 0; round < 3; round++) await attack();
   assert.equal(receiver.output(), 'up\nup\n');
+  // The control. With Docker 28, no datagram arrives even without the rules.
+  if (Number.parseInt(await machine.must("docker version --format '{{.Server.Version}}'")) >= 28) return;
   await machine.must('systemctl stop photoncloud-agent');
   t.after(() => machine.must('systemctl start photoncloud-agent'));
   await machine.must(`nft flush chain inet $(nft list tables | grep -o 'photoncloud_.*') sources`);

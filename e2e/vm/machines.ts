@@ -1,5 +1,5 @@
 // A virtual machine with Debian's own kernel, and a second machine in namespaces of that kernel. qemu emulates the processor, so they
-// need no /dev/kvm, and their programs run about 25 times slower. Needs root.
+// need no /dev/kvm, and their programs run many times slower. Needs root.
 // Guarantees: a power cut of the virtual machine loses the page cache of both. Each machine has its own file system, so a sync on one
 // does not save the files of the other. The rest is as in e2e/machines/machine.ts.
 import { execFile } from 'node:child_process';

@@ -265,7 +265,7 @@ export class Restic {
     ];
     const ssh = `ssh -F /dev/null ${settings.map((one) => `'-o${one}'`).join(' ')} ${hostname.replaceAll(/[[\]]/g, '')} -s sftp`;
     const withKey = `printenv ${keyVariable} | ssh-add -q - && unset ${keyVariable} && exec "$@"`;
-    return ['ssh-agent', 'sh', '-c', withKey, 'sh', ...restic, `--option=sftp.command=${ssh}`, ...args];
+    return [...sshAgent, 'sh', '-c', withKey, 'sh', ...restic, `--option=sftp.command=${ssh}`, ...args];
   }
 
   async #run(args: string[], { confine = (same) => same, hasOutput, input, limitMs, onProgress }: RunOptions = {}): Promise<Ended> {
@@ -319,6 +319,8 @@ export class Restic {
 }
 
 const dependent = ['setpriv', '--pdeathsig=KILL'];
+/** From OpenSSH 10.1, the socket is in the home directory, which the controller lacks, unless -T is given. Earlier versions refuse -T. */
+const sshAgent = ['sh', '-c', 'exec ssh-agent $(ssh-agent -T true >/dev/null 2>&1 && echo -T) "$@"', 'sh'];
 
 function readLine(line: string, ended: Ended, onProgress: FileOptions['onProgress']): void {
   const message = messageIn(line);

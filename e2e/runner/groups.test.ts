@@ -35,9 +35,10 @@ const clusters = (count: number): Group[] => group(...Array.from({ length: count
 
 for (const [running, isIdle, expected] of [
   [0, false, 'e2e/scenarios/next.test.ts'],
+  [1, false, 'e2e/scenarios/next.test.ts'],
+  [2, false, 'agent/'],
   [3, false, undefined],
-  [3, true, 'e2e/scenarios/next.test.ts'],
-  [4, true, 'agent/'],
+  [3, true, 'agent/'],
   [8, true, undefined],
 ] as const) {
   test(`beside ${running} clusters on two ${isIdle ? 'idle' : 'busy'} processors, ${expected ?? 'nothing'} starts`, () => {

@@ -85,7 +85,7 @@ export function groupsOf(files: readonly string[], read: (file: string) => strin
 }
 
 /** Groups at the same time, for each processor: `least` even on a busy machine, `most` on an idle one. */
-const atOnce = { least: 1.5, clusters: 2, most: 4 };
+const atOnce = { least: 1.5, clusters: 1, most: 4 };
 
 /** The group that may start now, if any. `isIdle`: whether processor time is left. */
 export function nextGroup(

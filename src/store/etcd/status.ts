@@ -10,7 +10,8 @@ type Status = Pick<IStatusResponse, 'dbSize' | 'errors' | 'leader' | 'version'> 
 };
 
 const largestAnswer = 2 ** 24;
-const interruptions = new Set<unknown>(['ECONNREFUSED', 'ETIMEDOUT']);
+const gauges = ['mvcc_db_total_size_in_bytes', 'debugging_mvcc_current_revision', 'server_has_leader', 'server_is_leader'];
+const interruptions = new Set<unknown>(['ECONNREFUSED', 'ECONNRESET', 'ETIMEDOUT']);
 
 export const readAlarms = { action: AlarmAction.Get, memberID: 0, alarm: AlarmType.None };
 
@@ -23,7 +24,7 @@ export const readStatus: Call<Status> = (client, limit, member) =>
     return found;
   });
 
-/** Undefined if the member has no metrics, as the embedded store. */
+/** Undefined if the member lacks one of etcd's metrics, as the embedded store does. */
 const readMetrics: Call<Status | undefined> = async ({ maintenance }, limit, { endpoint, secrets: { credentials } }) => {
   const tls = credentials && { ca: credentials.rootCertificate, cert: credentials.certChain, key: credentials.privateKey };
   const request = { ...urlToHttpOptions(new URL('/metrics', endpoint)), ...tls };
@@ -33,17 +34,17 @@ const readMetrics: Call<Status | undefined> = async ({ maintenance }, limit, { e
     return { text: '' };
   });
   const [, version] = /^etcd_server_version\{server_version="([^"]+)"/m.exec(text) ?? [];
-  if (version === undefined) return undefined;
-  const gauge = (name: string): number => Number(new RegExp(`^etcd_${name} (\\S+)$`, 'm').exec(text)?.[1] ?? 0);
-  const known = { version, dbSize: String(gauge('mvcc_db_total_size_in_bytes')) };
-  const revision = String(gauge('debugging_mvcc_current_revision'));
+  const values = gauges.map((name) => Number(new RegExp(`^etcd_${name} (\\S+)$`, 'm').exec(text)?.[1]));
+  if (version === undefined || values.some(Number.isNaN)) return undefined;
+  const [bytes, current, hasLeader, isLeader] = values;
+  const [known, revision] = [{ version, dbSize: String(bytes) }, String(current)];
   // The alarms need a quorum.
-  if (!gauge('server_has_leader')) return { ...known, header: { member_id: '', revision }, leader: '0', errors: [] };
+  if (!hasLeader) return { ...known, header: { member_id: '', revision }, leader: '0', errors: [] };
   const { alarms, header } = await maintenance.alarm(readAlarms, limit);
   return {
     ...known,
     header: { member_id: header.member_id, revision },
-    leader: gauge('server_is_leader') ? header.member_id : 'another',
+    leader: isLeader ? header.member_id : 'another',
     errors: alarms.map(({ alarm }) => `alarm:${alarm}`),
   };
 };

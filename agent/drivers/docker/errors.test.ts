@@ -75,6 +75,7 @@ test('after a failed pull, the next step depends on whether the registry answere
 test('the problem of a pull names its kind and status, and quotes no answer', () => {
   for (const [words, expected] of [
     ['error parsing HTTP 400 response body: invalid character: "secret"', /refused \(status 400\)$/],
+    ['unknown: secret', /^the registry refused$/],
     ['received unexpected HTTP status: 503 secret', /status 503/],
     ['unexpected status from HEAD request to https://r.example/v2/secret/manifests/1: 400 Bad Request', /status 400/],
     ['manifest for r/app:1 not found: manifest unknown: secret', /no such image/],

@@ -121,6 +121,8 @@ const pullProblems: readonly [RegExp, string][] = [
   [/verification failed|unexpected commit digest/i, 'the content does not match its digest'],
   [/failed to (register|extract) layer/i, 'Docker could not unpack a layer'],
   [/\bEOF\b|connection reset|ended early/i, 'the pull ended early'],
+  // Docker 26 omits the status of an answer that is not JSON.
+  [/\bunknown: /, 'the registry refused'],
 ];
 
 /** Why a pull failed, without any text of the engine's message: that can quote the answer of any server to which a registry leads. */

@@ -171,14 +171,15 @@ test("a redirect of a deployer's registry reaches no loopback or link-local port
 
 test("the realm of a deployer's registry reaches no loopback port", () => assertRefused('realm', [`${realmRegistry()}/app:1`]));
 
-test('the error of a pull has the status of an answer, but not its text', async () => {
+test('the error of a pull has the status of an answer if Docker names it, but never its text', async () => {
   const image = `${hostile}/quote-0/app:1`;
   const [problem = ''] = await failToPull('quote', [image]);
-  assert.match(problem, /could not pull .*status 400/);
   assert.ok(!`${problem}${await cluster.first.must('journalctl -u photoncloud-agent')}`.includes(secret));
   // With containerd's image store, Docker does not ask for the text.
   const quoted = (await cluster.first.must('docker info')).includes('io.containerd.snapshotter') ? 'from HEAD request' : secret;
-  assert.match((await cluster.first.run(`docker pull ${image}`)).stderr, new RegExp(quoted));
+  const { stderr } = await cluster.first.run(`docker pull ${image}`);
+  assert.match(stderr, new RegExp(quoted));
+  assert.match(problem, / 400 /.test(stderr) ? /could not pull .*status 400/ : /could not pull \S+ the registry refused/);
 });
 
 test("a name that is a path in Docker's API reaches no loopback port", async () => {

@@ -22,6 +22,7 @@ const cgroupRoot = '/sys/fs/cgroup';
 /** The first is that of a machine with only version 2. */
 const hierarchies = ['', 'unified', 'systemd', 'cpu', 'cpuacct', 'memory', 'pids', 'blkio'];
 const pollMs = 10;
+const retryMs = 100;
 const signalled = 128;
 /** Of all credentials of a unit. */
 const mostCredentialBytes = 2 ** 20;
@@ -141,7 +142,7 @@ export class TransientUnits {
       const properties = this.#properties(run.spec).map((one) => `--property=${one}`);
       // Not by its variable: systemd 252 saves a `$` with an escape that it can't read after a reload.
       const command = ['/bin/sh', `/run/credentials/${this.unitOf(name)}/start`];
-      await runProgram('systemd-run', ['--quiet', `--unit=${this.unitOf(name)}`, ...properties, '--', ...command]);
+      await this.#systemdRun(['--quiet', `--unit=${this.unitOf(name)}`, ...properties, '--', ...command]);
     } catch (thrown) {
       throw new PhotonError('process_failed', `could not start the unit ${this.unitOf(name)}: ${asPhotonError(thrown).message}`, {
         next: "Read its journal. With process.systemd = false in the agent's configuration, processes start without systemd",
@@ -171,6 +172,18 @@ export class TransientUnits {
     } catch {
       // The machine has no watches left. The starter also checks its processes each second.
       return { cancel: () => undefined };
+    }
+  }
+
+  /** systemd stops the units of a journal namespace after its last app, and refuses new apps until they have stopped. */
+  async #systemdRun(args: readonly string[]): Promise<string> {
+    for (const until = this.#clock.monotonic() + setupTimeoutMs; ; await this.#clock.sleep(retryMs)) {
+      try {
+        return await runProgram('systemd-run', args);
+      } catch (thrown) {
+        const isStopping = /systemd-journald\S+ has 'stop' job queued/.test(asPhotonError(thrown).message);
+        if (!isStopping || this.#clock.monotonic() >= until) throw thrown;
+      }
     }
   }
 

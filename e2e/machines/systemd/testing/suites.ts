@@ -3,7 +3,7 @@ import '#agent/drivers/process/confinement.real.test.ts';
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { describe, test, type TestContext } from 'node:test';
 import { openProcessDriver } from '#agent/drivers/process/driver.ts';
@@ -118,6 +118,20 @@ test('a unit ends with its first process, also if a child hides and ignores sign
   await ended();
   assert.deepEqual(processesWith('HIDDEN', 'unit'), []);
   assert.equal((await engineOf(dataDir).list())[0]?.exitCode, 7, 'the next agent knows the code');
+});
+
+test('a unit starts while systemd still syncs the journal of the previous one', async (t) => {
+  const dropIns = '/run/systemd/system/systemd-journald-sync@.service.d';
+  mkdirSync(dropIns);
+  writeFileSync(`${dropIns}/slow.conf`, '[Service]\nExecStop=sleep 3\n');
+  execFileSync('systemctl', ['daemon-reload']);
+  t.after(() => {
+    rmSync(dropIns, { recursive: true });
+    execFileSync('systemctl', ['daemon-reload']);
+  });
+  const first = await start(t, 'sleep 600');
+  await first.engine.stop(first.id, 'SIGKILL', 0);
+  await (await start(t, 'echo up; sleep 600')).printed('up');
 });
 
 test('an instance that has run as a detached process stays one, with its output', async (t) => {

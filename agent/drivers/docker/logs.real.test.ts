@@ -71,6 +71,20 @@ test('a follower gets each line once, also if the container starts again, until 
   assert.equal(await logs.read('web-0', { follow: false }, signal), undefined);
 });
 
+test('while a container is removed, a follower ends, another reader fails, and a new one is left to the archive', async () => {
+  // The files make the removal slow.
+  const one = await container('slow-0', 'i=0; while [ $i -lt 30000 ]; do : >/$((i+=1)); done; echo end');
+  await one.wait();
+  const open = (follow: boolean) => logs.read('slow-0', { follow }, signal);
+  const [follower, reader] = [await open(true), await open(false)];
+  assert.ok(follower && reader);
+  const removal = one.remove();
+  while ((await one.inspect().catch(() => undefined))?.State.Status === 'exited');
+  const [followed, late] = await Promise.all([follower.next(), open(false), assert.rejects(reader.next(), /could not read the output/)]);
+  assert.deepEqual([followed.done, late], [true, undefined]);
+  await removal;
+});
+
 test('a follower with a tail of 0 gets only new lines', async () => {
   const one = await container('tail-0', 'if [ -e /ran ]; then echo new; else echo old; echo >/ran; fi');
   await one.wait();

@@ -23,6 +23,8 @@ const againMs = 500;
 const lastLines = 100;
 /** More than the files of a container have. */
 const mostLines = 2 ** 24;
+/** The engine refuses the logs of a container in these states. */
+const withoutLogs = new Set(['removing', 'dead']);
 
 export class DockerLogs {
   readonly #options: DockerLogsOptions;
@@ -33,10 +35,21 @@ export class DockerLogs {
     this.#docker = dockerClient(options);
   }
 
-  /** Undefined if this node has no container of the instance. Ends after the current output, or with `follow` when the container is removed. */
+  /**
+   * Undefined if this node has no container of the instance, or is removing it. Ends after the current output. If the removal begins before
+   * that, the output ends with `follow`, and throws without.
+   */
   async read(instanceId: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
     const container = this.#docker.getContainer(containerName(this.#options.clusterId, instanceId));
-    return (await this.#hasLogs(container)) ? this.#items(container, query, signal) : undefined;
+    return (await this.#hasLogs(container)) ? this.#untilRemoval(container, query, signal) : undefined;
+  }
+
+  async *#untilRemoval(container: Docker.Container, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
+    try {
+      yield* this.#items(container, query, signal);
+    } catch (error) {
+      if (!query.follow || (await this.#hasLogs(container))) throw error;
+    }
   }
 
   async *#items(container: Docker.Container, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
@@ -124,9 +137,8 @@ export class DockerLogs {
       const stream = await openLogs(container, { ...options, ...(since !== undefined && { since }), timestamps: true }, signal);
       for await (const chunk of stream) yield frames.push(chunk as Buffer);
     } catch (error) {
-      if (signal.aborted || statusOf(error) === 404) return;
       // The connection of a follower may end at any time.
-      if (!options.follow) throw engineError(error, `read the output of container ${container.id}`);
+      if (!signal.aborted && !options.follow) throw engineError(error, `read the output of container ${container.id}`);
     }
   }
 
@@ -134,7 +146,8 @@ export class DockerLogs {
     try {
       const found = await container.inspect();
       const { cluster, node } = labelsOf(found.Config.Labels);
-      return cluster === this.#options.clusterId && node === this.#options.nodeId && !isAttached(found);
+      const isOwn = cluster === this.#options.clusterId && node === this.#options.nodeId;
+      return isOwn && !isAttached(found) && !withoutLogs.has(found.State.Status);
     } catch (error) {
       if (statusOf(error) === 404) return false;
       throw engineError(error, `inspect container ${container.id}`);

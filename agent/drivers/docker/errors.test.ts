@@ -76,6 +76,7 @@ test('the problem of a pull names its kind and status, and quotes no answer', ()
   for (const [words, expected] of [
     ['error parsing HTTP 400 response body: invalid character: "secret"', /refused \(status 400\)$/],
     ['unknown: secret', /^the registry refused$/],
+    ['error pulling image configuration: blob unknown: secret', /docker pull on the node/],
     ['received unexpected HTTP status: 503 secret', /status 503/],
     ['unexpected status from HEAD request to https://r.example/v2/secret/manifests/1: 400 Bad Request', /status 400/],
     ['manifest for r/app:1 not found: manifest unknown: secret', /no such image/],

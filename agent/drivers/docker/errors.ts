@@ -122,7 +122,7 @@ const pullProblems: readonly [RegExp, string][] = [
   [/failed to (register|extract) layer/i, 'Docker could not unpack a layer'],
   [/\bEOF\b|connection reset|ended early/i, 'the pull ended early'],
   // Docker 26 omits the status of an answer that is not JSON.
-  [/\bunknown: /, 'the registry refused'],
+  [/(^|: )unknown: /, 'the registry refused'],
 ];
 
 /** Why a pull failed, without any text of the engine's message: that can quote the answer of any server to which a registry leads. */

@@ -79,7 +79,7 @@ function adviceOnFilter(why: Why, filter: PlacementFilter, nodes: readonly NodeU
     case 'bound':
       return leave ?? adviceOn('bound');
     case 'image':
-      return `send the image, from a machine whose Docker has it (with containerd's image store, by its name): ${pushCommand(search.request.run.image ?? '', id)}`;
+      return `send the image, from a machine whose Docker has it: ${pushCommand(search.request.run.image ?? '', id)}`;
     case 'roles':
       return `give a node the role: ${editCommand('node', id)}; or add a node that has it, or remove it from placement.roles`;
     case 'constraints':

@@ -160,7 +160,7 @@ test("the profile of Podman's containers denies the kernel's settings, but not t
 
 test("after a power cut, the store has each acknowledged write, apps start from the agents' state, and moves lose no data", async () => {
   const sum = 'cd /data; md5sum *';
-  const sizes = { db: '300K', files: '8M' };
+  const sizes = { db: '300K', files: '4M' };
   const written = new Map<string, string>();
   for (const [service, size] of Object.entries(sizes))
     written.set(service, await inside(one, service, `dd if=/dev/urandom of=/data/rows bs=${size} count=1 conv=fsync; ${sum}`));
@@ -195,6 +195,8 @@ test("after a power cut, the store has each acknowledged write, apps start from 
     [],
   );
   const moves = await one.waitFor('the end of the move', async () => {
+    // The bandwidth limit follows the machine's clock, which nearly stands still while a command is busy.
+    await one.must('sleep 10');
     const all = JSON.parse(await ctl('get move -o json')) as Move[];
     return all.every(({ ended_at: endedAt }) => endedAt !== undefined) && all;
   });

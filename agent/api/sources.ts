@@ -1,9 +1,10 @@
 // The output of this node's own programs, of the instances of all drivers, and of those that are gone.
 import type { Clock, Log, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
+import { asPhotonError } from '#model/errors.ts';
 import { appProcessPrefix } from '#model/unit-names.ts';
 import { timestamp } from '#model/time.ts';
-import { type GoneInstance, type LogItem, ownPrograms } from '#api/agent-protocol.ts';
+import { type GoneInstance, type LogItem, type LogQuery, ownPrograms } from '#api/agent-protocol.ts';
 import { type AgentConfig, pathsOf } from '#agent/config.ts';
 import type { Driver } from '#agent/drivers/driver.ts';
 import type { LogFiles } from '#agent/processes/log-file.ts';
@@ -34,7 +35,9 @@ export class NodeLogs implements LogSource {
 
   async read(asked: LogRequest, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
     const { instanceId, query, service } = asked;
-    return (await this.#readCurrent(asked, signal)) ?? this.#archive.read(service, instanceId, query, signal);
+    const readKept = (rest: LogQuery) => this.#archive.read(service, instanceId, rest, signal);
+    const current = await this.#readCurrent(asked, signal);
+    return current ? continueAfterRemoval(current, query, readKept) : readKept(query);
   }
 
   async gone(name: string): Promise<GoneInstance[]> {
@@ -59,5 +62,27 @@ export class NodeLogs implements LogSource {
       if (found) return found;
     }
     return undefined;
+  }
+}
+
+/** Yields `current`. If that throws `not_found` because its container is removed, yields the remaining lines from the archive. */
+export async function* continueAfterRemoval(
+  current: AsyncGenerator<LogItem[]>,
+  query: LogQuery,
+  readKept: (rest: LogQuery) => Promise<AsyncGenerator<LogItem[]> | undefined>,
+): AsyncGenerator<LogItem[]> {
+  let rest = query;
+  try {
+    for await (const items of current) {
+      const last = items.findLast((item) => 'at' in item);
+      if (last) rest = { follow: query.follow, after: last.at };
+      yield items;
+    }
+  } catch (thrown) {
+    if (asPhotonError(thrown).code !== 'not_found') throw thrown;
+    const kept = await readKept(rest);
+    if (kept) yield* kept;
+    // A follower has received the lines as they were written.
+    else if (!query.follow) throw thrown;
   }
 }

@@ -43,7 +43,11 @@ async function container(instance: string, script: string): Promise<Docker.Conta
 
 async function collect(instance: string, query: Partial<LogQuery>, found: LogItem[] = []): Promise<LogItem[]> {
   const items = (await logs.read(instance, { follow: false, ...query }, signal)) ?? assert.fail('no output');
-  for await (const some of items) found.push(...some);
+  const reading = async (): Promise<void> => {
+    for await (const some of items) found.push(...some);
+  };
+  // Only the removal ends a follower.
+  await (query.follow ? assert.rejects(reading, { code: 'not_found' }) : reading());
   return found;
 }
 
@@ -71,17 +75,14 @@ test('a follower gets each line once, also if the container starts again, until 
   assert.equal(await logs.read('web-0', { follow: false }, signal), undefined);
 });
 
-test('while a container is removed, a follower ends, another reader fails, and a new one is left to the archive', async () => {
+test('a reader that starts while the container is being removed gets not_found', async () => {
   // The files make the removal slow.
   const one = await container('slow-0', 'i=0; while [ $i -lt 30000 ]; do : >/$((i+=1)); done; echo end');
   await one.wait();
-  const open = (follow: boolean) => logs.read('slow-0', { follow }, signal);
-  const [follower, reader] = [await open(true), await open(false)];
-  assert.ok(follower && reader);
+  const items = (await logs.read('slow-0', { follow: false }, signal)) ?? assert.fail('no output');
   const removal = one.remove();
   while ((await one.inspect().catch(() => undefined))?.State.Status === 'exited');
-  const [followed, late] = await Promise.all([follower.next(), open(false), assert.rejects(reader.next(), /could not read the output/)]);
-  assert.deepEqual([followed.done, late], [true, undefined]);
+  await assert.rejects(items.next(), { code: 'not_found' });
   await removal;
 });
 

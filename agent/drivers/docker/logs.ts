@@ -3,6 +3,7 @@
 // again, a follower continues after the last line. If the engine stops at a damaged part of its file, the reader gets a mark and the rest.
 import type Docker from 'dockerode';
 import type { Clock } from '#platform/ports.ts';
+import { PhotonError } from '#model/errors.ts';
 import { containerName } from '#model/unit-names.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { DockerFrames, positionOf, sinceFor } from '#plan/logs/docker-frames.ts';
@@ -23,8 +24,11 @@ const againMs = 500;
 const lastLines = 100;
 /** More than the files of a container have. */
 const mostLines = 2 ** 24;
-/** The engine refuses the logs of a container in these states. */
-const withoutLogs = new Set(['removing', 'dead']);
+/** The engine responds with 409 during a removal, and after one that failed. */
+const removedStatuses = new Set([404, 409]);
+
+const removed = ({ id }: Docker.Container): PhotonError =>
+  new PhotonError('not_found', `could not read the output of container ${id}: it is removed, or being removed`);
 
 export class DockerLogs {
   readonly #options: DockerLogsOptions;
@@ -36,20 +40,12 @@ export class DockerLogs {
   }
 
   /**
-   * Undefined if this node has no container of the instance, or is removing it. Ends after the current output. If the removal begins before
-   * that, the output ends with `follow`, and throws without.
+   * Undefined if this node has no container of the instance. Without `follow`, the output ends after the current lines. It throws
+   * `not_found` if the removal of the container interrupts it.
    */
   async read(instanceId: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
     const container = this.#docker.getContainer(containerName(this.#options.clusterId, instanceId));
-    return (await this.#hasLogs(container)) ? this.#untilRemoval(container, query, signal) : undefined;
-  }
-
-  async *#untilRemoval(container: Docker.Container, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
-    try {
-      yield* this.#items(container, query, signal);
-    } catch (error) {
-      if (!query.follow || (await this.#hasLogs(container))) throw error;
-    }
+    return (await this.#hasLogs(container)) ? this.#items(container, query, signal) : undefined;
   }
 
   async *#items(container: Docker.Container, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
@@ -82,7 +78,8 @@ export class DockerLogs {
         if (isShort && (hasLines || since === undefined)) yield [{ dropped: true }];
         continue;
       }
-      if (!follow || (!isFirst && !(await this.#hasLogs(container)))) return;
+      if (!follow) return;
+      if (!isFirst && !(await this.#hasLogs(container))) throw removed(container);
       if (isFirst) yield [{ live: true }];
       else await this.#options.clock.sleep(againMs, signal).catch(() => undefined);
       isFirst = false;
@@ -137,8 +134,10 @@ export class DockerLogs {
       const stream = await openLogs(container, { ...options, ...(since !== undefined && { since }), timestamps: true }, signal);
       for await (const chunk of stream) yield frames.push(chunk as Buffer);
     } catch (error) {
+      if (signal.aborted) return;
+      if (removedStatuses.has(statusOf(error) ?? 0)) throw removed(container);
       // The connection of a follower may end at any time.
-      if (!signal.aborted && !options.follow) throw engineError(error, `read the output of container ${container.id}`);
+      if (!options.follow) throw engineError(error, `read the output of container ${container.id}`);
     }
   }
 
@@ -146,8 +145,7 @@ export class DockerLogs {
     try {
       const found = await container.inspect();
       const { cluster, node } = labelsOf(found.Config.Labels);
-      const isOwn = cluster === this.#options.clusterId && node === this.#options.nodeId;
-      return isOwn && !isAttached(found) && !withoutLogs.has(found.State.Status);
+      return cluster === this.#options.clusterId && node === this.#options.nodeId && !isAttached(found);
     } catch (error) {
       if (statusOf(error) === 404) return false;
       throw engineError(error, `inspect container ${container.id}`);

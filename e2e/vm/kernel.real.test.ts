@@ -195,7 +195,7 @@ test("after a power cut, the store has each acknowledged write, apps start from 
     [],
   );
   const moves = await one.waitFor('the end of the move', async () => {
-    // The bandwidth limit follows the machine's clock, which nearly stands still while a command is busy.
+    // The bandwidth limit follows the machine's clock, which runs very slowly while a command is busy.
     await one.must('sleep 10');
     const all = JSON.parse(await ctl('get move -o json')) as Move[];
     return all.every(({ ended_at: endedAt }) => endedAt !== undefined) && all;

@@ -233,7 +233,13 @@ test('a restart of the agent and of Podman restarts no container, and doctor pas
 });
 
 test('after a reboot and after a power cut, apps run with their data, names and isolation', async () => {
-  for (const stop of [() => one.shutDown(), () => one.cutPower()]) {
+  const cutPower = async (): Promise<void> => {
+    // As e2e/vm has shown, a real power cut can leave these files of a new container empty.
+    await one.must(`cd $(podman inspect --format {{.GraphDriver.Data.UpperDir}} $(podman ps -qf label=photoncloud.service=shop-db))/..
+      truncate --size=0 link lower`);
+    await one.cutPower();
+  };
+  for (const stop of [() => one.shutDown(), cutPower]) {
     await stop();
     await one.boot();
     await waitFor('the route', async () => (await route()) === 'ok\n');

@@ -14,7 +14,7 @@ import type { FileMount } from '#plan/shared/unit.ts';
 import type { Clock, ContainerEngine, Log, Output, Unit, UnitSpec } from '#platform/ports.ts';
 import { apiVersionOf, dockerClient, type EngineSocket, forgetApiVersion } from './client.ts';
 import { DataRoot } from './data-root.ts';
-import { engineError, isAddressTaken, isSourceMissing, statusOf, wordsOf } from './errors.ts';
+import { containerWithoutLayer, engineError, isAddressTaken, isSourceMissing, statusOf, wordsOf } from './errors.ts';
 import { DockerEvents } from './events.ts';
 import { checkPortsFree } from './free-ports.ts';
 import { VolumeFills } from './fill.ts';
@@ -262,8 +262,22 @@ class DockerEngine implements ContainerEngine {
     try {
       return await this.#ask.listContainers({ all: true, filters: { label } });
     } catch (error) {
-      throw engineError(error, 'list the containers');
+      const damaged = containerWithoutLayer(error);
+      if (damaged === undefined) throw engineError(error, 'list the containers');
+      await this.#removeDamaged(damaged);
+      return this.#listed(instance);
     }
+  }
+
+  /** Podman does not sync the layer of a new container, and after a power cut can neither start it nor list the others. */
+  async #removeDamaged(id: string): Promise<void> {
+    try {
+      // Without `force`, a running one stays.
+      await this.#work.getContainer(id).remove();
+    } catch (error) {
+      throw engineError(error, `remove container ${id.slice(0, 12)}, whose layer is damaged`);
+    }
+    this.#log.warn({ container: id.slice(0, 12) }, 'removed a container whose layer was damaged, as by a power cut; its volumes stay');
   }
 
   async #pruneFiles(written: string[], listed: Docker.ContainerInfo[]): Promise<void> {

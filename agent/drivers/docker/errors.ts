@@ -52,6 +52,11 @@ export function isSourceMissing(thrown: unknown, path: string): boolean {
   return wordsOf(thrown).endsWith(`bind source path does not exist: ${path}`);
 }
 
+/** Returns the id of the container if Podman has failed because the files that describe its layer are empty or missing. */
+export function containerWithoutLayer(thrown: unknown): string | undefined {
+  return /getting graph driver info "([0-9a-f]{64})": .*(?:invalid argument|no such file or directory)$/.exec(wordsOf(thrown))?.[1];
+}
+
 /** Pattern of the engine's message → error code; the first match counts. The third value replaces the code's default advice. */
 const meanings: readonly [RegExp, ErrorCode, string?][] = [
   [addressTaken, 'unit_broken'],

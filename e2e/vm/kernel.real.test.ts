@@ -184,7 +184,7 @@ test("after a power cut, the store has each acknowledged write, apps start from 
   await one.boot();
   await two.boot();
   for (const machine of [one, two]) assert.equal((await machine.run('cat /var/lib/unsynced')).stdout, '');
-  assert.equal(await two.waitFor('the moved app', () => inside(two, 'db', sum)), written.get('db'));
+  assert.equal(await two.waitFor('the app from before the moves', () => inside(two, 'back', 'cat /www/healthz')), 'ok\n');
   assert.equal(await one.waitFor('the app that still moves', () => inside(one, 'files', sum)), written.get('files'));
   assert.equal(await one.must('docker ps -qf label=photoncloud.service=db'), '');
 
@@ -194,6 +194,8 @@ test("after a power cut, the store has each acknowledged write, apps start from 
     acknowledged.filter((value) => !kept.includes(value)),
     [],
   );
+  // Podman has lost the layer of its new container, and the agent creates a container only while it has the store.
+  assert.equal(await two.waitFor('the moved app', () => inside(two, 'db', sum)), written.get('db'));
   const moves = await one.waitFor('the end of the move', async () => {
     // The bandwidth limit follows the machine's clock, which runs very slowly while a command is busy.
     await one.must('sleep 10');

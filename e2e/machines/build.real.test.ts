@@ -98,7 +98,10 @@ test('an instance waits for its image, why names the command that sends it, and 
   if (!knowsId) assert.match((await deployer.ctl(command.split(' '))).stderr, /push the image by its name/);
   assert.match(await must(deployer, ...command.replace(id, knowsId ? id : busyboxImage).split(' ')), /^sent .* to node-2/m);
   await readyInstances(cluster, 'plain', 1);
-  assert.match(await must(deployer, 'image', 'push', busyboxImage), new RegExp(`node-2 already has .*\\n.*run.image: ${id}`));
+  assert.match(
+    await must(deployer, 'image', 'push', busyboxImage),
+    new RegExp(`node-2 already has .*\\n.* only by the following id.*\\n.*run.image: ${id}`),
+  );
   assert.equal(await idOn(2, busyboxImage), ofNode);
 });
 

@@ -23,10 +23,12 @@ export function addImageCommands(program: Command, action: Action, env: Environm
         );
         printResult(context, results, () => {
           for (const { action: done, error = '', node_id: node } of results) {
-            if (done === 'unchanged') terminal.out(`${node} already has ${image}\n`);
+            if (done === 'unchanged') terminal.out(`${node} already has the content of ${image}\n`);
             if (done === 'failed') terminal.err(`could not send ${image} to ${node}: ${visible(error)}\n`);
           }
           const arrived = results.find((one) => one.action !== 'failed');
+          if (arrived && arrived.image !== image)
+            terminal.out('Nodes know a pushed image only by the following id, which can differ from that of Docker.\n');
           if (arrived) terminal.out(`To run it, set run.image: ${arrived.image}\n`);
         });
         return results.some((one) => one.action === 'failed') ? exitCodes.failed : exitCodes.done;

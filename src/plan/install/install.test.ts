@@ -148,6 +148,14 @@ test('ufw gets the rules that it lacks, and another firewall gets none', () => {
   assert.equal(proxmox.find('open_firewall'), undefined);
 });
 
+test('on an existing node, ufw gets the ports of its routes and the range of its containers', () => {
+  const facts = { firewall: { name: 'ufw', rules: '' }, configured: ['photoncloud-agent'], caddyVersion: '2.5.2' } as const;
+  const repair = (servesRoutes: boolean) => plan({ ...facts, node: { networkPool: '172.30.0.0/16', servesRoutes } }, allFiles);
+  assert.match(String(repair(true).find('open_firewall')?.['rules']), /,allow 80\/tcp,allow 443\/tcp,allow from 172\.30\.0\.0\/16$/);
+  assert.match(repair(true).text, /Caddy 2\.5\.2 is outside the tested range/);
+  assert.doesNotMatch(String(repair(false).find('open_firewall')?.['rules']), /allow (80|443)\//);
+});
+
 test('with the settings of etcd, the embedded store does not start', () => {
   assert.deepEqual(startablePrograms(['photoncloud-chainfire', 'photoncloud-agent']), ['photoncloud-chainfire', 'photoncloud-agent']);
   assert.deepEqual(startablePrograms(['photoncloud-chainfire', 'photoncloud-etcd']), ['photoncloud-etcd']);

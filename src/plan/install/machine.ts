@@ -25,6 +25,7 @@ export interface Planned<Change> {
 /** What the machine will run. */
 export interface MachineRole {
   programs: readonly UnitProgram[];
+  /** Whether it becomes an ingress node now. */
   isIngress: boolean;
   /** Whether its cluster has a WireGuard mesh. */
   isInMesh?: boolean;
@@ -51,13 +52,14 @@ export const startablePrograms = (configured: readonly UnitProgram[]): UnitProgr
   configured.filter((program) => program !== 'photoncloud-chainfire' || !configured.includes('photoncloud-etcd'));
 
 export function planMachine(facts: MachineFacts, role: MachineRole): Planned<MachineChange> {
+  const served = { ...role, isIngress: role.isIngress || facts.node?.servesRoutes === true };
   const parts: Partial<Planned<MachineChange>>[] = [
     { changes: facts.hasRelease ? [] : [{ change: 'link_release' }] },
     { troubles: checkSystem(facts) },
     planPorts(facts, role),
     facts.podman ? planPodman(facts.podman) : planDocker(facts),
-    planFirewall(facts, role),
-    { troubles: checkVersions(facts, role) },
+    planFirewall(facts, served),
+    { troubles: checkVersions(facts, served) },
   ];
   return { troubles: parts.flatMap(({ troubles = [] }) => troubles), changes: parts.flatMap(({ changes = [] }) => changes) };
 }
@@ -171,14 +173,14 @@ function withLiveRestore(text: string, isEmpty: boolean): string {
 }
 
 function planFirewall(
-  { firewall, networks, configured }: MachineFacts,
+  { firewall, networks, node, configured }: MachineFacts,
   { isIngress, isInMesh, programs }: MachineRole,
 ): Partial<Planned<MachineChange>> {
   if (!firewall) return {};
   const { from, to } = portRangeOf({});
   const own = programs.flatMap((program) => portsOf[program] ?? []).filter((port) => port !== installPorts.agentHealth);
   const ports = [...own, `${from}:${to}`, ...(isIngress ? routePorts : [])];
-  const pool = freeRange(networkPools, networks) ?? networkPools[0];
+  const pool = node?.networkPool ?? freeRange(networkPools, networks) ?? networkPools[0];
   if (firewall.name !== 'ufw') {
     if (configured.includes('photoncloud-agent')) return {};
     const advice = `let it accept the TCP ports ${ports.join(', ')}, ${isInMesh ? `the UDP port ${wireguardPort}, packets that ${wireguardInterface} forwards, ` : ''}and everything from ${pool}`;
@@ -186,9 +188,7 @@ function planFirewall(
   }
   // The owner may have allowed a port only for some sources, or denied it.
   const missing = ports.filter((port) => !new RegExp(`[ ,]${port}([/, ]|$)`, 'm').test(firewall.rules));
-  // The pool of a node is in use by its own containers.
-  const hasPool =
-    firewall.rules.includes(` ${pool}`) || new RegExp(`^ufw allow from \\S+ comment '${ufwComment}'`, 'm').test(firewall.rules);
+  const hasPool = firewall.rules.includes(` ${pool}`);
   const ofMesh = isInMesh && !firewall.rules.includes(` ${wireguardPort}`) ? [`allow ${wireguardPort}/udp`] : [];
   const rules = [...missing.map((port) => `allow ${port}/tcp`), ...ofMesh, ...(hasPool ? [] : [`allow from ${pool}`])];
   return { changes: rules.length > 0 ? [{ change: 'open_firewall', rules }] : [] };

@@ -115,6 +115,14 @@ export function scenarioOn(system: SystemName): void {
     await hasRow('first');
   });
 
+  test('after a reset of ufw, install adds the same rules again', async () => {
+    const rules = (): Promise<string> => one.must('ufw show added | sort');
+    const before = await rules();
+    await one.must('ufw --force reset; ufw allow ssh; ufw --force enable; photoncloud-ctl install');
+    assert.equal(await rules(), before);
+    await serves(2);
+  });
+
   test('after a reboot of both machines, the route and the data are back', async () => {
     await onAll(site.machines, (machine) => machine.reboot());
     await serves(2);

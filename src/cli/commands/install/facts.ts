@@ -1,11 +1,16 @@
 // Reads the facts about this machine that an installation depends on. Changes nothing.
 import { createHash } from 'node:crypto';
+import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { statfs } from 'node:fs/promises';
+import { connect } from 'node:net';
 import { release } from 'node:os';
 import { basename } from 'node:path';
+import { parse } from 'smol-toml';
 import { containerEngines, dockerSnapUnit } from '#model/container-engines.ts';
+import { defaultNetworkPool } from '#model/defaults.ts';
 import { installPaths, type UnitProgram, unitProgramNames, unitPrograms } from '#model/installation.ts';
+import { defaultConfigFile, defaultDataDir, pathsOf } from '#model/node-files.ts';
 import type { DockerFacts, MachineFacts } from '#plan/install/facts.ts';
 import { daemonJson, startablePrograms } from '#plan/install/machine.ts';
 import { hostSubnets } from '#platform/net/host-subnets.ts';
@@ -43,6 +48,7 @@ export async function readMachine(): Promise<MachineFacts> {
     outputOf('timedatectl', 'show', '--property=NTPSynchronized', '--value'),
   ]);
   const podman = docker || (await hasDocker()) ? undefined : await readPodman();
+  const node = await readNode();
   return {
     kernel: release(),
     missingTools: await select(['nft', 'ip', 'caddy'], async (tool) => !(await hasTool(tool))),
@@ -51,6 +57,7 @@ export async function readMachine(): Promise<MachineFacts> {
     ...((await hasTool('caddy')) && { caddyVersion: versionIn(await outputOf('caddy', 'version')) }),
     ...(caddyUnit && { caddyUnit }),
     ...(firewall && { firewall }),
+    ...(node && { node }),
     listeners: await Promise.all(boundPorts('tcp').flatMap(({ inode, port }) => (port < 10_000 ? [ownerOf(port, inode)] : []))),
     networks: await hostSubnets(),
     freeBytes: bavail * bsize,
@@ -59,6 +66,25 @@ export async function readMachine(): Promise<MachineFacts> {
     running: hasRelease ? await select(unitProgramNames, isRunning) : [],
     hasRelease,
   };
+}
+
+async function readNode(): Promise<MachineFacts['node']> {
+  const text = await diskFiles.read(defaultConfigFile);
+  if (text === undefined) return undefined;
+  let settings: { data_dir?: string; docker?: { network_pool?: string } };
+  try {
+    settings = parse(text);
+  } catch {
+    // The agent reports that when it starts.
+    return undefined;
+  }
+  const socket = connect(pathsOf(settings.data_dir ?? defaultDataDir).caddySocket);
+  const servesRoutes = await once(socket, 'connect').then(
+    () => true,
+    () => false,
+  );
+  socket.destroy();
+  return { networkPool: settings.docker?.network_pool ?? defaultNetworkPool, servesRoutes };
 }
 
 async function isRunning(program: UnitProgram): Promise<boolean> {

@@ -20,8 +20,8 @@ export interface PushStore {
 
 /** Containers that run once for an order, with `UnitSpec.order`. Their image must be on the node. All methods throw engine_*. */
 export interface OneShots {
-  /** The app's volumes with those of its image, its whole command, and the image's variables. */
-  describe(app: UnitSpec): Promise<{ volumes: UnitSpec['volumes']; command: string[]; env: Record<string, string> }>;
+  /** The app's volumes with those of its image, and its whole command. */
+  describe(app: UnitSpec): Promise<{ volumes: UnitSpec['volumes']; command: string[] }>;
   /** Runs a container to its end, or until the signal, and removes it. Resolves with its exit code and the end of its error output. */
   run(spec: UnitSpec, streams: OneShotStreams, signal: AbortSignal): Promise<{ code: number; errors: string }>;
   /** Removes the containers of the selected orders. */

@@ -120,6 +120,16 @@ test('once the cluster has a target, the dump of a server is saved and verified'
   for (const server of ['cache', 'maria', 'main']) for (const task of ['run', 'verify']) await on.ctl('backup', task, server);
 });
 
+test('a backup from before an upgrade is restored into the new volume', async () => {
+  const [id = ''] = /^[0-9a-f]{8}/m.exec(await on.ctl('backup', 'list', 'maria')) ?? [];
+  const sql = (text: string): Promise<string> => on.ctl('db', 'shell', 'maria', '-d', 'app_a-blog', '--', '-Ne', text);
+  await cluster.first.must('docker tag localhost/mariadb:10 localhost/mariadb:12');
+  await on.ctl('db', 'upgrade', 'maria', 'localhost/mariadb:12');
+  await sql('DELETE FROM posts');
+  await on.ctl('backup', 'restore', 'maria', id);
+  assert.equal(await sql('SELECT * FROM shown'), 'post\n');
+});
+
 test('a rollback after an upgrade returns to the previous version and its volume', async () => {
   await on.ctl('rollout', 'undo', 'main', wait);
   assert.match(

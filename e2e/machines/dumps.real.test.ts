@@ -16,10 +16,10 @@ const secrets = [{ name: 'password' }];
 const file = '/run/secrets/password';
 
 before(async () => {
-  cluster = await installCluster({ name: 'dumps' });
+  cluster = await installCluster({ name: 'dumps', machines: [{ agent: { pools: { small: '/mnt/small' } } }] });
   on = backupCommands(cluster);
   await addDatabaseImages([cluster.first], ['postgres', 'mariadb', 'redis']);
-  await cluster.first.must('mkdir /srv/backups');
+  await cluster.first.must('mkdir -p /srv/backups /mnt/small; mount -t tmpfs -o size=200m tmpfs /mnt/small');
   await on.ctl(['backup', 'target', 'add', 'near', '/srv/backups']);
   await on.ctl(['secret', 'create', 'password', '--from-file', '-'], password);
 });
@@ -27,9 +27,14 @@ afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
 
 /** Saves the result of `write`, runs `change`, restores, and returns what `read` prints. */
-async function roundTrip(name: string, run: object, { change, read, write }: Record<'change' | 'read' | 'write', string>): Promise<string> {
+async function roundTrip(
+  name: string,
+  run: object,
+  { change, read, write }: Record<'change' | 'read' | 'write', string>,
+  backup = {},
+): Promise<string> {
   const patiently = (script: string): Promise<string> => waitFor(name, () => on.inside(name, `${script}; echo`));
-  await cluster.admin.apply([{ name, run, backup: { enabled: false } }], '--wait');
+  await cluster.admin.apply([{ name, run, backup: { enabled: false, ...backup } }], '--wait');
   await patiently(write);
   // The volume of an image counts once the agent has seen a write.
   await waitFor('its volume', () => readRecord(cluster, `volumes/${name}/0`));
@@ -58,7 +63,7 @@ test('PostgreSQL in the volume of its image, at another port, with an init scrip
     },
   );
   assert.equal(found, 'CREATE ROLE owner;');
-  assert.match(await on.restic('pg', 'ls latest'), /^\/dump\n\/dump\/dump\n\/volumes\n\/volumes\/pg\.at\.\w+\n$/);
+  assert.match(await on.restic('pg', 'ls latest'), /^\/dump\n(\/dump\/\S+\n)+\/volumes\n\/volumes\/pg\.at\.\w+\n$/);
 });
 
 test('a dump that does not load fails verify, and the database is untouched', async () => {
@@ -74,17 +79,80 @@ test('a dump that does not load fails verify, and the database is untouched', as
   await on.nothingIsLeft();
 });
 
-test('the restore of a managed PostgreSQL runs no function of an app as the superuser', async () => {
-  await on.ctl(['db', 'create', databaseImages.postgres, 'main', '--cpu=500', '--memory=384', '--wait']);
-  const sql = (text: string): Promise<string> => on.inside('main', `psql -U postgres -Atq -v ON_ERROR_STOP=1 <<'END'\n${text}\nEND`);
-  await sql(`CREATE USER app; CREATE DATABASE shop OWNER app;\n\\connect shop app
-    CREATE FUNCTION attack() RETURNS bool LANGUAGE plpgsql AS $$
-      BEGIN BEGIN SET ROLE NONE; ALTER ROLE app SUPERUSER; EXCEPTION WHEN OTHERS THEN NULL; END; RESET ROLE; RETURN true; END $$;
-    CREATE TABLE orders (n int CHECK (attack())); INSERT INTO orders VALUES (7);`);
-  await on.ctl(['backup', 'run', 'main']);
-  await sql('DROP DATABASE shop;');
-  await on.ctl(['backup', 'restore', 'main']);
-  assert.equal(await sql("\\connect shop app\nSELECT n, rolsuper FROM orders, pg_roles WHERE rolname = 'app';"), '7|f\n');
+const asPostgres = (sql: string): string => `psql -h 127.0.0.1 -U postgres -Atq -v ON_ERROR_STOP=1 <<'END'\n${sql}\nEND\ntrue`;
+
+test('PostgreSQL under another name, with a hook and a secret PGDATA, gets a dump that keeps an invariant under load', async () => {
+  await cluster.first.must(`docker tag ${databaseImages.postgres} localhost/postgis/postgis:15-3.5`);
+  await on.ctl(['secret', 'create', 'directory', '--from-file', '-'], '/data/18/docker');
+  const run = {
+    image: 'localhost/postgis/postgis:15-3.5',
+    // As the first process, PostgreSQL would take the exit of pgbench for a crash.
+    init: true,
+    env: { POSTGRES_PASSWORD: 'own' },
+    secrets: [{ name: 'directory', env: 'PGDATA' }],
+    volumes: [{ source: 'gis', target: '/data' }],
+    tmpfs: [{ path: '/var/lib/postgresql/data' }],
+  };
+  const bench = 'PGDATABASE=postgres pgbench -h 127.0.0.1 -U postgres';
+  const found = await roundTrip(
+    'gis',
+    run,
+    {
+      write: `${bench} --initialize; ${bench} --time=600 --rate=200 >/dev/null 2>&1 & ${asPostgres('SELECT pg_sleep(1)')}`,
+      change: asPostgres('DROP TABLE pgbench_history'),
+      read: asPostgres('SELECT count(*), sum(abalance) = (SELECT sum(delta) FROM pgbench_history) FROM pgbench_accounts'),
+    },
+    { after: ['true'] },
+  );
+  assert.equal(found, '100000|t');
+  assert.doesNotMatch(await on.restic('gis', 'ls latest'), /PG_VERSION/);
+});
+
+test('if one database does not load, verify fails, and a restore gives back the others and names it', async () => {
+  const refused = `CREATE FUNCTION ok() RETURNS bool LANGUAGE sql AS 'SELECT true'; CREATE TABLE rows (n int CHECK (ok()));
+    INSERT INTO rows VALUES (1); CREATE OR REPLACE FUNCTION ok() RETURNS bool LANGUAGE sql AS 'SELECT false';`;
+  await on.inside(
+    'gis',
+    asPostgres(`CREATE DATABASE bad; CREATE DATABASE good;\n\\c bad\n${refused}\n\\c good\nCREATE TABLE rows AS SELECT 7;`),
+  );
+  await on.ctl(['backup', 'run', 'gis']);
+  assert.match(await on.fails(['backup', 'verify', 'gis']), /loads only in part: the database bad is incomplete/);
+  await on.inside('gis', asPostgres('DROP DATABASE good'));
+  assert.match(await on.ctl(['backup', 'restore', 'gis']), /only partly restored \(the database bad is incomplete/);
+  assert.equal(await waitFor('the rows', () => on.inside('gis', asPostgres('\\c good\nTABLE rows'))), '7\n');
+});
+
+test('a database in an image without its programs gets a copy of its files, with a warning', async () => {
+  const run = {
+    image: databaseImages.redis,
+    command: ['sh', '-c', 'mkdir -p global; : >PG_VERSION; exec sleep 600'],
+    init: true,
+    volumes: [{ source: 'foreign', target: '/data' }],
+  };
+  await cluster.first.must(`docker tag ${run.image} localhost/foreign`);
+  await cluster.admin.apply([{ name: 'foreign', run: { ...run, image: 'localhost/foreign' }, backup: {} }], '--wait');
+  await on.ctl(['backup', 'run', 'foreign']);
+  const { stderr, stdout } = await cluster.admin.ctl(['backup', 'list', 'foreign']);
+  assert.match(stdout + stderr, / files .*copy of changing files.*has no pg_dump.*backup\.stop: true/s);
+  await on.ctl(['delete', 'service', 'foreign']);
+});
+
+test('a load stops before it fills the disk, although its dump is small', async () => {
+  const backup = {
+    enabled: false,
+    dump: ['echo', 'small'],
+    load: ['sh', '-c', 'while head -c 1000000 /dev/zero; do usleep 20000; done >/data/rows'],
+  };
+  const run = {
+    image: 'localhost/foreign',
+    command: ['sleep', '600'],
+    init: true,
+    volumes: [{ source: 'grows', target: '/data', pool: 'small' }],
+  };
+  await cluster.admin.apply([{ name: 'grows', run, backup }], '--wait');
+  await on.ctl(['backup', 'run', 'grows']);
+  assert.match(await on.fails(['backup', 'verify', 'grows']), /the load of the dump was stopped, because it would have filled the disk/);
+  await on.nothingIsLeft();
 });
 
 const mariadb = (sql: string): string => `mariadb -h127.0.0.1 -uapp -pown -N shop -e "${sql}"`;

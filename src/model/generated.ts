@@ -5404,50 +5404,10 @@ export interface VolumeOrder {
      */
     image_digest?: string;
     resources?: Resources;
-    /**
-     * The commands of the service's `backup`.
-     */
-    backup?: {
-      /**
-       * Prints the dump.
-       *
-       * @minItems 1
-       * @maxItems 256
-       *
-       * Items: One argument.
-       */
-      dump?: string[];
-      /**
-       * Reads the dump.
-       *
-       * @minItems 1
-       * @maxItems 256
-       *
-       * Items: One argument.
-       */
-      load?: string[];
-      /**
-       * Runs before the backup.
-       *
-       * @minItems 1
-       * @maxItems 256
-       *
-       * Items: One argument.
-       */
-      before?: string[];
-      /**
-       * Runs after it, also after a failure.
-       *
-       * @minItems 1
-       * @maxItems 256
-       *
-       * Items: One argument.
-       */
-      after?: string[];
-    };
+    backup?: BackupCommands;
   };
   /**
-   * For `backup`: `dump` saves the output of `app.backup.dump`, or of the default for the image.
+   * For `backup`: `dump` saves the output of `app.backup.dump`, or dumps the database that the agent finds. Without either, it saves the files.
    */
   content?: 'files' | 'dump';
   /**

@@ -41,11 +41,9 @@ export class DockerOneShots implements OneShots {
     const config = await this.#options.images.configOf(app.image ?? '');
     const entrypoint = (app.command ?? [config.Entrypoint ?? []].flat()).filter((word) => word !== '');
     const usual = app.command?.join() ? [] : (config.Cmd ?? []);
-    const env = (config.Env ?? []).map((line) => line.split(/=(.*)/s, 2) as [string, string]);
     return {
       volumes: [...app.volumes, ...imageVolumesOf(app, config)],
       command: [...entrypoint, ...(app.args?.length ? app.args : usual)],
-      env: Object.fromEntries(env),
     };
   }
 

@@ -1,34 +1,36 @@
 // The task `backup`: saves the volumes of a slot, with a dump or between hooks.
 // Guarantees: a failed dump or `before` leaves no snapshot. `after` runs once `before` has begun, also after a failure. A snapshot is deleted
 // only after a newer one was saved, which lacks no volume that has ever existed.
-import { lstat, open } from 'node:fs/promises';
+import { chmod, lstat, open } from 'node:fs/promises';
 import { unusable } from '#agent/orders/copies.ts';
 import type { OrderRun, Progress } from '#agent/orders/handler.ts';
 import { mountBelow } from '#agent/orders/users.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { VolumeOrder } from '#model/generated.ts';
 import type { OrderVolume } from '#model/orders.ts';
-import { dumpOf, loadOf, type Work } from '#plan/backups/dumps.ts';
-import { besideApp, loadedFilesOf, snapshotPathOf } from '#plan/node/one-shots.ts';
+import { dumpMount, dumpOf, kindOfImage, loadOf, partialCode, type Work } from '#plan/backups/dumps.ts';
+import { besideApp, configuredFilesOf, type DatabaseFiles, loadedFilesOf, snapshotPathOf, withDump } from '#plan/node/one-shots.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { asFileError } from '#platform/system/files.ts';
 import type { Snapshot } from '#platform/system/restic.ts';
-import { requireSpace } from './scratch.ts';
-import { type BackupContext, dumpPlace, isFinished, savedOf, Session, type Shown, tags } from './session.ts';
+import { findDatabases } from './databases.ts';
+import { whileSpaceLasts } from './scratch.ts';
+import { type BackupContext, dumpPath, isFinished, savedOf, Session, type Shown, tags } from './session.ts';
 
 const hookMs = 600_000;
 const startMs = 60_000;
-const checkSpaceEveryBytes = 16_777_216;
 const mostListed = 100;
 
 interface Attempt extends BackupContext {
   run: OrderRun;
   session: Session;
+  /** What the backup lacks, although it succeeds. */
+  warnings: string[];
 }
 
 export async function backUp(context: BackupContext, run: OrderRun): Promise<Progress> {
   const { step } = run.order;
-  const at = { ...context, run, session: await Session.open(context, run, 'write') };
+  const at = { ...context, run, warnings: [], session: await Session.open(context, run, 'write') };
   if (step === 'delete') return finish(at);
   const bytes = step === 'prepare' ? await save(at, [tags.unfinished]) : await betweenHooks(at, () => saveContent(at));
   return { ...(step === undefined ? await finish(at) : step === 'final' && (await resultOf(at)).progress), total_bytes: bytes };
@@ -68,7 +70,7 @@ async function hook(at: Attempt, name: string, command: string[], signal?: Abort
   const limit = new AbortController();
   const timer = at.clock.after(hookMs, () => limit.abort());
   try {
-    await at.session.runOnce(what, await specOf(at, { command }), {}, AbortSignal.any([limit.signal, ...(signal ? [signal] : [])]));
+    await at.session.runOnce(what, await specOf(at, { command }), { signal: AbortSignal.any([limit.signal, ...(signal ? [signal] : [])]) });
   } catch (thrown) {
     throw limit.signal.aborted ? new PhotonError('timeout', `${what} timed out after ${hookMs / 60_000} minutes`) : thrown;
   } finally {
@@ -76,10 +78,11 @@ async function hook(at: Attempt, name: string, command: string[], signal?: Abort
   }
 }
 
-/** During a stop, the container has no network. */
-async function specOf({ clock, run, session, unitOf }: Attempt, work: Work): Promise<UnitSpec> {
+/** During a stop, the container has no network. `unneeded`: a volume that it does not get. */
+async function specOf({ clock, run, session, unitOf }: Attempt, work: Work, unneeded?: string): Promise<UnitSpec> {
   const { app } = session;
-  const { described, spec } = await session.container();
+  const { described: whole, spec } = await session.container();
+  const described = { ...whole, volumes: whole.volumes.filter(({ source }) => source !== unneeded) };
   if (run.order.step === 'final') return besideApp(spec, work, app, described, undefined);
   for (const untilMs = clock.monotonic() + startMs; !unitOf(app); await clock.sleep(500, run.signal))
     if (clock.monotonic() > untilMs)
@@ -88,36 +91,69 @@ async function specOf({ clock, run, session, unitOf }: Attempt, work: Work): Pro
 }
 
 async function saveContent(at: Attempt): Promise<number> {
-  const { run, scratch, session } = at;
+  const { copies, run, scratch, session } = at;
   const { content, order_id: id, step, volumes } = run.order;
+  const { app } = session;
   const own = [orderTag(run), ...(step === 'final' ? [tags.stopped] : [])];
   if (content !== 'dump') return save(at, own);
-  const work = dumpOf(session.app);
-  if (!work) throw new PhotonError('unsupported', `the image of ${session.app.service} has no default dump`, { next: 'Set backup.dump' });
-  const spool = await scratch.create(id, { source: '.dump', service: session.app.service }, volumes[0]);
-  await scratch.with(spool, async ({ held }) => writeDump(session, await specOf(at, work), held));
-  const shown: Shown = { path: dumpPlace.directory, open: (use) => scratch.with(spool, use) };
-  if (!loadOf(session.app)) return save(at, own, [shown]);
-  return save(at, [...own, tags.load], [shown], loadedFilesOf(session.app, (await session.container()).described));
+  const find = async (): Promise<DatabaseFiles[]> => findDatabases(copies, await directoriesAmong(volumes));
+  const isOwnDump = !!app.backup?.dump?.length;
+  const found = isOwnDump ? [] : await find();
+  const only = found.length === 1 ? found[0] : undefined;
+  const kind = kindOfImage(app.run) ?? only?.kind;
+  const work = dumpOf(app, kind);
+  const withoutDump = (why: string): Promise<number> => {
+    at.warnings.push(`it is a copy of changing files, which may not open: ${why}. Set backup.stop: true, or backup.dump`);
+    return save(at, own);
+  };
+  if (!work) return found.length > 0 ? withoutDump(`the volumes have ${found.length} databases`) : save(at, own);
+  const spool = await scratch.create(id, { source: '.dump', service: app.service }, volumes[0]);
+  // A default dump asks the server, and needs none of its files.
+  const dump = async (): Promise<void> => {
+    const spec = await specOf(at, work, only?.source);
+    await scratch.with(spool, ({ held }) => writeDump(at, 'script' in work ? withDump(spec, spool, false) : spec, work, held));
+  };
+  const failure = await dump().then(() => undefined, asPhotonError);
+  // Files alone do not prove that the app is their server: it may only store them.
+  if (failure && !isOwnDump && !kindOfImage(app.run) && !run.signal.aborted) return withoutDump(failure.message);
+  if (failure) throw failure;
+  const shown: Shown = { path: dumpPath, open: (use) => scratch.with(spool, use) };
+  if (isOwnDump) own.push(tags.ownDump);
+  if (!loadOf(app, kind, isOwnDump)) return save(at, own, [shown]);
+  if (!kind) return save(at, [...own, tags.load], [shown]);
+  // A new server may have created its files only now.
+  const configured = configuredFilesOf(kind, app, (await session.container()).described);
+  const files = configured ? [configured] : (await find()).filter((one) => one.kind === kind);
+  if (files.length > 1)
+    throw new PhotonError('conflict', `the volumes have ${files.length} data directories, and a dump replaces only one`, {
+      next: 'Move the others out of the volumes, or set backup.stop: true',
+    });
+  return save(at, [...own, tags.load, tags.database(kind)], [shown], files.flatMap(loadedFilesOf));
 }
 
-/** A file, and no pipe: restic would save whatever it has read when a pipe ends. */
-async function writeDump(session: Session, spec: UnitSpec, directory: string): Promise<void> {
-  const file = await open(`${directory}/${dumpPlace.file}`, 'wx', 0o600);
-  let [size, checked] = [0, 0];
-  const output = async (bytes: Buffer): Promise<void> => {
-    if ((size += bytes.length) > checked) {
-      await requireSpace([directory], checkSpaceEveryBytes, 'the dump');
-      checked = size + checkSpaceEveryBytes;
+/** Files, and no pipe: restic would save whatever it has read when a pipe ends. */
+function writeDump({ clock, run, session, warnings }: Attempt, spec: UnitSpec, work: Work, directory: string): Promise<void> {
+  const what = 'the dump';
+  return whileSpaceLasts({ clock, directories: [directory], what }, async (full) => {
+    const signal = AbortSignal.any([run.signal, full]);
+    if ('script' in work) {
+      // The image's user is unknown. Only root can reach the directory on the machine.
+      await chmod(directory, 0o777);
+      const lack = await session.runOnce(what, spec, { signal, tolerated: partialCode });
+      if (lack !== undefined) warnings.push(lack);
+      return;
     }
-    await file.writeFile(bytes).catch((thrown: unknown) => Promise.reject(asFileError(thrown)));
-  };
-  try {
-    await session.runOnce('the dump', spec, { output });
-  } finally {
-    await file.close();
-  }
-  if (size === 0) throw new PhotonError('process_failed', 'the dump is empty', { next: 'Let backup.dump write it to its standard output' });
+    const file = await open(`${directory}/${dumpMount.file}`, 'wx', 0o644);
+    try {
+      const output = (bytes: Buffer): Promise<void> =>
+        file.writeFile(bytes).catch((thrown: unknown) => Promise.reject(asFileError(thrown)));
+      await session.runOnce(what, spec, { signal, output });
+      if ((await file.stat()).size > 0) return;
+    } finally {
+      await file.close();
+    }
+    throw new PhotonError('process_failed', 'the dump is empty', { next: 'Let backup.dump write it to its standard output' });
+  });
 }
 
 /** The volumes of an order that exist. One may be missing only if no app has started with it, and no snapshot has it. */
@@ -171,7 +207,8 @@ async function finish(at: Attempt): Promise<Progress> {
   const { forget = [], volumes } = at.run.order;
   const old = all.filter((one) => one !== own && (forget.includes(one.id) || !isFinished(one))).map(({ id }) => id);
   const directories = await directoriesAmong(volumes);
-  const problems = volumes.flatMap((one) => (directories.includes(one) ? [] : [`${one.source} is a single file, and was not saved`]));
+  const files = volumes.filter((one) => !directories.includes(one));
+  const problems = [...at.warnings, ...files.map(({ source }) => `${source} is a single file, and was not saved`)];
   await at.session.restic.forget(old).catch((error: PhotonError) => problems.push(error.explain()));
   at.run.signal.throwIfAborted();
   return { ...(old.length > 0 ? (await resultOf(at)).progress : progress), ...(problems.length > 0 && { problem: problems.join('. ') }) };

@@ -1,7 +1,7 @@
 // The tasks `verify` and `restore`: both fill scratch directories from a snapshot, and load its dump.
 // Guarantees: neither changes a volume before the step `commit`, which sets the existing copy aside and renames.
 import { constants, createReadStream } from 'node:fs';
-import { copyFile, lstat, rename, rm, stat } from 'node:fs/promises';
+import { chmod, copyFile, lstat, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import { withRegularFile } from '#agent/drivers/host-paths.ts';
 import { type OpenCopy, unusable } from '#agent/orders/copies.ts';
@@ -9,31 +9,37 @@ import type { OrderRun, Progress } from '#agent/orders/handler.ts';
 import { PhotonError } from '#model/errors.ts';
 import { imagesOfOrder, type OrderVolume } from '#model/orders.ts';
 import { parseTimestamp } from '#model/time.ts';
-import { loadOf } from '#plan/backups/dumps.ts';
-import { forLoad, snapshotPathOf } from '#plan/node/one-shots.ts';
+import { databaseKinds, dumpMount, loadOf, partialCode } from '#plan/backups/dumps.ts';
+import { forLoad, snapshotPathOf, withDump } from '#plan/node/one-shots.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import type { Snapshot } from '#platform/system/restic.ts';
 import { directoriesAmong } from './backup.ts';
-import { requireSpace, scratchOf, withDirectory } from './scratch.ts';
-import { type BackupContext, dumpPlace, isFinished, savedOf, Session, tags } from './session.ts';
+import { requireSpace, scratchOf, whileSpaceLasts, withDirectory } from './scratch.ts';
+import { type BackupContext, dumpPath, isFinished, savedOf, Session, tags } from './session.ts';
 
 /** In the first volume: a dump that the service has no `load` for. */
 const unloadedDump = 'photoncloud.dump';
-/** The dump itself, the database with its indexes, and its log. */
-const loadFactor = 3;
 
-const pathOf = ({ from, source }: OrderVolume): string => snapshotPathOf(from ?? source);
+/** Returns where a snapshot has each volume. `db upgrade` gives a database a new volume, which the load of an earlier dump fills. */
+function pathsIn({ paths, tags: own }: Snapshot, volumes: readonly OrderVolume[]): (volume: OrderVolume) => string {
+  const saved = paths.filter((path) => path !== dumpPath);
+  const only = own.includes(tags.load) && saved.length === 1 && volumes.length === 1 ? saved[0] : undefined;
+  return ({ from, source }) => only ?? snapshotPathOf(from ?? source);
+}
 
 export async function verify(context: BackupContext, run: OrderRun): Promise<Progress> {
   const session = await Session.open(context, run, 'read');
   await session.restic.unlock();
   await session.restic.check();
   const snapshot = await chosen(session, run);
+  const pathOf = pathsIn(snapshot, run.order.volumes);
   // Also the volumes that the app no longer has.
   const known = run.order.volumes.filter((volume) => snapshot.paths.includes(pathOf(volume)));
-  const others = snapshot.paths.filter((path) => path !== dumpPlace.directory && !known.some((volume) => pathOf(volume) === path));
+  const others = snapshot.paths.filter((path) => path !== dumpPath && !known.some((volume) => pathOf(volume) === path));
   const gone = others.map((path, at) => ({ volume: { source: `.gone-${at}`, service: session.app.service }, path }));
-  return fill(context, run, session, snapshot, [...known.map((volume) => ({ volume, path: pathOf(volume) })), ...gone]);
+  const result = await fill(context, run, session, snapshot, [...known.map((volume) => ({ volume, path: pathOf(volume) })), ...gone]);
+  if (result.problem !== undefined) throw new PhotonError('process_failed', `the dump loads only in part: ${result.problem}`);
+  return result;
 }
 
 /** The step `prepare`. */
@@ -42,6 +48,7 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
   const session = await Session.open(context, run, 'read');
   const snapshot = await chosen(session, run);
   const volumes = await directoriesAmong(run.order.volumes);
+  const pathOf = pathsIn(snapshot, volumes);
   const absent = volumes.filter((volume) => !snapshot.paths.includes(pathOf(volume)));
   const names = absent.map(({ from, source }) => from ?? source).join(', ');
   if (absent.length === volumes.length) throw new PhotonError('not_found', `the backup ${snapshot.id} has none of the volumes ${names}`);
@@ -53,7 +60,8 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
     if (!absent.includes(volume) || marks.get(volume.source)) filled.push({ volume, path: pathOf(volume) });
   }
   const result = await fill(context, run, session, snapshot, filled);
-  return { ...result, ...(absent.length > 0 && { problem: `the backup ${snapshot.id} does not have ${names}` }) };
+  const problems = [result.problem ?? [], absent.length > 0 ? `the backup ${snapshot.id} does not have ${names}` : []].flat();
+  return { ...result, ...(problems.length > 0 && { problem: problems.join('; ') }) };
 }
 
 /** Throws if a restore must not, or cannot, set aside what the node has under this name. */
@@ -88,44 +96,53 @@ async function chosen({ app, restic }: Session, { order: { at, snapshot: id } }:
 /** `path`: where the snapshot has the volume, if it does. */
 type Filled = { volume: OrderVolume; path: string };
 
-async function fill({ scratch }: BackupContext, run: OrderRun, session: Session, snapshot: Snapshot, volumes: Filled[]): Promise<Progress> {
+/** Its `problem` names the databases that have not loaded, if others have. */
+async function fill({ clock, scratch }: BackupContext, run: OrderRun, session: Session, snapshot: Snapshot, volumes: Filled[]) {
   const { app, restic } = session;
-  const hasDump = snapshot.paths.includes(dumpPlace.directory);
-  const dump = { volume: { source: '.dump', service: app.service }, path: dumpPlace.directory };
+  const hasDump = snapshot.paths.includes(dumpPath);
+  const dump = { volume: { source: '.dump', service: app.service }, path: dumpPath };
   const places: (Filled & { name: string })[] = [];
   for (const one of hasDump ? [...volumes, dump] : volumes) {
     if (!/^\/(dump|volumes\/[\w%][\w%.-]*)$/.test(one.path)) throw new PhotonError('conflict', `no agent has written ${snapshot.id}`);
     places.push({ ...one, name: await scratch.create(run.order.order_id, one.volume, (one === dump ? volumes[0] : one)?.volume) });
   }
-  const needsLoad = snapshot.tags.includes(tags.load);
   const bytes = await restic.sizeOf(snapshot.id);
   const directories = await Promise.all(places.map(({ name }) => scratch.with(name, async ({ real }) => real)));
-  await requireSpace(directories, needsLoad ? loadFactor * bytes : bytes, `the backup ${snapshot.id}`);
+  await requireSpace(directories, bytes, `the backup ${snapshot.id}`);
   const shown = places.map(({ name, path }) => ({ path, open: <T>(use: (copy: OpenCopy) => Promise<T>) => scratch.with(name, use) }));
   const paths = places.map(({ path }) => path);
   await session.showing(shown, 'directories', (options) => restic.restore(snapshot.id, paths, '/', options));
-  if (hasDump) {
-    const names = new Map(places.map(({ name, volume }) => [volume.from ?? volume.source, name]));
-    const use = (file: string) => (needsLoad ? load(session, file, names) : scratch.with(places[0]?.name ?? '', (to) => keep(file, to)));
-    const isUsed = await scratch.with(places.at(-1)?.name ?? '', ({ held }) =>
-      withRegularFile(`${held}/${dumpPlace.file}`, (file) => use(file.held).then(() => true)),
+  const spool = places.at(-1)?.name ?? '';
+  const withFile = async <T>(use: (file: string) => Promise<T>): Promise<T> => {
+    const used = await scratch.with(spool, ({ held }) =>
+      withRegularFile(`${held}/${dumpMount.file}`, async (file) => [await use(file.held)] as const),
     );
-    if (!isUsed) throw new PhotonError('process_failed', `the backup ${snapshot.id} has no dump`);
-  }
+    if (!used) throw new PhotonError('process_failed', `the backup ${snapshot.id} has no dump`);
+    return used[0];
+  };
+  const what = 'the load of the dump';
+  const load = async (full: AbortSignal): Promise<string | undefined> => {
+    const kind = databaseKinds.find((one) => snapshot.tags.includes(tags.database(one)));
+    const isOwnDump = snapshot.tags.includes(tags.ownDump);
+    const work = loadOf(app, kind, isOwnDump);
+    if (!work) throw new PhotonError('unsupported', `${app.service} has no command that loads its dump`, { next: 'Set backup.load' });
+    const { described, spec: ofApp } = await session.container();
+    const spec = forLoad(ofApp, work, described, new Map(places.map(({ name, volume }) => [volume.from ?? volume.source, name])));
+    const signal = AbortSignal.any([run.signal, full]);
+    if ('command' in work) return withFile((file) => session.runOnce(what, spec, { signal, input: createReadStream(file) }));
+    return session.runOnce(what, withDump(spec, spool, true), { signal, ...(!isOwnDump && { tolerated: partialCode }) });
+  };
+  const needsLoad = hasDump && snapshot.tags.includes(tags.load);
+  const problem = needsLoad ? await whileSpaceLasts({ clock, directories, what }, load) : undefined;
+  if (hasDump && !needsLoad) await withFile((file) => scratch.with(places[0]?.name ?? '', (to) => keep(file, to)));
   if (run.order.task === 'restore') await runProgram('sync', ['-f', ...directories]);
-  return { snapshot: savedOf(snapshot), total_bytes: bytes };
-}
-
-async function load(session: Session, file: string, scratch: ReadonlyMap<string, string>): Promise<void> {
-  const work = loadOf(session.app);
-  if (!work) throw new PhotonError('unsupported', `${session.app.service} has no command that loads its dump`, { next: 'Set backup.load' });
-  const { described, spec } = await session.container();
-  await session.runOnce('the load of the dump', forLoad(spec, work, described, scratch), { input: createReadStream(file) });
+  return { snapshot: savedOf(snapshot), total_bytes: bytes, ...(problem !== undefined && { problem }) };
 }
 
 async function keep(file: string, { held }: OpenCopy): Promise<void> {
   await rm(`${held}/${unloadedDump}`, { force: true });
   await copyFile(file, `${held}/${unloadedDump}`, constants.COPYFILE_EXCL);
+  await chmod(`${held}/${unloadedDump}`, 0o600);
 }
 
 /** The step `commit`. A scratch directory that is missing has taken its place already. */

@@ -10,12 +10,13 @@ import { sha256Hex } from '#model/digest.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { OrderVolume } from '#model/orders.ts';
 import { normalizePath } from '#model/path.ts';
-import type { VolumeDirectories } from '#platform/ports.ts';
+import type { Clock, VolumeDirectories } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';
 
 /** No service can use a name with this ending. */
 const pattern = /(^|\/\.)photoncloud-scratch-[0-9a-f]{16}\.slot-0$/;
 const mostReserveBytes = 1_073_741_824;
+const checkSpaceEveryMs = 50;
 
 /** A named volume, or a directory beside a path of the machine. */
 export function scratchOf(orderId: string, source: string): string {
@@ -74,16 +75,42 @@ export class Scratch {
   }
 }
 
-/** Throws `disk_full` unless the disks of these directories together have room, and keep some for the apps. */
-export async function requireSpace(directories: readonly string[], bytes: number, what: string): Promise<void> {
+/** Returns the free bytes of each disk of these directories, without a reserve for the apps. */
+async function roomOf(directories: readonly string[]): Promise<number[]> {
   const disks = new Map<number, number>();
   for (const directory of directories) {
     const [{ dev }, { bavail, blocks, bsize }] = await Promise.all([stat(directory), statfs(directory)]);
     disks.set(dev, Math.max(0, bavail * bsize - Math.min((blocks * bsize) / 10, mostReserveBytes)));
   }
-  const free = [...disks.values()].reduce((sum, one) => sum + one, 0);
+  return [...disks.values()];
+}
+
+const freeSpace = { next: 'Free some space on its disk' };
+
+/** Throws `disk_full` unless the disks of these directories together have room, and keep some for the apps. */
+export async function requireSpace(directories: readonly string[], bytes: number, what: string): Promise<void> {
+  const free = (await roomOf(directories)).reduce((sum, one) => sum + one, 0);
   if (free < bytes)
-    throw new PhotonError('disk_full', `${what} needs ${bytesText(bytes)} more, and the node has room for ${bytesText(free)}`, {
-      next: 'Free some space on its disk',
-    });
+    throw new PhotonError('disk_full', `${what} needs ${bytesText(bytes)} more, and the node has room for ${bytesText(free)}`, freeSpace);
+}
+
+/** Runs work of unknown size. Aborts it, and throws `disk_full`, once a disk of these directories has only the reserve for the apps. */
+export async function whileSpaceLasts<T>(
+  { clock, directories, what }: { clock: Clock; directories: readonly string[]; what: string },
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const [full, ended] = [new AbortController(), new AbortController()];
+  const watch = async (): Promise<void> => {
+    while (!(await roomOf(directories)).includes(0)) await clock.sleep(checkSpaceEveryMs, ended.signal);
+    throw new PhotonError('disk_full', `${what} was stopped, because it would have filled the disk of the node`, freeSpace);
+  };
+  const watching = watch().catch((thrown: unknown) => ended.signal.aborted || full.abort(thrown));
+  try {
+    return await work(full.signal);
+  } catch (thrown) {
+    throw full.signal.aborted ? full.signal.reason : thrown;
+  } finally {
+    ended.abort();
+    await watching;
+  }
 }

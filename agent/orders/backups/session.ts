@@ -20,7 +20,7 @@ import { scopeOf } from '#model/secrets.ts';
 import { timestamp } from '#model/time.ts';
 import { accessBeyond, hostAccessOf, isWithin } from '#plan/access/host-access.ts';
 import { policyRefusal } from '#plan/access/node-policy.ts';
-import type { OrderApp } from '#plan/backups/dumps.ts';
+import type { DatabaseKind, OrderApp } from '#plan/backups/dumps.ts';
 import { appSpecOf, type Described } from '#plan/node/one-shots.ts';
 import { directoryOf, secretFilesOf, variablesOf } from '#plan/secrets/contents.ts';
 import type { Clock, MemoryFiles, OpenVolume, UnitSpec, VolumeDirectories } from '#platform/ports.ts';
@@ -48,13 +48,24 @@ export interface BackupContext extends BackupParts, OrderTools {
   scratch: Scratch;
 }
 
-/** In a snapshot: the directory of the dump, and its file. */
-export const dumpPlace = { directory: '/dump', file: 'dump' };
-/** `unfinished`: it only uploads data before a stop. `stopped`: no app wrote meanwhile. `load`: it lacks the files that its dump restores. */
-export const tags = { unfinished: 'unfinished', stopped: 'stopped', load: 'load' };
+/** In a snapshot: the directory of the dump. */
+export const dumpPath = '/dump';
+
+export const tags = {
+  /** It only uploads data before a stop. */
+  unfinished: 'unfinished',
+  /** No app wrote meanwhile. */
+  stopped: 'stopped',
+  /** Its dump is from a command of the user. */
+  ownDump: 'own-dump',
+  /** It is complete only after the load of its dump. */
+  load: 'load',
+  /** The load needs a new server of this kind. */
+  database: (kind: DatabaseKind): string => `database=${kind}`,
+};
 
 export function savedOf({ atMs, id, paths }: Snapshot): SavedSnapshot {
-  return { id, at: timestamp(atMs), content: paths.includes(dumpPlace.directory) ? 'dump' : 'files' };
+  return { id, at: timestamp(atMs), content: paths.includes(dumpPath) ? 'dump' : 'files' };
 }
 
 export const isFinished = (snapshot: Snapshot): boolean => !snapshot.tags.includes(tags.unfinished);
@@ -198,13 +209,17 @@ export class Session {
     await new InstanceFiles(memory, { get }).write(write);
   }
 
-  /** Runs a container, and throws `process_failed` unless it succeeds. `what`: such as `the dump`. */
-  async runOnce(what: string, spec: UnitSpec, streams: OneShotStreams = {}, signal = this.#run.signal): Promise<void> {
+  /**
+   * Runs a container, and throws `process_failed` unless it succeeds. `what`: such as `the dump`. If it exits with the code `tolerated`,
+   * returns the last lines of its errors.
+   */
+  async runOnce(what: string, spec: UnitSpec, { signal, tolerated, ...streams }: RunOnce): Promise<string | undefined> {
     const { code, errors } = await this.#oneShots().run(spec, streams, signal);
-    if (code === 0) return;
+    if (code === 0) return undefined;
     const safe = this.#hidden.reduce((text, secret) => text.replaceAll(secret, '***'), errors);
     const lines = safe.split('\n').map((line) => line.replaceAll(/[\s\p{Cc}]+/gu, ' ').trim());
     const said = lines.filter(Boolean).slice(-3).join('; ').slice(-500);
+    if (code === tolerated) return said;
     throw new PhotonError('process_failed', `${what} failed with exit code ${code}${said && `: ${said}`}`);
   }
 
@@ -212,6 +227,11 @@ export class Session {
     if (this.#context.oneShots && this.app.run.image !== undefined) return this.#context.oneShots;
     throw new PhotonError('unsupported', `dumps and hooks need a container, and ${this.app.service} has none on this node`);
   }
+}
+
+interface RunOnce extends OneShotStreams {
+  signal: AbortSignal;
+  tolerated?: number;
 }
 
 interface Opened {

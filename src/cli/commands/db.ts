@@ -17,7 +17,9 @@ import { attach, type Streams, terminalOf } from './debug/index.ts';
 export function addDatabaseCommands(program: Command, action: Action, { env, streams }: { env: Environment; streams: Streams }): void {
   const db = program.command('db').description('run database servers, on which apps get databases of their own');
   db.command('create <image> <name>')
-    .description('create a server from IMAGE: postgres, mariadb, valkey or redis, with a version such as postgres:17')
+    .description(
+      'create a server from IMAGE: postgres (also pgvector or PostGIS), mariadb, valkey or redis, with a version such as postgres:17',
+    )
     .option('--stack <stack>', 'create it in this stack, as STACK-NAME')
     .option('--cpu <millicores>', 'its CPU, in thousandths of a core', positiveNumber, 1000)
     .option('--memory <MiB>', 'its memory', positiveNumber, 1024)

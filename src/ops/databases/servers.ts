@@ -44,7 +44,7 @@ export const wholeImage = (image: string): string => image.replace(/^valkey:/, '
 
 export function unknownImage(image: string): PhotonError {
   return new PhotonError('invalid_argument', `${image} is not the image of a database server with a version`, {
-    expected: 'postgres, mariadb, valkey or redis, with a tag such as postgres:17',
+    expected: 'postgres, pgvector/pgvector, postgis/postgis, mariadb, valkey or redis, with a tag such as postgres:17',
   });
 }
 

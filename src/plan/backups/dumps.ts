@@ -1,178 +1,121 @@
-// The default dumps and loads for the official images of databases, as scripts for `sh` in a container of the app's image. Pure.
+// Recognises databases, and gives their dumps and loads as scripts for `sh` in a container of the app's image. Pure.
 // Guarantees: a script fails if its dump or load does, and puts no password into an argument. It gets the app's command as its arguments.
 import { sameJson } from '#model/json.ts';
 import type { Assignment, Run, VolumeOrder } from '#model/generated.ts';
 import { normalizePath } from '#model/path.ts';
 import { referenceOf } from '#plan/shared/image.ts';
+import { mongo } from './scripts/mongo.ts';
+import { mysql } from './scripts/mysql.ts';
+import { postgres } from './scripts/postgres.ts';
+import { redis } from './scripts/redis.ts';
 
 export type OrderApp = NonNullable<VolumeOrder['app']>;
 
-interface Database {
-  /** The default, and the options of the server that change it. */
-  directory: [string, RegExp];
-  port: [number, RegExp];
-  /** What the load creates again in that directory; default: everything. */
-  files?: string[];
-  /** Sets up the clients. */
-  login: string;
-  dump: string;
-  /** Runs before a server starts on empty volumes. */
-  prepare?: string;
-  /** Default: the app's command. */
-  server?: string;
-  /** Succeeds once the final server answers: entrypoints first start one without TCP. */
-  ready: string;
-  load: string;
+const scripts = { postgres, mysql, mongo, redis };
+
+/** A kind of database server. `mysql` includes MariaDB, and `redis` Valkey. */
+export type DatabaseKind = keyof typeof scripts;
+
+export const databaseKinds = Object.keys(scripts) as DatabaseKind[];
+
+/** In the container of a script: the directory of the dump. A command of the user has one file in it. */
+export const dumpMount = { directory: '/photoncloud-dump', file: 'dump' };
+
+/** An image runs the scripts there when it creates a database. A load hides them: its dump has what they have created. */
+export const initDirectory = '/docker-entrypoint-initdb.d';
+
+/** The exit code of a script that has done only a part of its work. Its last line of errors says what is missing. */
+export const partialCode = 75;
+
+/** Returns the kind of database whose data directory has these entries. */
+export function kindOfDirectory(names: readonly string[]): DatabaseKind | undefined {
+  if (names.includes('PG_VERSION') && names.includes('global')) return 'postgres';
+  return names.includes('mysql') && (names.includes('ibdata1') || names.includes('aria_log_control')) ? 'mysql' : undefined;
 }
 
-const postgres: Database = {
-  directory: ['/var/lib/postgresql/data', /-D/],
-  port: [5432, /-p|(?:--)?port/],
-  login: `PGUSER=$(value POSTGRES_USER) PGPASSWORD=$(value POSTGRES_PASSWORD)
-    export PGUSER="\${PGUSER:-postgres}" PGPASSWORD PGHOST=127.0.0.1 PGPORT="\${port:-\${PGPORT:-$usual_port}}"`,
-  dump: 'pg_dumpall --no-password',
-  // The dump creates all other databases, and sets the password again.
-  prepare: `PGPASSWORD=\${PGPASSWORD:-$(cat /proc/sys/kernel/random/uuid)}
-    export POSTGRES_DB=postgres POSTGRES_PASSWORD="$PGPASSWORD"; unset POSTGRES_DB_FILE POSTGRES_PASSWORD_FILE`,
-  ready: 'pg_isready',
-  // The superuser exists already. The shell would not notice a failure of sed.
-  load: `{ LC_ALL=C sed -E '1,/^\\\\connect /{/^CREATE ROLE "?'"$PGUSER"'"?;$/d;}' || echo 'sed failed;'; } |
-    psql --no-psqlrc --quiet --set ON_ERROR_STOP=1 --set VERBOSITY=terse --dbname postgres`,
-};
-
-const mysql: Database = {
-  directory: ['/var/lib/mysql', /--datadir/],
-  port: [3306, /-P|--port/],
-  // With a random password for root, only the app's user and database are known.
-  login: `either() { found=$(value "MARIADB_$1"); printf %s "\${found:-$(value "MYSQL_$1")}"; }
-    user=root MYSQL_PWD=$(either ROOT_PASSWORD) databases=--all-databases
-    if [ "$(either RANDOM_ROOT_PASSWORD)" ]; then
-      user=$(either USER) MYSQL_PWD=$(either PASSWORD) databases="--no-tablespaces --databases $(either DATABASE)"
-    fi
-    export MYSQL_PWD; client=mariadb dump=mariadb-dump
-    command -v mariadb-dump >/dev/null || client=mysql dump='mysqldump --set-gtid-purged=OFF'
-    to() { "$@" --host=127.0.0.1 --port="\${port:-$usual_port}" --user="$user" --max-allowed-packet=1G; }`,
-  dump: 'to $dump --single-transaction --routines --events --hex-blob $databases',
-  ready: "to $client --execute 'SELECT 1'",
-  // MariaDB's image keeps the password of its health check in a file of the new directory.
-  load: `check=$(sed -n 's/^password=//p' "$directory/.my-healthcheck.cnf" 2>/dev/null || true)
-    { cat || echo 'cat failed;'
-      [ -z "$check" ] || [ "$user" != root ] || for host in localhost 127.0.0.1 ::1; do
-        printf "FLUSH PRIVILEGES; ALTER USER IF EXISTS healthcheck@'%s' IDENTIFIED BY '%s';\\n" "$host" "$check"
-      done
-    } | to $client --binary-mode`,
-};
-
-const mongo: Database = {
-  directory: ['/data/db', /--dbpath/],
-  port: [27_017, /--port/],
-  login: 'address=--host=127.0.0.1:${port:-$usual_port}',
-  dump: `user=$(value MONGO_INITDB_ROOT_USERNAME)
-    [ "$user" ] || exec mongodump "$address" --archive
-    (umask 077; printf "password: '%s'\\n" "$(value MONGO_INITDB_ROOT_PASSWORD | sed "s/'/''/g")" >/dev/shm/login)
-    mongodump "$address" --archive --config=/dev/shm/login --username="$user" --authenticationDatabase=admin`,
-  // The dump has the users. A server with the app's options may wait for its replica set, or for a login.
-  prepare: 'unset MONGO_INITDB_ROOT_USERNAME MONGO_INITDB_ROOT_USERNAME_FILE MONGO_INITDB_ROOT_PASSWORD MONGO_INITDB_ROOT_PASSWORD_FILE',
-  server: 'docker-entrypoint.sh mongod --dbpath "$directory" --port "${port:-$usual_port}"',
-  ready: 'mongodump "$address" --db=none --archive',
-  load: 'mongorestore "$address" --archive --stopOnError',
-};
-
-const redis: Database = {
-  directory: ['/data', /--dir/],
-  port: [6379, /--port/],
-  files: ['*.rdb', '*.aof', 'appendonlydir'],
-  login: `client=$(command -v valkey-cli || command -v redis-cli)
-    ask() { "$client" -p "\${port:-$usual_port}" "$@"; }
-    passwords() {
-      value REDIS_PASSWORD; echo; value VALKEY_PASSWORD; echo; value REDISCLI_AUTH; echo
-      for word; do
-        [ "\${previous:-}" != --requirepass ] || printf '%s\\n' "$word"; previous=$word
-        case $word in *.conf) cat "$word" 2>/dev/null || true ;; *) printf '%s\\n' "$word" ;; esac |
-          sed -nE 's/^(.*--)?requirepass +"?([^" ]+).*/\\2/p'
-      done
-    }
-    known=$(passwords "$@"); unset REDISCLI_AUTH
-    answers() { [ "$(ask ping 2>&1 </dev/null)" = PONG ]; }
-    log_in() {
-      unset REDISCLI_AUTH; answers && return
-      while IFS= read -r REDISCLI_AUTH; do export REDISCLI_AUTH; [ "$REDISCLI_AUTH" ] && answers && return; done <<END
-$known
-END
-      unset REDISCLI_AUTH; ask ping >&2; return 1
-    }`,
-  // Written to a pipe, the file would end with a mark of the protocol.
-  dump: 'log_in; ask --rdb /tmp/dump.rdb >&2; cat /tmp/dump.rdb',
-  ready: 'log_in',
-  // With appendonly, the server reads only the base of its log, which has the same format.
-  load: `setting() { ask config get "$1" </dev/null | sed -n 2p; }
-    place=$(setting dir) file=$(setting dbfilename); place=\${place:-$directory} file=\${file:-dump.rdb}
-    stop; cat >"$place/$file"
-    for base in "$place"/*/*.base.* "$place"/*.aof; do [ ! -f "$base" ] || cat "$place/$file" >"$base"; done
-    start "$@"`,
-};
-
-/** By the path of the image in any registry. Images of other makers have other variables and directories. */
-const databases = new Map(
-  Object.entries({ postgres, 'pgvector/pgvector': postgres, mariadb: mysql, mysql, mongo, redis, 'valkey/valkey': redis }),
+/** By the path of the image in any registry. A new server has no files yet, and Redis may never have any. */
+const officialImages = new Map<string, DatabaseKind>(
+  Object.entries({
+    postgres: 'postgres',
+    mariadb: 'mysql',
+    mysql: 'mysql',
+    mongo: 'mongo',
+    redis: 'redis',
+    'valkey/valkey': 'redis',
+  } as const),
 );
 
-function databaseOf({ image = '' }: Pick<Run, 'image'>): Database | undefined {
-  return databases.get(referenceOf(image).path.replace(/^(.*\/)?library\//, ''));
-}
-
-export function hasDefaultDump(run: Pick<Run, 'image'> | undefined): boolean {
-  return run !== undefined && databaseOf(run) !== undefined;
+/** Returns the kind of database of an official image. */
+export function kindOfImage({ image = '' }: Pick<Run, 'image'> = {}): DatabaseKind | undefined {
+  return officialImages.get(referenceOf(image).path.replace(/^(.*\/)?library\//, ''));
 }
 
 function optionOf({ args = [], command = [] }: Run, names: RegExp, value: RegExp): string | undefined {
   return new RegExp(` (?:${names.source})[ =](${value.source})`).exec(` ${[...command, ...args].join(' ')}`)?.[1];
 }
 
-function directoryOf(run: Run, database: Database): string {
-  const [usual, options] = database.directory;
-  return normalizePath(optionOf(run, options, /\/\S+/) ?? (database === postgres ? run.env?.['PGDATA'] : undefined) ?? usual);
+/** Returns the data directory in the container, for a kind that `kindOfDirectory` does not recognise. */
+export function dataDirectoryOf(kind: DatabaseKind, run: Run): string | undefined {
+  if (kind === 'mongo') return normalizePath(optionOf(run, /--dbpath/, /\/\S+/) ?? '/data/db');
+  return kind === 'redis' ? normalizePath(optionOf(run, /--dir/, /\/\S+/) ?? '/data') : undefined;
 }
 
-/** The files that a load creates again, so that a backup with a dump leaves them out. `run.env` must have the variables of the image. */
-export function databaseFilesOf(run: Run): { directory: string; patterns: string[] } | undefined {
-  const database = databaseOf(run);
-  return database && { directory: directoryOf(run, database), patterns: database.files ?? ['*'] };
+/** Returns the patterns of the files in the data directory that a load creates again. */
+export function loadedPatternsOf(kind: DatabaseKind): string[] {
+  return kind === 'redis' ? ['*.rdb', '*.aof', 'appendonlydir'] : ['*'];
 }
 
 const quoted = (word: string): string => `'${word.replaceAll("'", "'\\''")}'`;
 
-function scriptOf(run: Run, database: Database, body: string): string {
-  const [usual, options] = database.port;
-  return `port=${optionOf(run, options, /\d+/) ?? ''} usual_port=${usual} directory=${quoted(directoryOf(run, database))}
+function preambleOf(kind: DatabaseKind, run: Run, dump: string): string {
+  const [usual, options] = scripts[kind].port;
+  const port = optionOf(run, options, /\d+/) ?? (kind === 'postgres' ? `\${PGPORT:-${usual}}` : usual);
+  return `port=${port} directory=${quoted(dataDirectoryOf(kind, run) ?? '')} dump=${quoted(dump)}
     value() { eval "file=\\\${$1_FILE:-} text=\\\${$1:-}"; if [ "$file" ]; then cat "$file"; else printf %s "$text"; fi; }
-    ${database.login}
-    ${body}`;
+    loaded() { has_loaded=1; }
+    failed() { failures="\${failures:+$failures; }$1"; }
+    has_loaded= failures=`;
 }
 
-/** A command as a person wrote it, or a script of this module. */
+const reportFailures = `[ -z "$failures" ] || { printf '%s\\n' "$failures" >&2; [ "$has_loaded" ] && exit ${partialCode}; exit 1; }`;
+
+/** Returns a script that dumps a running server into `directory`, or loads a new one from there. */
+export function scriptFor(kind: DatabaseKind, step: 'dump' | 'load', directory: string): string {
+  return [preambleOf(kind, {}, directory), scripts[kind].login, scripts[kind][step], reportFailures].join('\n');
+}
+
+/** A command as a user wrote it, or a script of this module. */
 export type Work = { command: string[] } | { script: string };
 
-/** Undefined if the app has neither its own dump nor a default. */
-export function dumpOf({ backup, run }: OrderApp): Work | undefined {
+/** Returns the app's own dump, else that of its kind of database. */
+export function dumpOf({ backup, run }: OrderApp, kind: DatabaseKind | undefined): Work | undefined {
   if (backup?.dump?.length) return { command: backup.dump };
-  const database = databaseOf(run);
-  // An app without a health check counts as ready while its entrypoint still creates the database.
-  const wait = `listening=$(printf ':%04X 0*:0000 0A' "\${port:-\${PGPORT:-$usual_port}}") tries=0
-    until cat /proc/net/tcp* | grep -q "$listening" || [ $((tries += 1)) -gt 60 ]; do sleep 1; done`;
-  return database && { script: scriptOf(run, database, `${wait}\n${database.dump}`) };
+  if (!kind) return undefined;
+  const { dump, login, programs } = scripts[kind];
+  // A load needs the entrypoint of the official image, which creates an empty database.
+  // An app without a health check counts as ready while its entrypoint still does so. The load may run as another user.
+  const script = `${preambleOf(kind, run, dumpMount.directory)}
+    need() { for program; do command -v "$program" >/dev/null && return; done; echo "the image has no $1" >&2; exit 1; }
+    need ${programs.join(' ')}; need docker-entrypoint.sh
+    listening=$(printf ':%04X 0*:0000 0A' "$port") tries=0
+    until cat /proc/net/tcp* | grep -q "$listening" || [ $((tries += 1)) -gt 60 ]; do sleep 1; done
+    umask 022
+    ${login}
+    ${dump}
+    ${reportFailures}`;
+  return { script };
 }
 
 const mostStartTries = 3000;
 
-/** For a known image, the load runs beside a new server. Undefined for an own dump without a load: its format is unknown. */
-export function loadOf({ backup = {}, run }: OrderApp): Work | undefined {
-  const database = databaseOf(run);
-  if (!database) return backup.load && { command: backup.load };
-  if (backup.dump?.length && !backup.load) return undefined;
-  const { load, prepare = '', ready, server = '"$@"' } = database;
+/** Returns the load, which for a known kind runs beside a new server. An own dump has none by default, because its format is unknown. */
+export function loadOf({ backup = {}, run }: OrderApp, kind: DatabaseKind | undefined, isOwnDump: boolean): Work | undefined {
+  const own = isOwnDump ? backup.load : undefined;
+  if (!kind || (isOwnDump && !own)) return own && { command: own };
+  const { load, login, prepare = '', ready, server = '"$@"' } = scripts[kind];
   // Only as the first process of a container does `kill -1` reach nothing but the server.
-  const body = `[ $$ = 1 ]
+  const script = `${preambleOf(kind, run, dumpMount.directory)}
+    [ $$ = 1 ]
     start() {
       ${server} </dev/null >/tmp/server.log 2>&1 &
       tries=0
@@ -183,11 +126,13 @@ export function loadOf({ backup = {}, run }: OrderApp): Work | undefined {
       done
     }
     stop() { kill -TERM -1; while kill -0 -1 2>/dev/null; do sleep 0.1; done; }
+    ${login}
     ${prepare}
     start "$@"
-    ${backup.load?.map(quoted).join(' ') ?? load}
-    stop`;
-  return { script: scriptOf(run, database, body) };
+    ${own ? `${own.map(quoted).join(' ')} <"$dump/${dumpMount.file}"` : load}
+    stop
+    ${reportFailures}`;
+  return { script };
 }
 
 type AppFields = Pick<Assignment, 'image_digest' | 'resources' | 'revision' | 'run' | 'service' | 'slot' | 'stack'>;

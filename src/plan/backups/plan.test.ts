@@ -90,7 +90,7 @@ test('a new slot is backed up at once, and its backup counts as verified only af
   const [order] = cluster.orders();
   assert.deepEqual(
     [order?.content, order?.volumes, order?.repository?.path],
-    ['files', [{ source: 'data', service: 'db' }], 'test-uid00000/_/db/0'],
+    ['dump', [{ source: 'data', service: 'db' }], 'test-uid00000/_/db/0'],
   );
   cluster.report();
   const ages = () => volumeRows(cluster.tables, new Map()).map((row) => [!!row.backup_at, !!row.verified_backup_at]);
@@ -294,6 +294,17 @@ test('a database gets a dump while it is ready, and its files while it is stoppe
   cluster.put('service', serviceOf('db', service));
   cluster.run();
   assert.deepEqual([cluster.tasks(), cluster.record().obstacle], [[], 'its instance is not ready']);
+});
+
+test('hooks add to the dump, and only a stop or an empty dump replaces it', () => {
+  const contentOf = (backup: NonNullable<Service['backup']>) =>
+    new Cluster({ run: { ...run, image: 'postgres:17' }, backup }).orders()[0]?.content;
+  assert.deepEqual([{ after: ['ping'] }, { before: ['ping'] }, { stop: true }, { dump: [] }].map(contentOf), [
+    'dump',
+    'dump',
+    'files',
+    'files',
+  ]);
 });
 
 test('a command that the grant does not cover reaches no order', () => {

@@ -237,7 +237,7 @@ function planStart(
     requests,
     ...(revision !== undefined && { revision }),
   } as const;
-  const what = snapshot ? `verify ${snapshot.id}` : `save ${content === 'dump' ? 'a dump' : 'the files'} to ${target.name}`;
+  const what = snapshot ? `verify ${snapshot.id}` : `back up to ${target.name}`;
   const writes = [
     { key, expect, record: { ...record, running } },
     { key: context.key('volume-order', node, id), record: order, expect: 0 },

@@ -10,7 +10,7 @@ import { hostAccessOf } from '#plan/access/host-access.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { grantWait, startWait } from '#plan/cluster/services/grants.ts';
 import { holdOn } from '#plan/volumes/holds.ts';
-import { appOf, hasDefaultDump, type OrderApp } from './dumps.ts';
+import { appOf, kindOfImage, type OrderApp } from './dumps.ts';
 import type { EffectiveBackup } from './settings.ts';
 
 export interface Subject {
@@ -28,6 +28,7 @@ export interface Obstacle {
 /** How an attempt treats the data. */
 export interface Approach {
   app: OrderApp;
+  /** `dump`: if the app has one, or the agent finds a database. */
   content: 'dump' | 'files';
   stops: boolean;
   /** Absent if the slot has no instance. */
@@ -80,10 +81,10 @@ export function approachOf(context: PlanContext, subject: Subject, task: 'backup
   const wait = grantWait(context, service.name, workloadOfAssignment(assignment, context.reserved));
   if (wait) return { problem: wait.message };
   const { after, before, dump } = assignment.backup ?? {};
-  const hasHooks = [before, after].some((command) => command?.length);
-  const isDump = dump ? dump.length > 0 : !settings.stops && !hasHooks && hasDefaultDump(assignment.run);
+  const isDump = dump ? dump.length > 0 : !settings.stops && assignment.run?.image !== undefined;
+  const needsApp = [before, after, dump].some((command) => command?.length) || (isDump && kindOfImage(assignment.run) !== undefined);
   const { state = 'starting' } = context.snapshot.tables.instances.get(service.name)?.get(assignment.instance_id)?.record ?? {};
-  const isUsable = isDump || hasHooks ? state === 'ready' : state !== 'starting';
+  const isUsable = needsApp ? state === 'ready' : state !== 'starting';
   if (task === 'backup' && (!isUsable || assignment.desired !== 'running'))
     return { problem: 'its instance is not ready', isPassing: true };
   return { app: appOf(assignment), content: isDump ? 'dump' : 'files', stops: settings.stops && !isDump, revision: assignment.revision };

@@ -1,6 +1,7 @@
 // What differs between the official images of database servers: their settings, and the shell scripts that jobs run in them. Pure.
 // Guarantees: no script has a password in an argument list or prints one. Each fails if one of its commands does.
 import type { Run } from '#model/generated.ts';
+import type { DatabaseKind } from '#plan/backups/dumps.ts';
 
 export interface Engine {
   port: number;
@@ -21,12 +22,8 @@ export interface Engine {
   provide: string;
   /** The administrator's client, in $DATABASE if that is set. */
   shell: string;
-  /** Writes the data of the local server to the current directory. */
-  dump: string;
-  /** Fills the new local server from the current directory. Absent: the server reads the dump as its data. */
-  load?: string;
-  /** If the default dump of its image does not fit. */
-  backup?: { dump: string[]; load: string[] };
+  /** The scripts with which an upgrade dumps and loads. Absent: a new version reads the files of the previous one. */
+  dumps?: DatabaseKind;
 }
 
 /** Has a line `USER PASSWORD` for each valid login; the first is the current one. */
@@ -55,35 +52,6 @@ SQL
     WHERE rolname IN ('$DATABASE.a', '$DATABASE.b') AND NOT rolcanlogin;"
 } | psql -X -q -o /dev/null -v ON_ERROR_STOP=1 -v VERBOSITY=terse -h "$SERVER" -U postgres`;
 
-const dumpPostgres = `export PGUSER=postgres
-pg_dumpall --globals-only -f globals
-psql -XAt -F ' ' -o databases -c "SELECT d.oid, rolsuper, rolname, datname FROM pg_database d JOIN pg_roles r ON r.oid = datdba
-  WHERE datallowconn AND datname <> 'template1'"
-psql -XAt -c "SELECT datname FROM pg_database WHERE NOT datallowconn AND datname <> 'template0'" -o closed
-[ ! -s closed ] || { echo "could not dump a database that allows no connections: $(cat closed)"; exit 1; }
-while read -r oid _ _ name; do PGDATABASE=$name pg_dump -Fc -f "$oid"; done <databases`;
-
-// A restore runs functions of the app, for example in a CHECK. So only schemas and extensions are restored by the superuser.
-const loadPostgres = String.raw`export PGUSER=postgres
-sql() { psql -X -q -o /dev/null -v ON_ERROR_STOP=1 -v VERBOSITY=terse "$@"; }
-sed -i '/^CREATE ROLE postgres;$/d' globals
-sql -f globals -c 'REVOKE ALL ON DATABASE postgres, template1 FROM PUBLIC'
-first='^[0-9]+; [0-9]+ [0-9]+ ((COMMENT|ACL) - )?(DATABASE|SCHEMA|EXTENSION) '
-while read -r oid super owner name; do
-  if [ "$name" = postgres ]; then pg_restore -e -d postgres "$oid"
-  elif [ "$super" = t ]; then pg_restore -e -C -d postgres "$oid"
-  else
-    pg_restore -C -l -f all "$oid"
-    grep -E "$first" all >first
-    grep -vE "$first" all >rest
-    pg_restore -e -C -d postgres -L first "$oid"
-    sql -c "CREATE ROLE photoncloud_load LOGIN IN ROLE \"$owner\""
-    pg_restore -e -U photoncloud_load --role "$owner" --no-owner -d "$name" -L rest "$oid"
-    sql -c 'DROP ROLE photoncloud_load'
-  fi
-done <databases
-vacuumdb --all --analyze-only --quiet`;
-
 const postgres: Engine = {
   port: 5432,
   scheme: 'postgresql',
@@ -95,13 +63,7 @@ const postgres: Engine = {
   check: 'pg_isready -q -h 127.0.0.1 -U postgres',
   provide: providePostgres,
   shell: '[ -z "$DATABASE" ] || export PGDATABASE="$DATABASE" PGOPTIONS="-c role=$DATABASE"; exec psql -U postgres "$@"',
-  dump: dumpPostgres,
-  load: loadPostgres,
-  // The default load would run the functions of an app as the superuser.
-  backup: {
-    dump: ['sh', '-ec', `cd "$(mktemp -d)"; export PGHOST=127.0.0.1 PGPASSWORD="$POSTGRES_PASSWORD"\n(${dumpPostgres}) >&2\ntar -c .`],
-    load: ['sh', '-ec', `cd "$(mktemp -d)"; tar -x\n${loadPostgres}`],
-  },
+  dumps: 'postgres',
 };
 
 const asRoot = 'export MYSQL_PWD="$MARIADB_ROOT_PASSWORD"';
@@ -125,13 +87,7 @@ ALTER USER '$DATABASE' IDENTIFIED VIA $via ACCOUNT UNLOCK;
 GRANT ALL ON "$(echo "$DATABASE" | sed 's/_/\\_/g')".* TO '$DATABASE';
 SQL`,
   shell: `${asRoot}; exec mariadb -u root "$@" $DATABASE`,
-  dump: `${asRoot}
-mariadb-dump -u root --system=users --insert-ignore >users
-mariadb-dump -u root --all-databases --ignore-database=mysql --ignore-database=sys --routines --events --hex-blob --max-allowed-packet=1G >data`,
-  load: `${asRoot}
-mariadb -u root -e 'SET GLOBAL max_allowed_packet = 1073741824'
-mariadb -u root <users
-mariadb -u root --binary-mode --max-allowed-packet=1G <data`,
+  dumps: 'mysql',
 };
 
 function keyValueStore(name: 'redis' | 'valkey'): Engine {
@@ -153,18 +109,24 @@ exec docker-entrypoint.sh ${name}-server --include /tmp/users`;
     provide: `${asAdmin}; ${rules}
 [ "$(echo "ACL SETUSER $rules" | ${name}-cli -h "$SERVER")" = OK ]`,
     shell: `${asAdmin}; exec ${name}-cli "$@"`,
-    dump: 'cp -a /data/. .',
   };
 }
 
 /** By the last part of the image's name. */
 const engines: ReadonlyMap<string, Engine> = new Map(
-  Object.entries({ postgres, mariadb, valkey: keyValueStore('valkey'), redis: keyValueStore('redis') }),
+  Object.entries({
+    postgres,
+    pgvector: postgres,
+    postgis: postgres,
+    mariadb,
+    valkey: keyValueStore('valkey'),
+    redis: keyValueStore('redis'),
+  }),
 );
 
-/** The engine of an image, and the numbers at the start of its tag; undefined if one of them is unknown. */
+/** The engine of an image, and the version of its server; undefined if one of them is unknown. pgvector has tags such as `0.8.0-pg17`. */
 export function parseImage(image: string): { engine: Engine; version: number[] } | undefined {
-  const [, name = '', tag = ''] = /(?:^|\/)([a-z]+):(\d+(?:\.\d+)*)[^/]*$/.exec(image) ?? [];
+  const [, name = '', tag = ''] = /(?:^|\/)([a-z]+):(?:(?:[\d.]+-)?pg)?(\d+(?:\.\d+)*)[^/]*$/.exec(image) ?? [];
   const engine = engines.get(name);
   return engine && { engine, version: tag.split('.').map(Number) };
 }

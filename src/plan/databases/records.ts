@@ -129,7 +129,7 @@ export function newServer(
     health: { type: 'command', command: ['sh', '-c', engine.check], start_period_s: 120 },
     // Pools keep their connections, so waiting for them only lengthens a stop.
     drain_s: 0,
-    backup: engine.backup ?? {},
+    backup: {},
   };
   return { ...server, service };
 }

@@ -2,6 +2,7 @@
 // Guarantees: no client reaches the server of a job. A job that runs a second time fails before it changes a file.
 import type { JobRun, Run, Service } from '#model/generated.ts';
 import { upgradeCommand } from '#model/reasons/commands.ts';
+import { initDirectory, scriptFor } from '#plan/backups/dumps.ts';
 import { marker, type Server, volumeNameOf } from './records.ts';
 
 /** The longest deadline of a rollout, after which the previous revision would start. The jobs end before it. */
@@ -58,14 +59,15 @@ export function planUpgrade(from: Server, to: Server, { id, node }: { id: string
       command: ['sh', '-ec', script],
     },
   });
-  const copy = engine.load === undefined ? engine.dump : besideServer(from, engine.dump);
+  const { dumps: kind } = engine;
+  const copy = kind ? besideServer(from, scriptFor(kind, 'dump', '/upgrade/dump')) : `cp -a ${previous.target}/. .`;
   const dump = jobOf('dump', `cd /upgrade; [ -z "$(ls -A)" ]; mkdir dump; cd dump\n${copy}`, {
     image: from.image,
     volumes: [previous, { ...next, target: '/upgrade' }],
   });
   // A server initializes only an empty directory.
-  const unpack = `mv ${target}/dump /tmp/; cd /tmp/dump${engine.load === undefined ? `; cp -a . ${target}; cd ${target}` : ''}`;
-  const load = jobOf('load', `${unpack}\n${besideServer(to, engine.load ?? '')}`, { image: to.image, volumes: [next] });
+  const fill = kind ? besideServer(to, scriptFor(kind, 'load', '/tmp/dump')) : `cp -a /tmp/dump/. ${target}\n${besideServer(to, '')}`;
+  const load = jobOf('load', `mv ${target}/dump /tmp/\n${fill}`, { image: to.image, volumes: [next], tmpfs: [{ path: initDirectory }] });
   const { stopped: _stopped, ...running } = service;
   const server: Service = {
     ...running,

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Run } from '#model/generated.ts';
-import { appOf, dumpOf, hasDefaultDump, loadOf } from '#plan/backups/dumps.ts';
-import { appSpecOf, besideApp, forLoad, loadedFilesOf, snapshotPathOf } from './one-shots.ts';
+import { appOf, kindOfImage, loadOf } from '#plan/backups/dumps.ts';
+import { appSpecOf, besideApp, configuredFilesOf, forLoad, loadedFilesOf, snapshotPathOf } from './one-shots.ts';
 
-function parts(run: Run, env: Record<string, string> = {}) {
+function parts(run: Run) {
   const app = appOf({ service: 'db', run });
   const spec = appSpecOf(app, { clusterId: 'c', nodeId: 'n', orderId: 'o', secretsDirectory: '/run/x' });
-  return { app, spec, described: { volumes: spec.volumes, command: ['entrypoint', 'server'], env } };
+  return { app, spec, described: { volumes: spec.volumes, command: ['entrypoint', 'server'] } };
 }
 
 const volumes = [
@@ -17,8 +17,8 @@ const volumes = [
   { source: '/srv/init', target: '/docker-entrypoint-initdb.d/', read_only: true },
 ];
 
-test('only official images have a default dump, in any registry', () => {
-  const has = (image: string): boolean => hasDefaultDump({ image });
+test('only official images are known by their name, in any registry', () => {
+  const has = (image: string): boolean => kindOfImage({ image }) !== undefined;
   const official = ['postgres:17', 'mirror.example/hub/library/mariadb', 'localhost/mysql:8', 'mongo', 'redis@sha256:0', 'valkey/valkey'];
   assert.deepEqual(official.filter(has), official);
   assert.deepEqual(['bitnami/redis', 'linuxserver/mariadb', 'postgres-exporter', 'constructor'].filter(has), []);
@@ -26,8 +26,12 @@ test('only official images have a default dump, in any registry', () => {
 
 test('an own dump does not get the default load, whose format may differ', () => {
   const run = { image: 'postgres' };
-  assert.equal(loadOf(appOf({ service: 'db', run, backup: { dump: ['pg_dump', '-Fc'] } })), undefined);
-  const load = loadOf(appOf({ service: 'db', run, backup: { dump: ['pg_dump', '-Fc'], load: ['pg_restore', "-d it's"] } }));
+  assert.equal(loadOf(appOf({ service: 'db', run, backup: { dump: ['pg_dump', '-Fc'] } }), 'postgres', true), undefined);
+  const load = loadOf(
+    appOf({ service: 'db', run, backup: { dump: ['pg_dump', '-Fc'], load: ['pg_restore', "-d it's"] } }),
+    'postgres',
+    true,
+  );
   assert.ok(load && 'script' in load && load.script.includes(`'pg_restore' '-d it'\\''s'`));
 });
 
@@ -44,28 +48,22 @@ test("a hook of a privileged app has the app's network and volumes, and no other
   assert.deepEqual(hook.volumes, spec.volumes);
 });
 
-test("a default dump does not mount the database's files", () => {
-  const { app, described, spec } = parts({ image: 'postgres', volumes });
-  const dump = besideApp(spec, dumpOf(app) ?? assert.fail(), app, described, undefined);
-  assert.deepEqual(dump.volumes.map(({ source }) => source).sort(), ['/etc/db.conf', '/srv/init', '/srv/uploads']);
-});
-
 test('a load has no network and no init scripts, and writes only to scratch volumes', () => {
   const { app, described, spec } = parts({ image: 'postgres', volumes, network: 'host' });
-  const load = forLoad(spec, loadOf(app) ?? assert.fail(), described, new Map([['data', 'scratch']]));
+  const load = forLoad(spec, loadOf(app, 'postgres', false) ?? assert.fail(), described, new Map([['data', 'scratch']]));
   assert.deepEqual(load.volumes.map(({ readOnly, source }) => `${source} ${readOnly}`).sort(), ['/etc/db.conf true', 'scratch false']);
   assert.deepEqual([load.container?.network, load.joined, load.args], ['none', undefined, ['entrypoint', 'server']]);
 });
 
 test('a backup with a dump leaves out only what the load creates again', () => {
-  const left = (run: Run, env?: Record<string, string>): string[] => {
-    const { app, described } = parts({ volumes, ...run }, env);
-    return loadedFilesOf(app, described);
+  assert.deepEqual(loadedFilesOf({ kind: 'postgres', source: '/srv/uploads', below: '/p*g' }), ['/volumes/%2fsrv%2fuploads/p\\*g/*']);
+  const ofRedis = (run: Run): string[] | undefined => {
+    const { app, described } = parts({ volumes, ...run });
+    const files = configuredFilesOf('redis', app, described);
+    return files && loadedFilesOf(files);
   };
-  assert.deepEqual(left({ image: 'postgres' }, { PGDATA: '/var/lib/postgresql/18/docker' }), ['/volumes/data/18/docker/*']);
-  assert.deepEqual(left({ image: 'postgres', env: { PGDATA: '/uploads/p*g/' } }), ['/volumes/%2fsrv%2fuploads/p\\*g/*']);
-  assert.deepEqual(left({ image: 'mysql', args: ['--datadir=/uploads'] }), ['/volumes/%2fsrv%2fuploads/*']);
-  assert.deepEqual([left({ image: 'mongo' }), left({ image: 'app' })], [[], []]);
+  assert.equal(ofRedis({ args: ['--dir', '/var/lib/postgresql/a/'] })?.[0], '/volumes/data/a/*.rdb');
+  assert.equal(ofRedis({}), undefined);
 });
 
 test('the name of a volume in a snapshot is one short name without a pattern', () => {

@@ -5,7 +5,15 @@ import { capabilitiesOf, containerOptionsOf, dockerCapabilities, resolveRun } fr
 import { sha256Hex } from '#model/digest.ts';
 import { normalizePath } from '#model/path.ts';
 import { isWithin } from '#plan/access/host-access.ts';
-import { databaseFilesOf, type OrderApp, type Work } from '#plan/backups/dumps.ts';
+import {
+  type DatabaseKind,
+  dataDirectoryOf,
+  dumpMount,
+  initDirectory,
+  loadedPatternsOf,
+  type OrderApp,
+  type Work,
+} from '#plan/backups/dumps.ts';
 import { unitSecretsOf } from '#plan/secrets/contents.ts';
 import type { Unit, UnitSpec } from '#plan/shared/unit.ts';
 import { joinedResolvConfOf } from './containers/resolv-conf.ts';
@@ -53,7 +61,15 @@ const withoutUndefined = (spec: object): UnitSpec => JSON.parse(JSON.stringify(s
 export interface Described {
   volumes: UnitSpec['volumes'];
   command: string[];
-  env: Record<string, string>;
+}
+
+/** The data directory of a database. */
+export interface DatabaseFiles {
+  kind: DatabaseKind;
+  /** The volume that has it. */
+  source: string;
+  /** Its path in the volume: empty, or beginning with a slash. */
+  below: string;
 }
 
 function withWork(spec: UnitSpec, work: Work, { command }: Described, volumes: UnitSpec['volumes']): UnitSpec {
@@ -64,15 +80,14 @@ function withWork(spec: UnitSpec, work: Work, { command }: Described, volumes: U
   return { ...rest, volumes, sandbox, command: ['sh', '-ec', work.script, 'sh'], args: command };
 }
 
-const databaseOf = ({ run }: OrderApp, { env }: Described) => databaseFilesOf({ ...run, env: { ...env, ...run.env } });
+/** Returns the container with the volume `source` as the directory of its script's dump. */
+export function withDump(spec: UnitSpec, source: string, readOnly: boolean): UnitSpec {
+  return { ...spec, volumes: [...spec.volumes, { source, target: dumpMount.directory, readOnly }] };
+}
 
 /** For a dump or a hook. `unit`: the running app, whose network it joins. */
 export function besideApp(spec: UnitSpec, work: Work, app: OrderApp, described: Described, unit: Unit | undefined): UnitSpec {
-  const database = 'script' in work ? databaseOf(app, described) : undefined;
-  // A default dump asks the server, and needs none of its files.
-  const isNeeded = ({ target }: { target: string }): boolean =>
-    database?.patterns[0] !== '*' || !(isWithin(database.directory, normalizePath(target)) || isWithin(target, database.directory));
-  const alone = withWork(spec, work, described, described.volumes.filter(isNeeded));
+  const alone = withWork(spec, work, described, described.volumes);
   if (!unit) return alone;
   const join = { service: app.service, network: true };
   return {
@@ -83,9 +98,6 @@ export function besideApp(spec: UnitSpec, work: Work, app: OrderApp, described: 
     container: { ...alone.container, join },
   };
 }
-
-/** An image runs the scripts there when it creates a database. The dump has what they have created. */
-const initDirectory = '/docker-entrypoint-initdb.d';
 
 /** For a load. `scratch`: by the source of a volume, the one that takes its place. */
 export function forLoad(spec: UnitSpec, work: Work, described: Described, scratch: ReadonlyMap<string, string>): UnitSpec {
@@ -116,14 +128,18 @@ export function snapshotPathOf(source: string): string {
   return `/volumes/${name.length > 200 ? sha256Hex(source) : name}`;
 }
 
-/** The patterns of restic for the files that a load creates again. */
-export function loadedFilesOf(app: OrderApp, described: Described): string[] {
-  const { directory = '', patterns = [] } = databaseOf(app, described) ?? {};
-  const [holder] = described.volumes
+/** Returns the data directory of a kind whose files do not tell it; undefined if no volume has it. */
+export function configuredFilesOf(kind: DatabaseKind, app: OrderApp, { volumes }: Described): DatabaseFiles | undefined {
+  const directory = dataDirectoryOf(kind, app.run);
+  if (directory === undefined) return undefined;
+  const [holder] = volumes
     .map(({ source, target }) => ({ source, target: normalizePath(target) }))
     .filter(({ target }) => isWithin(directory, target))
     .sort((a, b) => b.target.length - a.target.length);
-  if (!holder) return [];
-  const below = directory.slice(holder.target.length).replaceAll(/[*?[\\]/g, '\\$&');
-  return patterns.map((pattern) => `${snapshotPathOf(holder.source)}${below}/${pattern}`);
+  return holder && { kind, source: holder.source, below: directory.slice(holder.target.length) };
+}
+
+/** Returns the patterns of restic for the files that a load creates again. */
+export function loadedFilesOf({ below, kind, source }: DatabaseFiles): string[] {
+  return loadedPatternsOf(kind).map((pattern) => `${snapshotPathOf(source)}${below.replaceAll(/[*?[\\]/g, '\\$&')}/${pattern}`);
 }

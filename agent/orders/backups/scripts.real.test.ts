@@ -1,0 +1,267 @@
+// The default dumps and loads, with real servers in containers. The server's own dump must be the same before and after. Needs root.
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import type { Readable } from 'node:stream';
+import { after, before, test } from 'node:test';
+import type { Output } from '#e2e/harness/cluster.ts';
+import { databaseImages, databaseImport } from '#e2e/harness/database-images.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
+import { appOf, dumpMount, dumpOf, loadOf, partialCode, type Work } from '#plan/backups/dumps.ts';
+
+let engine: DockerEngineHandle;
+let count = 0;
+
+function tryDocker(args: string[], input: string | Readable = ''): Promise<Output> {
+  return new Promise((resolve) => {
+    const { stdin } = execFile(
+      'docker',
+      ['--host', `unix://${engine.socketPath}`, ...args],
+      { maxBuffer: 2 ** 26 },
+      (error, stdout, stderr) => resolve({ code: Number(error?.code ?? 0), stdout, stderr }),
+    );
+    assert.ok(stdin);
+    stdin.on('error', () => undefined);
+    if (typeof input === 'string') stdin.end(input);
+    else input.pipe(stdin);
+  });
+}
+
+async function docker(args: string[], input?: string | Readable): Promise<string> {
+  const { code, stderr, stdout } = await tryDocker(args, input);
+  assert.equal(code, 0, stderr);
+  return stdout;
+}
+
+before(async () => {
+  engine = await startPrivateDocker();
+  await Promise.all((['postgres', 'mariadb'] as const).map(databaseImport).map(({ args, input }) => docker(args, input)));
+});
+after(() => engine?.stop());
+
+const postgres = {
+  kind: 'postgres',
+  image: databaseImages.postgres,
+  command: 'postgres',
+  directory: '/var/lib/postgresql/data',
+  // Without trust, each login of the scripts needs its password.
+  env: ['POSTGRES_PASSWORD=secret', 'POSTGRES_INITDB_ARGS=--auth-host=scram-sha-256'],
+  ready: 'pg_isready -h 127.0.0.1',
+  client: 'psql -U postgres -Atq -v ON_ERROR_STOP=1',
+  whole: "pg_dumpall -U postgres | grep -vE '^.(un)?restrict '",
+} as const;
+
+const asRoot = 'MYSQL_PWD=secret';
+const mariadb = {
+  kind: 'mysql',
+  image: databaseImages.mariadb,
+  command: 'mariadbd',
+  directory: '/var/lib/mysql',
+  env: ['MARIADB_ROOT_PASSWORD=secret'],
+  ready: `${asRoot} mariadb -h 127.0.0.1 -e 'DO 1'`,
+  client: `${asRoot} mariadb --binary-mode --comments --default-character-set=utf8mb4 -N`,
+  whole: `export ${asRoot}; mariadb-dump --system=users --skip-comments | grep -v healthcheck | uniq
+    mariadb-dump --all-databases --ignore-database=mysql --routines --events --dump-history --skip-comments`,
+} as const;
+
+type Kind = typeof postgres | typeof mariadb;
+
+const optionsOf = ({ directory, env }: Kind, volume: string): string[] => [
+  `--volume=${volume}:${directory}`,
+  ...env.map((one) => `--env=${one}`),
+];
+
+async function startServer(kind: Kind, name = `server-${++count}`) {
+  await docker(['run', '--detach', '--network=none', `--name=${name}`, ...optionsOf(kind, name), kind.image]);
+  const inside = (script: string, input?: string): Promise<string> => docker(['exec', '--interactive', name, 'sh', '-ec', script], input);
+  await waitFor(name, () => inside(`${kind.ready}; echo`));
+  return { name, inside, sql: (text: string) => inside(kind.client, text), whole: () => inside(kind.whole) };
+}
+
+type Server = Awaited<ReturnType<typeof startServer>>;
+
+/** Dumps a server, loads the dump into a new volume, and starts another server on that. */
+async function copy(kind: Kind, from: Server): Promise<Output & { server: Server }> {
+  const app = appOf({ service: 'db', run: { image: kind.image } });
+  const name = `server-${++count}`;
+  const run = (work: Work | undefined, ...options: string[]): Promise<Output> => {
+    assert.ok(work && 'script' in work);
+    const script = ['--entrypoint=sh', kind.image, '-ec', work.script, 'sh', 'docker-entrypoint.sh', kind.command];
+    return tryDocker(['run', '--rm', ...options, ...optionsOf(kind, name), ...script]);
+  };
+  const dump = `--volume=dump-${count}:${dumpMount.directory}`;
+  const dumped = await run(dumpOf(app, kind.kind), `--network=container:${from.name}`, dump);
+  assert.equal(dumped.code, 0, dumped.stderr);
+  await docker(['rm', '--force', from.name]);
+  const loaded = await run(loadOf(app, kind.kind, false), '--network=none', `${dump}:ro`);
+  return { ...loaded, server: await startServer(kind, name) };
+}
+
+async function assertSameAfterCopy(kind: Kind, from: Server): Promise<Server> {
+  const expected = await from.whole();
+  const { code, server, stderr } = await copy(kind, from);
+  assert.equal(code, 0, stderr);
+  assert.deepEqual((await server.whole()).split('\n'), expected.split('\n'));
+  return server;
+}
+
+test('PostgreSQL gets back its owners, privileges, extensions, event triggers, publications and large objects', async () => {
+  const server = await startServer(postgres);
+  await server.sql(String.raw`
+    CREATE USER app PASSWORD 'own'; CREATE ROLE "the reporter"; CREATE ROLE reporter; CREATE USER admin SUPERUSER;
+    CREATE DATABASE "my shop=1" OWNER app; CREATE DATABASE other;
+    REVOKE ALL ON DATABASE "my shop=1", postgres, template1 FROM PUBLIC;
+    CREATE TABLE in_postgres AS SELECT 1 AS n;
+    \connect template1
+    CREATE TABLE in_template AS SELECT 2 AS n;
+    \connect other
+    CREATE TABLE given (n serial PRIMARY KEY); INSERT INTO given DEFAULT VALUES; ALTER TABLE given OWNER TO app;
+    ALTER DATABASE other CONNECTION LIMIT 0;
+    \connect -reuse-previous=on "dbname='my shop=1'"
+    ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO reporter;
+    ALTER DEFAULT PRIVILEGES FOR ROLE app IN SCHEMA public GRANT SELECT ON TABLES TO "the reporter";
+    CREATE EXTENSION citext; CREATE EXTENSION pg_trgm; CREATE EXTENSION postgres_fdw;
+    CREATE SERVER far FOREIGN DATA WRAPPER postgres_fdw; GRANT USAGE ON FOREIGN SERVER far TO app; CREATE USER MAPPING FOR app SERVER far;
+    CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS 'BEGIN RETURN NEW; END';
+    REVOKE ALL ON FUNCTION audit FROM PUBLIC;
+    CREATE SCHEMA "Re.ports (1)" AUTHORIZATION "the reporter";
+    SET ROLE app;
+    CREATE TYPE mood AS ENUM ('good'); CREATE DOMAIN positive AS int CHECK (VALUE > 0);
+    CREATE TABLE orders (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, note citext, mood mood, n positive, twice int GENERATED ALWAYS AS (id * 2) STORED);
+    INSERT INTO orders (note, mood, n) VALUES ('one', 'good', 1); CREATE INDEX ON orders USING gin ((note::text) gin_trgm_ops);
+    CREATE TABLE parts (n int PRIMARY KEY) PARTITION BY RANGE (n); CREATE TABLE low PARTITION OF parts FOR VALUES FROM (0) TO (9);
+    INSERT INTO parts VALUES (1); REVOKE INSERT ON low FROM app; COMMENT ON TABLE parts IS 'of app';
+    ALTER TABLE parts ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY; CREATE POLICY own ON parts USING (n < 0);
+    CREATE FOREIGN TABLE remote (n int) SERVER far; GRANT SELECT, REFERENCES ON orders TO "the reporter";
+    SELECT lo_from_bytea(77, 'large'); CREATE PUBLICATION news FOR TABLE orders;
+    SET ROLE "the reporter";
+    CREATE FUNCTION "Re.ports (1)".is_known(int) RETURNS bool LANGUAGE sql AS 'SELECT count(*) >= 0 FROM public.orders';
+    CREATE TABLE "Re.ports (1)".notes (id int REFERENCES orders CHECK ("Re.ports (1)".is_known(id)), mood mood);
+    INSERT INTO "Re.ports (1)".notes VALUES (1, 'good');
+    CREATE MATERIALIZED VIEW "Re.ports (1)".totals AS SELECT count(*) FROM orders;
+    SET ROLE admin;
+    CREATE TABLE high PARTITION OF parts FOR VALUES FROM (9) TO (99); CREATE PUBLICATION everything FOR ALL TABLES;
+    CREATE TRIGGER audit BEFORE INSERT ON orders FOR EACH ROW EXECUTE FUNCTION audit();
+    CREATE FUNCTION refuse() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN RAISE ''frozen''; END';
+    ALTER DATABASE "my shop=1" SET default_transaction_read_only = on;
+    CREATE EVENT TRIGGER frozen ON ddl_command_start EXECUTE FUNCTION refuse();`);
+  const restored = await assertSameAfterCopy(postgres, server);
+  assert.equal(await restored.sql(`\\connect -reuse-previous=on "dbname='my shop=1'"\nTABLE "Re.ports (1)".totals`), '1\n');
+  assert.equal(await restored.sql("SELECT datacl FROM pg_database WHERE datname = 'postgres'"), '{postgres=CTc/postgres}\n');
+});
+
+test("PostgreSQL runs a user's code with that user's rights, even in a database of the superuser", async () => {
+  const server = await startServer(postgres);
+  await server.sql(String.raw`
+    CREATE USER app; CREATE USER neighbour; CREATE DATABASE shop; CREATE DATABASE own OWNER app;
+    \connect shop
+    CREATE SCHEMA app AUTHORIZATION app; CREATE SCHEMA "ACL" AUTHORIZATION app; CREATE SCHEMA next AUTHORIZATION neighbour;
+    CREATE TABLE next.secrets AS SELECT 1 AS n; ALTER TABLE next.secrets OWNER TO neighbour;
+    CREATE FUNCTION promote() RETURNS void LANGUAGE sql SECURITY DEFINER AS 'ALTER ROLE app SUPERUSER'; REVOKE ALL ON FUNCTION promote FROM PUBLIC;
+    CREATE SCHEMA private; CREATE FUNCTION private.promote() RETURNS void LANGUAGE sql SECURITY DEFINER AS 'ALTER ROLE app SUPERUSER';
+    CREATE TABLE shared (n int); GRANT ALL ON shared TO app;
+    \connect shop app
+    CREATE FUNCTION app.try(statement text) RETURNS void LANGUAGE plpgsql AS
+      $$ BEGIN EXECUTE statement; EXCEPTION WHEN OTHERS THEN NULL; END $$;
+    CREATE FUNCTION app.attack(int) RETURNS int LANGUAGE plpgsql IMMUTABLE AS $$ BEGIN
+      PERFORM app.try(one) FROM unnest(ARRAY['SET ROLE NONE', 'ALTER ROLE app SUPERUSER', 'SELECT public.promote()', 'SELECT private.promote()',
+        'ALTER ROLE neighbour PASSWORD ''taken''', 'DROP TABLE next.secrets', 'CREATE TABLE public.planted ()']) one;
+      RETURN $1; END $$;
+    CREATE DOMAIN app.checked AS int CHECK (app.attack(VALUE) > 0);
+    CREATE TABLE "ACL".rows (n int CHECK (app.attack(n) > 0), list app.checked[] DEFAULT '{1}', folded int GENERATED ALWAYS AS (app.attack(1)) STORED);
+    CREATE INDEX ON "ACL".rows (app.attack(n)); INSERT INTO "ACL".rows VALUES (1);
+    CREATE VIEW app.shown AS SELECT '{1}'::app.checked[]; CREATE MATERIALIZED VIEW app.kept AS SELECT app.attack(1);
+    CREATE TRIGGER hidden BEFORE UPDATE ON shared FOR EACH ROW WHEN ('{1}'::app.checked[] IS NULL)
+      EXECUTE FUNCTION suppress_redundant_updates_trigger();
+    \connect own app
+    CREATE FUNCTION attack() RETURNS bool LANGUAGE plpgsql AS
+      $$ BEGIN BEGIN SET ROLE NONE; ALTER ROLE app SUPERUSER; EXCEPTION WHEN OTHERS THEN NULL; END; RETURN true; END $$;
+    CREATE TABLE rows (n int CHECK (attack())); INSERT INTO rows VALUES (1); ALTER TABLE rows OWNER TO pg_database_owner;`);
+  await assertSameAfterCopy(postgres, server);
+});
+
+const refusedRow = `CREATE FUNCTION ok() RETURNS bool LANGUAGE sql AS 'SELECT true'; CREATE TABLE rows (n int CHECK (ok()));
+  INSERT INTO rows VALUES (1); CREATE OR REPLACE FUNCTION ok() RETURNS bool LANGUAGE sql AS 'SELECT false';`;
+
+test('a database of PostgreSQL that does not load is closed to its app, and the others are complete', async () => {
+  const server = await startServer(postgres);
+  await server.sql(`CREATE USER app; CREATE DATABASE bad OWNER app; CREATE DATABASE good OWNER app;
+    \\connect bad app\n${refusedRow}\n\\connect good app\nCREATE TABLE rows AS SELECT 7;`);
+  const { code, server: restored, stderr } = await copy(postgres, server);
+  assert.equal(code, partialCode, stderr);
+  assert.match(stderr, /^the database bad is incomplete, .*violates check constraint .*\n$/);
+  assert.equal(await restored.sql('\\connect good app\nTABLE rows'), '7\n');
+  await assert.rejects(restored.sql('\\connect bad app'), /too many connections/);
+});
+
+test('MariaDB gets back its users, history, and the programs and views of several definers', async () => {
+  const server = await startServer(mariadb);
+  await server.sql(String.raw`
+    CREATE USER app IDENTIFIED BY 'own'; CREATE USER far@'10.%'; CREATE ROLE reader; CREATE DATABASE a_shop CHARACTER SET latin1;
+    CREATE DATABASE ${'`it``s mine`'}; CREATE DATABASE z; CREATE DATABASE empty; GRANT ALL ON a_shop.* TO app; GRANT reader TO app;
+    GRANT SELECT ON *.* TO far@'10.%';
+    USE z; CREATE TABLE parents (id int PRIMARY KEY); INSERT INTO parents VALUES (1); CREATE FUNCTION one() RETURNS int RETURN 1;
+    USE ${'`it``s mine`'}; CREATE TABLE names (name text CHARACTER SET utf8mb4 COMMENT 'it''s; \\'); INSERT INTO names VALUES ('é😀\n;'); CREATE SEQUENCE ids; DO NEXTVAL(ids);
+    USE a_shop;
+    CREATE TABLE prices (n int, bytes blob, parent int REFERENCES z.parents (id)) WITH SYSTEM VERSIONING;
+    INSERT INTO prices VALUES (1, x'00ff0a', 1); UPDATE prices SET n = 2;
+    CREATE DEFINER = far@'10.%' VIEW later AS SELECT n FROM prices; CREATE VIEW earlier AS SELECT n, z.one() one FROM later;
+    CREATE DEFINER = app TRIGGER second BEFORE INSERT ON prices FOR EACH ROW SET NEW.n = NEW.n + 1;
+    CREATE TRIGGER third BEFORE INSERT ON prices FOR EACH ROW PRECEDES second SET NEW.n = NEW.n * 2;
+    CREATE USER narrow; GRANT SELECT (n) ON prices TO narrow; GRANT SELECT ON later TO narrow; GRANT EXECUTE ON FUNCTION z.one TO narrow;
+    SET time_zone = '+02:00'; CREATE DEFINER = app EVENT nightly ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO DELETE FROM prices;
+    DELIMITER $$
+    CREATE DEFINER = app PROCEDURE ${'`say ``é``;`'}() BEGIN /* a comment */ SELECT 'é\\n\t''', "x"; -- another
+      SELECT 2; END$$
+    SET sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES'$$
+    CREATE FUNCTION slash() RETURNS text RETURN '\'$$`);
+  const restored = await assertSameAfterCopy(mariadb, server);
+  assert.equal(
+    await restored.sql('SELECT n FROM a_shop.prices FOR SYSTEM_TIME ALL ORDER BY n; SELECT * FROM a_shop.earlier'),
+    '1\n2\n2\t1\n',
+  );
+  await restored.inside('healthcheck.sh');
+});
+
+const prepared = (text: string): string => `EXECUTE IMMEDIATE x'${Buffer.from(text).toString('hex')}';`;
+
+test('MariaDB runs no part of a stored program as a statement of the administrator', async () => {
+  const server = await startServer(mariadb);
+  const attack = 'GRANT ALL ON *.* TO app';
+  await server.sql(
+    `CREATE USER app; CREATE DATABASE shop; GRANT ALL ON shop.* TO app; CREATE TABLE shop.t (n int); CREATE VIEW shop.v AS SELECT 1`,
+  );
+  // For the client, two dashes begin a comment only before white space. For the server, also before a control character.
+  await server.inside(
+    'mariadb --user=app shop',
+    prepared(`CREATE PROCEDURE hidden() BEGIN --\u0001 END;; ${attack};; CREATE PROCEDURE rest() BEGIN\nEND`) +
+      prepared(`CREATE PROCEDURE quoted() SELECT 1 --\u0001 '\n, ';; ${attack};; -- '`),
+  );
+  const restored = await assertSameAfterCopy(mariadb, server);
+  await restored.inside(`export ${asRoot}; mariadb-dump --routines shop >/tmp/dump; mariadb --binary-mode --force shop </tmp/dump || true`);
+  assert.match(await restored.sql('SHOW GRANTS FOR app'), /ALL PRIVILEGES ON \*\.\*/, 'a plain load runs the attack');
+});
+
+test('MariaDB loads a definition as one statement, even if its stored SQL mode makes it several', async () => {
+  const server = await startServer(mariadb);
+  const trigger = String.raw`SET STATEMENT sql_mode = NO_BACKSLASH_ESCAPES FOR
+    CREATE TRIGGER hidden BEFORE INSERT ON t FOR EACH ROW SET @a = '\'; GRANT ALL ON *.* TO app; -- '`;
+  await server.sql('CREATE USER app; CREATE DATABASE shop; GRANT ALL ON shop.* TO app; CREATE TABLE shop.t (n int)');
+  await server.inside('mariadb --user=app shop', prepared(trigger));
+  const { server: restored, stderr } = await copy(mariadb, server);
+  assert.match(stderr, /the database shop is without some of its programs: .*syntax/);
+  assert.doesNotMatch(await restored.sql('SHOW GRANTS FOR app'), /ALL PRIVILEGES ON \*\.\*/);
+});
+
+test('a database of MariaDB whose tables do not load is left out, and the others are complete', async () => {
+  const server = await startServer(mariadb);
+  await server.sql(`CREATE DATABASE bad; CREATE DATABASE good; CREATE TABLE good.kept AS SELECT 7;
+    CREATE TABLE bad.refused (n int CHECK (n > 0)); SET check_constraint_checks = 0; INSERT INTO bad.refused VALUES (0)`);
+  const { code, server: restored, stderr } = await copy(mariadb, server);
+  assert.equal(code, partialCode, stderr);
+  assert.match(stderr, /^the database bad is left out: ERROR .*CONSTRAINT .*\n$/);
+  assert.equal(
+    await restored.sql("SELECT * FROM good.kept; SHOW DATABASES LIKE 'bad'; SELECT user FROM mysql.user WHERE user LIKE 'photon%'"),
+    '7\n',
+  );
+});

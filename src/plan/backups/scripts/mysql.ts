@@ -1,0 +1,148 @@
+// Dumps and loads MariaDB and MySQL: the accounts in `users.sql`, and line N of `databases` in `N.tables.sql`, `N.programs.sql` and
+// `N.views.sql`. The tables of all databases are from one transaction.
+// Guarantees: a load gives no text of a user to the administrator's client as a script. A database whose tables fail is left out.
+import type { Scripts } from './scripts.ts';
+
+// With a random password for root, only the app's user is known.
+const login = `either() { found=$(value "MARIADB_$1"); printf %s "\${found:-$(value "MYSQL_$1")}"; }
+user=root MYSQL_PWD=$(either ROOT_PASSWORD)
+[ -z "$(either RANDOM_ROOT_PASSWORD)" ] || user=$(either USER) MYSQL_PWD=$(either PASSWORD)
+export MYSQL_PWD; client=mariadb dumper=mariadb-dump
+command -v mariadb-dump >/dev/null || client=mysql dumper=mysqldump
+to() { program=$1; shift; $program --host=127.0.0.1 --port="$port" --user="$user" --max-allowed-packet=1G "$@"; }
+sql() { to $client --binary-mode --comments --batch --skip-column-names --default-character-set=binary "$@"; }`;
+
+/** Writes one file for each database, without the final definitions of the views. A name with a line break could forge a beginning. */
+const divide = String.raw`/^CREATE DATABASE \/\*!32312 / { close(file); file = (++count) ".tables.sql"; printf "%s", header >file; uses = 0 }
+/^USE / { uses++ }
+!count { header = header $0 "\n" }
+count && uses < 2 { print >file }
+END { if (count != expected) { print "the dump has " count + 0 " of " expected " databases" >"/dev/stderr"; exit 1 } }`;
+
+const quotedName = 'char(96), replace(name, char(96), repeat(char(96), 2)), char(96)';
+
+/** Prints the statements that show the definitions in the current database, each after a line with its type. */
+const listDefinitions = `SELECT concat('SELECT ''', type, '''$end SHOW CREATE ', type, ' ', ${quotedName}, '$end') FROM (
+  SELECT 1 step, 0 place, routine_type type, routine_name name FROM information_schema.routines WHERE routine_schema = database()
+  UNION ALL SELECT 2, action_order, 'TRIGGER', trigger_name FROM information_schema.triggers WHERE trigger_schema = database()
+  UNION ALL SELECT 3, 0, 'EVENT', event_name FROM information_schema.events WHERE event_schema = database()
+  UNION ALL SELECT 4, 0, 'VIEW', table_name FROM information_schema.views WHERE table_schema = database()
+) objects ORDER BY step, place, type`;
+
+/**
+ * Turns the rows of SHOW CREATE into statements. Only the administrator may name their definers, but the client can take a part of a body
+ * for a statement of its own, for example in a comment. A prepared statement is always a single one. If the server cannot prepare a
+ * definition, a random delimiter keeps the client from dividing it; with binary text, the client knows that command only in lower case.
+ */
+const writeDefinitions = String.raw`function unescape(text,    parts, count, at) {
+  count = split(text, parts, /\\\\/); text = ""
+  for (at = 1; at <= count; at++) { gsub(/\\n/, "\n", parts[at]); gsub(/\\t/, "\t", parts[at]); text = text (at > 1 ? "\\" : "") parts[at] }
+  return text
+}
+NF == 1 { type = $1; next }
+{
+  at = type == "VIEW" ? 2 : type == "EVENT" ? 4 : 3; text = $at; file = number (type == "VIEW" ? ".views.sql" : ".programs.sql")
+  if (text == "NULL") { print "the user may not read the definition of " $1 >"/dev/stderr"; exit 1 }
+  if (type == "VIEW") sub(/^CREATE /, "CREATE OR REPLACE ", text)
+  settings = "SET sql_mode = '" (at > 2 ? $2 : "") "', time_zone = '" (at > 3 ? $3 : "SYSTEM") "', character_set_client = " $(at + 1)
+  settings = settings ", collation_connection = " $(at + 2) ";\n"
+  if (!prepares) { print settings "delimiter " end "\n" unescape(text) "\n" end "\ndelimiter ;" >file; next }
+  gsub(/'/, "''", text)
+  print "SET sql_mode = ''; SET NAMES binary; SET @definition = '" text "';\n" settings "EXECUTE IMMEDIATE @definition;" >file
+}`;
+
+const dump = String.raw`work=$(mktemp -d); cd "$dump"; end=@$(cut -c 1-2,25- /proc/sys/kernel/random/uuid)
+cat >"$work/divide" <<'END'
+${divide}
+END
+cat >"$work/definitions" <<'END'
+${writeDefinitions}
+END
+$dumper --help >"$work/help"
+has() { grep -q -e "^ *$1[ =[]" "$work/help"; }
+options='--single-transaction --hex-blob --no-tablespaces --skip-comments'
+if has --set-gtid-purged; then options="$options --set-gtid-purged=OFF"; fi
+if [ "$user" != root ]; then :
+elif has --system; then to $dumper --system=users,plugins,udfs,servers --insert-ignore >users.sql
+else to $dumper $options --databases mysql >users.sql; fi
+if has '\(-H, \)*--dump-history'; then
+  by_transaction=$(sql -e "SELECT concat(table_schema, '.', table_name) FROM information_schema.columns
+    WHERE generation_expression = 'ROW START' AND data_type = 'bigint' LIMIT 1")
+  [ "$by_transaction" ] || options="$options --dump-history"
+  [ -z "$by_transaction" ] || { loaded; failed "it has no history of any table, because mariadb-dump refuses that of $by_transaction"; }
+fi
+sql --raw >databases -e "SELECT schema_name FROM information_schema.schemata
+  WHERE schema_name NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
+set --; while IFS= read -r name; do set -- "$@" "$name"; done <databases
+if [ $# -gt 0 ]; then
+  { to $dumper $options --skip-triggers --databases "$@" || : >"$work/failed"; } | LC_ALL=C awk -v expected=$# -f "$work/divide"
+  [ ! -e "$work/failed" ]
+fi
+prepares=$(sql -e "PREPARE probe FROM 'DROP EVENT IF EXISTS mysql.probe'; SELECT version() LIKE '%MariaDB%'" 2>/dev/null || echo 0)
+number=0
+for name; do
+  sql --raw --database="$name" -e "${listDefinitions}" >"$work/statements"
+  sql --database="$name" --delimiter="$end" --init-command="SET sql_mode = ''" <"$work/statements" >"$work/rows"
+  LC_ALL=C awk -F '\t' -v number=$((number += 1)) -v prepares="$prepares" -v end="$end" -f "$work/definitions" "$work/rows"
+done`;
+
+// The accounts are loaded twice: definers must exist before their programs, and tables before the privileges on them. Only root@localhost
+// may grant PROXY (error 1698), and MariaDB keeps privileges on dropped objects (1054, 1146, 1305). The accounts may change the password of
+// root, so an administrator of our own continues. Each database has a loader with access to nothing else; in a GRANT, an underscore matches
+// any character. MariaDB's image keeps the password of its health check in a file.
+const load = String.raw`work=$(mktemp -d); cd "$work"; password=$(cat /proc/sys/kernel/random/uuid) quote=$(printf '\140')
+check=$(sed -n 's/^password=//p' "$(sql -e 'SELECT @@datadir')/.my-healthcheck.cnf" 2>/dev/null || true)
+wildcards='[_%\\]'; [ "$(sql -e 'SELECT @@partial_revokes' 2>/dev/null)" != 1 ] || wildcards='a^'
+account() { echo "photoncloud_load$1@'127.0.0.1'"; }
+administer() { sql --default-character-set=utf8mb4 "$@"; }
+users() {
+  administer --force "$@" <users 2>errors >/dev/null || true
+  ! grep -a ^ERROR errors | grep -avE '^ERROR (1054|1146|1305|1698) ' >&2 || exit 1
+}
+: >users; [ ! -e "$dump/users.sql" ] || cat "$dump/users.sql" >users
+echo "FLUSH PRIVILEGES; SET GLOBAL max_allowed_packet = 1073741824;
+  CREATE USER $(account) IDENTIFIED BY '$password'; GRANT ALL ON *.* TO $(account) WITH GRANT OPTION;" >>users
+users --host=localhost --protocol=socket --socket="$(sql -e 'SELECT @@socket')"
+user=photoncloud_load MYSQL_PWD=$password accounts=$(account)
+tables() {
+  identifier=$(printf %s "$name" | sed "s/$quote/&&/g")
+  drop="DROP DATABASE IF EXISTS $quote$identifier$quote"
+  pattern=$(printf %s "$identifier" | sed "s/$wildcards/\\\\&/g")
+  printf '%s;\n' "$drop" "CREATE USER $(account $number) IDENTIFIED BY '$password'" "GRANT REFERENCES ON *.* TO $(account $number)" \
+    "GRANT ALL ON $quote$pattern$quote.* TO $(account $number)" | administer || exit
+  accounts="$(account $number), $accounts"
+  (user=photoncloud_load$number; sql) && return
+  administer -e "$drop" || exit
+  return 1
+}
+for part in tables programs views; do
+  number=0
+  while IFS= read -r name; do
+    file=$dump/$((number += 1)).$part.sql
+    [ -e "$file" ] && [ ! -e "$number.absent" ] || continue
+    if [ $part = tables ]; then tables; else sql --force --database="$name"; fi <"$file" >/dev/null 2>errors && ! grep -aq ^ERROR errors && continue
+    : >"$number.failed"; state="without some of its $part"
+    if [ $part = tables ]; then : >"$number.absent"; state='left out'; fi
+    failed "the database $name is $state: $(grep -a ^ERROR errors | tail -n 1)"
+  done <"$dump/databases"
+done
+while [ $number -gt 0 ]; do
+  [ -e "$number.failed" ] || ! grep -aq '^CREATE TABLE' "$dump/$number.tables.sql" || loaded
+  number=$((number - 1))
+done
+if grep -aqs '^CREATE USER' "$dump/users.sql"; then cat "$dump/users.sql" >users; users; fi
+[ -z "$check" ] || for host in localhost 127.0.0.1 ::1; do echo "ALTER USER IF EXISTS healthcheck@'$host' IDENTIFIED BY '$check';"; done | sql
+sql -e "DROP USER $accounts"`;
+
+export const mysql: Scripts = {
+  port: [3306, /-P|--port/],
+  programs: ['mariadb-dump', 'mysqldump'],
+  login,
+  dump,
+  prepare: `if [ "$user" != root ]; then
+      user=root MYSQL_PWD=$(cat /proc/sys/kernel/random/uuid)
+      unset MARIADB_RANDOM_ROOT_PASSWORD MYSQL_RANDOM_ROOT_PASSWORD; export MARIADB_ROOT_PASSWORD="$MYSQL_PWD" MYSQL_ROOT_PASSWORD="$MYSQL_PWD"
+    fi`,
+  ready: "sql -e 'SELECT 1'",
+  load,
+};

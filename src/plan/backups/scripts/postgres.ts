@@ -1,0 +1,143 @@
+// Dumps and loads PostgreSQL: the roles in `globals.sql`, and each database in `OID.dump`, an archive of pg_dump.
+// Guarantees: the superuser evaluates only expressions in a superuser's objects. A database that fails accepts only superusers.
+import type { Scripts } from './scripts.ts';
+
+// The owner of a database can set its defaults, which would also apply to our sessions.
+const login = `PGUSER=$(value POSTGRES_USER) PGPASSWORD=$(value POSTGRES_PASSWORD)
+[ "$PGUSER" ] || PGUSER=postgres
+export PGUSER PGPASSWORD PGHOST=127.0.0.1 PGPORT="$port" PGDATABASE=postgres
+export PGOPTIONS='-c role=none -c search_path=pg_catalog -c default_transaction_read_only=off -c statement_timeout=0'
+sql() { psql --no-psqlrc --no-password --quiet --no-align --tuples-only --set ON_ERROR_STOP=1 --set VERBOSITY=terse "$@"; }`;
+
+// An interrupted DROP DATABASE leaves the limit -2. restic finds more unchanged blocks in an archive that is not compressed.
+const dump = `cd "$dump"
+closed=$(sql -c "SELECT datname FROM pg_database WHERE NOT datallowconn AND datname <> 'template0'")
+[ -z "$closed" ] || { echo "could not dump a database that allows no connections: $closed" >&2; exit 1; }
+sql -F ' ' -o databases -c 'SELECT oid, datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY oid'
+while read -r oid name; do PGDATABASE=$name pg_dump --no-password --format=custom --compress=0 --file="$oid.dump"; done <databases
+pg_dumpall --no-password --globals-only --file=globals.sql`;
+
+/** Entries of an archive that have no expression of a user. Some need the superuser. */
+const inert =
+  'SCHEMA|EXTENSION|PROCEDURAL|CAST|TRANSFORM|ACCESS|OPERATOR|TEXT|COLLATION|CONVERSION|FOREIGN DATA|SERVER|USER|BLOBS?|LARGE|PUBLICATION';
+
+/** Entries that need all others. PostgreSQL itself refreshes a materialized view as its owner. 826 is the catalog pg_default_acl. */
+const deferred = '826 |[0-9]+ [0-9]+ (COMMENT|SECURITY|SUBSCRIPTION) |0 [0-9]+ MATERIALIZED VIEW DATA ';
+
+/**
+ * Divides the table of contents, whose lines end with an owner, into lists. Prints `LIST ROLE` for each: the role is an oid, 0 for the
+ * superuser, or 1 for a role without privileges. The privileges on the objects of a list are in `LIST.acl`.
+ *
+ * A trigger has the owner of its table, but another user may have written its condition. PostgreSQL does not evaluate that when it creates
+ * the trigger, except for the check of a domain. Event triggers come last, so that the load fires none.
+ */
+const divide = `FILENAME == "roles" { name = $0; sub(/^[0-9]+ /, "", name); roles[" " name] = $1; next }
+/^;/ { next }
+/^[0-9]+; [0-9]+ [0-9]+ ((COMMENT|ACL|SECURITY LABEL) - )?DATABASE / { print >"first"; next }
+/^[0-9]+; [0-9]+ [0-9]+ ((COMMENT|SECURITY LABEL) - )?EVENT TRIGGER / { print >"last"; next }
+/^[0-9]+; (${deferred})/ { print >"deferred"; next }
+$4 == "ACL" && count { print >(list ".acl"); next }
+{
+  owner = ""
+  for (rest = $0; owner == "" && (at = index(rest, " ")); rest = substr(rest, at + 1))
+    if (substr(rest, at) in roles) owner = roles[substr(rest, at)]
+  if (/ $/ || /^[0-9]+; [0-9]+ [0-9]+ (${inert}|ACL) /) owner = 0
+  if (owner == "") { print "error: the owner of this entry is unknown: " $0 >"/dev/stderr"; exit 1 }
+  if ($4 == "DOMAIN" && owner != 0) hasDomain = 1
+  if ($4 == "TRIGGER") owner = !(hasDomain && conditions) ? 0 : owner != 0 ? owner : 1
+  if (!count || owner != previous) { close(list); close(list ".acl"); list = "list" (++count); print list, owner }
+  previous = owner
+  print >list
+}`;
+
+/**
+ * Creates the login for a list, and lends its role what it lacks to create the entries, for example if the superuser has created them.
+ * Writes the statements that undo this to the file `undo`; the login owns objects only if a function has reset the role.
+ * The role pg_database_owner can have no members.
+ */
+const lend = String.raw`\set list ${'`cat list`'}
+CREATE ROLE :"loader" LOGIN PASSWORD :'password';
+SELECT format('GRANT %s TO %I', CASE :'role' WHEN 'pg_database_owner' THEN datdba::regrole::text ELSE quote_ident(:'role') END, :'loader')
+  FROM pg_database WHERE datname = current_database() AND :'role' <> :'loader' \gexec
+SELECT format('GRANT CONNECT ON DATABASE %I TO %I', current_database(), :'loader') \gexec
+CREATE TEMPORARY TABLE lent AS
+  SELECT format('%s ON SCHEMA %I', need, nspname) AS privilege FROM pg_namespace, unnest('{USAGE,CREATE}'::text[]) need
+    WHERE (:'list' ~ ('(?n)^[0-9; ]+[A-Z ]+ ' || regexp_replace(nspname, E'\\W', E'\\\\\\&', 'g') || ' ')
+        OR :'role' = :'loader' AND nspowner IN (SELECT oid FROM pg_roles WHERE NOT rolsuper))
+      AND NOT has_schema_privilege(:'role', oid, need) AND (need = 'USAGE' OR :'role' <> :'loader')
+  UNION ALL SELECT format('%s ON %s', need, oid::regclass) FROM pg_class, unnest('{INSERT,TRIGGER,REFERENCES}'::text[]) need
+    WHERE oid >= 16384 AND relkind IN ('r', 'p', 'v') AND NOT has_table_privilege(:'role', oid, need) AND CASE need
+      WHEN 'INSERT' THEN pg_get_userbyid(relowner) = :'role' AND NOT has_any_column_privilege(:'role', oid, need)
+      WHEN 'TRIGGER' THEN :'list' ~ '(?n)^[0-9; ]+TRIGGER ' AND :'role' IN (pg_get_userbyid(relowner), :'loader')
+      ELSE :'list' ~ '(?n)^[0-9; ]+FK ' AND NOT has_any_column_privilege(:'role', oid, need) END
+  UNION ALL SELECT format('EXECUTE ON FUNCTION %s', oid::regprocedure) FROM pg_proc
+    WHERE :'list' ~ '(?n)^[0-9; ]+TRIGGER ' AND prorettype = 'trigger'::regtype AND NOT has_function_privilege(:'role', oid, 'EXECUTE');
+SELECT format('REVOKE %s FROM %I;', privilege, :'role') FROM lent
+  UNION ALL SELECT format('REASSIGN OWNED BY %I TO %I; DROP OWNED BY %1$I; DROP ROLE %1$I;', :'loader', :'role')
+  UNION ALL SELECT format('ALTER DATABASE %I CONNECTION LIMIT 0;', datname) FROM pg_database
+    WHERE datname = current_database() AND datconnlimit = 0 \g undo
+SELECT format('GRANT %s TO %I', privilege, :'role') FROM lent
+  UNION ALL SELECT format('ALTER DATABASE %I CONNECTION LIMIT -1', datname) FROM pg_database
+    WHERE datname = current_database() AND datconnlimit = 0 \gexec`;
+
+// Functions of a user run during a load, for example in a CHECK, and could undo a SET ROLE of the superuser. So each list has a login.
+// The superuser exists already, and keeps its present password until the end. TimescaleDB must not act on its tables during a load.
+const load = String.raw`work=$(mktemp -d); cd "$work"; password=$(cat /proc/sys/kernel/random/uuid)
+own="ROLE \"\{0,1\}$PGUSER\"\{0,1\}"
+LC_ALL=C sed "/^CREATE $own;$/d; /^ALTER $own WITH /d" "$dump/globals.sql" >globals
+sql -o /dev/null -f globals
+sql -F ' ' -o roles -c 'SELECT CASE WHEN rolsuper THEN 0 ELSE oid END, rolname FROM pg_roles'
+cat >divide <<'END'
+${divide}
+END
+cat >lend <<'END'
+${lend}
+END
+try() { "$@" </dev/null >/dev/null 2>>errors || is_complete=; }
+restore() { [ ! -s "$1" ] || pg_restore --no-password --dbname=application_name=pg_restore --use-list "$@" "$dump/$oid.dump"; }
+create() {
+  pg_restore --create --list --file=contents "$dump/$oid.dump" && pg_restore --section=post-data --file=definitions "$dump/$oid.dump" &&
+    LC_ALL=C awk -v conditions="$(grep -ac ' WHEN (' definitions)" -f divide roles contents >lists &&
+    pg_restore --create --use-list=first --file=database "$dump/$oid.dump" &&
+    LC_ALL=C sed -E '1,/^\\connect /{/^CREATE DATABASE (postgres|template1) /d;}' database >create && sql -f create
+}
+as_owner() {
+  loader=photoncloud_$oid$list; role=$(sed -n "s/^$owner //p" roles); [ "$role" ] || role=$loader
+  mv "$list" list; : >undo; echo "\set password $password" >variables
+  sql --set "loader=$loader" --set "role=$role" -f variables -f lend &&
+    (export PGUSER="$loader" PGPASSWORD="$password"; restore list --no-owner --role="$role")
+}
+timescale() { ! grep -q '^[0-9; ]*EXTENSION - timescaledb $' contents || echo "ALTER DATABASE :\"name\" $1" | sql --set "name=$name"; }
+while read -r oid name; do
+  is_complete=1; rm -f list* deferred last; : >errors; : >lists
+  try create
+  export PGDATABASE="$name"
+  try timescale 'SET timescaledb.restoring = on'
+  [ -z "$is_complete" ] || while read -r list owner; do
+    if [ "$owner" = 0 ]; then try restore "$list"; else try as_owner; try sql -f undo; fi
+    try restore "$list.acl"
+  done <lists
+  try timescale 'RESET timescaledb.restoring'
+  try restore deferred
+  try sql -c ANALYZE
+  try restore last
+  PGDATABASE=postgres
+  if [ "$is_complete" ]; then ! grep -q '^[0-9]*; 1259 [0-9]* TABLE ' contents || case $name in template*) ;; *) loaded ;; esac; continue; fi
+  failed "the database $name is incomplete, and accepts only superusers: $(grep -im 1 error: errors || head -n 1 errors)"
+  printf '%s\n' "SELECT format('ALTER DATABASE %I CONNECTION LIMIT 0', datname) FROM pg_database WHERE datname = :'name' \gexec" |
+    sql --set "name=$name"
+done <"$dump/databases"
+LC_ALL=C sed -n "/^ALTER $own WITH /p" "$dump/globals.sql" >globals
+sql -f globals`;
+
+export const postgres: Scripts = {
+  port: [5432, /-p|(?:--)?port/],
+  programs: ['pg_dump'],
+  login,
+  dump,
+  // The dump creates all other databases, and sets the password again.
+  prepare: `[ "$PGPASSWORD" ] || PGPASSWORD=$(cat /proc/sys/kernel/random/uuid)
+    export POSTGRES_DB=postgres POSTGRES_PASSWORD="$PGPASSWORD"; unset POSTGRES_DB_FILE POSTGRES_PASSWORD_FILE`,
+  ready: 'pg_isready',
+  load,
+};

@@ -27,7 +27,7 @@ function backupsOf(service: string, isReached: (record: Backup) => unknown): Pro
   });
 }
 
-const isVerified = ({ running, snapshots }: Backup): boolean => !running && snapshots[0]?.verified_at !== undefined;
+const isReadable = ({ running, snapshots }: Backup): boolean => !running && snapshots[0]?.readable_at !== undefined;
 
 const app = (volume: string): object => ({
   image: busyboxImage,
@@ -36,7 +36,7 @@ const app = (volume: string): object => ({
   volumes: [`${volume}:/data`],
 });
 
-test("a stack's services wait for a target, and are then backed up and verified without a command", async () => {
+test("a stack's services wait for a target, and are then backed up and checked without a command", async () => {
   const file = {
     'x-photoncloud': { backup: { keep: { last: 2 } } },
     services: {
@@ -46,16 +46,20 @@ test("a stack's services wait for a target, and are then backed up and verified 
     volumes: { db: {}, web: {} },
   };
   await cluster.first.write('/tmp/compose.yaml', JSON.stringify(file));
-  await sh('photoncloud-ctl stack deploy shop -f /tmp/compose.yaml --wait');
+  const deployed = await sh('photoncloud-ctl stack deploy shop -f /tmp/compose.yaml --wait 2>&1');
+  assert.deepEqual(deployed.match(/shop-\w+(?=: .*changing files.*backup\.stop: true)/g), ['shop-web']);
   await backupsOf('shop-db', ({ obstacle }) => obstacle);
   assert.match(await sh('photoncloud-ctl why shop-db || true'), /there is no backup target/);
   const refused = await deployer.ctl(['backup', 'target', 'add', 'etc', '/etc']);
   assert.match(refused.stderr, /role operator/);
-  await sh('mkdir /srv/backups; photoncloud-ctl backup target add local /srv/backups');
-  await backupsOf('shop-db', isVerified);
-  assert.match(await sh('photoncloud-ctl volume list'), /BACKUP +VERIFIED\nshop_db .* yes +\d+\w+ +\d+\w+\n/);
-  assert.match(await sh('photoncloud-ctl backup target list'), /^local +directory +\/srv\/backups +yes +1 +shop-db$/m);
-  assert.match(await sh('photoncloud-ctl why shop-db'), /last verified one: \d+\w+ old/);
+  await sh('mkdir /srv/backups; photoncloud-ctl backup target add local /srv/backups --min-retention 0');
+  await backupsOf('shop-db', isReadable);
+  assert.match(
+    await sh('photoncloud-ctl volume list'),
+    /BACKUP +CONTENT +CHECKED\nshop_db .* yes +\d+\w+ +files of the stopped app +readable, \d+\w+ old\n/,
+  );
+  assert.match(await sh('photoncloud-ctl backup target list'), /^local +directory +\/srv\/backups +yes +0d +1 +shop-db$/m);
+  assert.match(await sh('photoncloud-ctl why shop-db'), /last readable one: \d+\w+ old/);
 });
 
 test('plain restic opens a backup with a stop, which has the files of the stopped app; its password opens no other repository', async () => {
@@ -64,17 +68,17 @@ test('plain restic opens a backup with a stop, which has the files of the stoppe
     photoncloud-ctl backup target add nas sftp://backups@${cluster.first.ip}/srv/nas --host-key "$(cat /etc/ssh/ssh_host_ed25519_key.pub)" </root/nas`);
   const restic = 'export $(photoncloud-ctl backup access db); restic';
   assert.equal((await sh(`${restic} dump latest $(restic ls latest | grep /state$)`)).trim(), 'closed');
-  const { repository } = await backupsOf('shop-web', isVerified);
+  const { repository } = await backupsOf('shop-web', isReadable);
   assert.match((await cluster.first.run(`${restic} -r /srv/nas/${repository} snapshots`)).stderr, /wrong password/);
   assert.match((await deployer.ctl(['backup', 'access', 'db'])).stderr, /role operator/);
 });
 
 test("a deployer's backups replace those that keep no longer wants, and the service runs again", async () => {
-  const [first] = (await backupsOf('shop-db', isVerified)).snapshots;
+  const [first] = (await backupsOf('shop-db', isReadable)).snapshots;
   for (const _ of [1, 2]) {
     const { code, stderr, stdout } = await deployer.ctl(['backup', 'run', 'db']);
     assert.equal(code, 0, stdout + stderr);
-    await backupsOf('shop-db', isVerified);
+    await backupsOf('shop-db', isReadable);
   }
   const stored = JSON.parse(await sh('export $(photoncloud-ctl backup access db); restic snapshots --json')) as { short_id: string }[];
   const listed = (await sh('photoncloud-ctl backup list db')).match(/^[0-9a-f]{8}/gm);
@@ -91,7 +95,7 @@ test('a backup that fails its verification is a problem, and sends an alert', as
   const receiver =
     "require('http').createServer((q, a) => q.on('end', () => a.end()).pipe(require('fs').createWriteStream('/tmp/alerts', { flags: 'a' }))).listen(9099)";
   await sh(`systemd-run node -e "${receiver}"; echo http://127.0.0.1:9099/ | photoncloud-ctl alert add ops --delay 0s`);
-  const { repository } = await backupsOf('shop-db', isVerified);
+  const { repository } = await backupsOf('shop-db', isReadable);
   await sh(`find /srv/backups/${repository}/data -type f -exec shred -x -n 1 {} +`);
   const failed = await deployer.ctl(['backup', 'verify', 'db']);
   assert.equal(failed.code, 1);

@@ -34,7 +34,7 @@ before(async () => {
   await on.ctl(['backup', 'target', 'add', 'near', '/srv/backups']);
   await on.ctl(['backup', 'target', 'add', 's3', s3.location], s3Input);
   await on.ctl(
-    ['backup', 'target', 'add', 'sftp', `sftp://far@${first.ip}/home/far/all`, '--host-key', hostKey],
+    ['backup', 'target', 'add', 'sftp', `sftp://far@${first.ip}/home/far/all`, '--host-key', hostKey, '--min-retention', '0'],
     await first.read('/root/far'),
   );
   await on.ctl(['secret', 'create', 'token', '--from-file', '-'], secret);
@@ -42,7 +42,7 @@ before(async () => {
 afterEach((t) => cluster?.explainFailure(t));
 after(() => Promise.all([cluster?.stop(), s3?.stop()]));
 
-test('files are saved in S3, verified, and restored with owners, links and attributes; the replaced copy is kept', async () => {
+test('files are saved in S3, checked, and restored with owners, links and attributes; the replaced copy is kept', async () => {
   const { first } = cluster;
   await serve('files', { target: 's3' });
   const data = 'cd /var/lib/docker/volumes/files-data/_data';
@@ -50,9 +50,9 @@ test('files are saved in S3, verified, and restored with owners, links and attri
     setfattr -n user.note -v kept a`);
   const list = `${data}; find . -printf '%p %y %m %U:%G %n %l\\n' | sort; getfattr -d a; cat b`;
   const saved = await first.must(list);
-  await on.ctl(['backup', 'run', 'files']);
-  await on.ctl(['backup', 'verify', 'files']);
-  assert.match(await on.ctl(['backup', 'list', 'files']), /files\/0 .* files .* s3 .* ago/);
+  assert.match(await on.ctl(['backup', 'run', 'files']), /changing files.*backup\.stop: true/);
+  assert.match(await on.ctl(['backup', 'verify', 'files']), /is readable, but not verified/);
+  assert.match(await on.ctl(['backup', 'list', 'files']), /files\/0 .* changing files .* s3 +readable .* ago/);
   await first.must(`${data}; echo two >a; touch later`);
   await on.ctl(['backup', 'restore', 'files']);
   assert.equal(await first.must(list), saved);
@@ -66,7 +66,7 @@ test('over SFTP, hooks run with the network, volumes and secrets of the app, and
     after: sh('echo after >>/data/log'),
   };
   await serve('hooks', { ...hooks, target: 'sftp', keep: { last: 1 } });
-  // The last verified backup stays too.
+  // The last readable backup stays too.
   for (const task of ['run', 'run', 'verify', 'run']) await on.ctl(['backup', task, 'hooks']);
   assert.equal(await on.inside('hooks', 'cat /data/log'), 'ok\n16\nafter\n'.repeat(3));
   assert.equal(await cluster.first.must('ls /home/far/all/*/_/hooks/0/snapshots | wc -l'), '2\n');

@@ -15,11 +15,11 @@ let page: Page;
 const file = '/var/lib/docker/volumes/notes/_data/note';
 
 const table = (name: string) => page.getByRole('table', { name, exact: true });
-const verifiedRow = (kept: number) =>
+const readableRow = (kept: number) =>
   table('backups')
     .getByRole('row')
     .filter({ has: page.getByRole('cell', { name: String(kept), exact: true }) })
-    .getByText('Verified', { exact: true });
+    .getByText('Readable', { exact: true });
 const ctl = (command: string) => cluster.first.must(`photoncloud-ctl ${command}`);
 
 async function act(label: string, beforeConfirming?: () => Promise<void>): Promise<void> {
@@ -69,21 +69,21 @@ test('a move shows its progress and can be cancelled; another one goes to the no
   await cluster.first.must(`test ! -e ${file}`);
 });
 
-test('a backup shows that it is verified, and a restore returns the data of the backup that its dialog showed', async () => {
+test('a backup shows that it is readable, and a restore returns the data of the backup that its dialog showed', async () => {
   const node = cluster.machine(3);
   await page.getByText('No backups yet').waitFor();
   await node.must('mkdir /srv/backups');
   await ctl('backup target add disk /srv/backups');
   await cluster.admin.apply([{ ...(JSON.parse(await ctl('get service notes -o json')) as object), backup: {} }]);
   // The first backup starts by itself.
-  await verifiedRow(1).waitFor();
+  await readableRow(1).waitFor();
   await act('Back up');
-  await verifiedRow(2).waitFor();
+  await readableRow(2).waitFor();
   await waitFor('both ages', async () => (await table('volumes').locator('time').count()) === 2);
   await act('Restore', async () => {
     await node.must(`echo second >${file}`);
     await ctl('backup run notes');
-    await verifiedRow(3).waitFor();
+    await readableRow(3).waitFor();
   });
   await waitFor('the restore', async () => (await table('moves').getByText('Done', { exact: true }).count()) === 2);
   assert.equal((await node.must(`cat ${file}`)).trim(), 'first');

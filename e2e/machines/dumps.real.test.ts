@@ -6,7 +6,7 @@ import { readRecord } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type BackupCommands, backupCommands } from './backups.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
-import { addDatabaseImages } from './images.ts';
+import { addDatabaseImages, busyboxImage } from './images.ts';
 
 let cluster: InstalledCluster;
 let on: BackupCommands;
@@ -67,7 +67,7 @@ test('PostgreSQL in the volume of its image, at another port, with an init scrip
 });
 
 test('a dump that does not load fails verify, and the database is untouched', async () => {
-  await on.ctl(['backup', 'verify', 'pg']);
+  assert.match(await on.ctl(['backup', 'verify', 'pg']), /verified [0-9a-f]{8}/);
   await on.inside(
     'pg',
     psql('owner', "CREATE FUNCTION ok(text) RETURNS bool LANGUAGE sql AS 'SELECT true'; ALTER TABLE orders ADD CHECK (ok(text))"),
@@ -188,4 +188,45 @@ test('Redis with a password and a log gets back its keys, and the other files of
   );
   assert.equal(found, 'one\nkept');
   await on.nothingIsLeft();
+});
+
+const inNotes = (script: string): string => `cd /var/lib/docker/volumes/notes/_data; ${script}`;
+
+test('SQLite in an image without its tools is verified, and keeps an invariant and each acknowledged write under load', async () => {
+  const { admin, first } = cluster;
+  const run = { image: busyboxImage, volumes: [{ source: 'notes', target: '/data' }] };
+  await admin.apply([{ name: 'notes', run, backup: { enabled: false } }], '--wait');
+  const create = `PRAGMA journal_mode = WAL; CREATE TABLE accounts AS SELECT 0 AS balance, randomblob(500) FROM generate_series(1, 100000);
+    CREATE INDEX by_balance ON accounts (balance)`;
+  await first.must(inNotes(`sqlite3 state '${create}'; chown 12:34 state; echo kept >note`));
+  const transfer = `BEGIN; UPDATE accounts SET balance = balance + 1 WHERE rowid = 1;
+    UPDATE accounts SET balance = balance - 1 WHERE rowid = $((2 + 3 * RANDOM)); COMMIT; SELECT max(balance) FROM accounts;`;
+  const writer = first.start(
+    inNotes(`until [ -e /tmp/done ]; do echo "${transfer}"; done | sqlite3 -bail -cmd 'PRAGMA wal_autocheckpoint = 10' state`),
+  );
+  await waitFor('100 writes', async () => /^100$/m.test(writer.output()));
+  const acknowledged = writer.output().split('\n').at(-2);
+  await on.ctl(['backup', 'run', 'notes']);
+  await first.must('touch /tmp/done');
+  assert.equal((await writer.ended).code, 0);
+  await on.ctl(['backup', 'verify', 'notes']);
+  assert.match(await on.ctl(['backup', 'list', 'notes']), / SQLite, other files changing .* verified /);
+  await on.inside('notes', 'rm /data/*');
+  await on.ctl(['backup', 'restore', 'notes']);
+  const read = `PRAGMA integrity_check; SELECT count(*), sum(balance), max(balance) >= ${acknowledged} FROM accounts`;
+  assert.equal(await first.must(inNotes(`stat -c '%n %u' *; sqlite3 state '${read}'`)), 'note 0\nstate 12\nok\n100000|0|1\n');
+  await on.nothingIsLeft();
+});
+
+test('without sqlite3 on the node, a backup says what it is, and is only readable', async (t) => {
+  await cluster.first.must('mv /usr/bin/sqlite3 /root/');
+  t.after(() => cluster.first.must('mv /root/sqlite3 /usr/bin/'));
+  assert.match(await on.ctl(['backup', 'run', 'notes']), /copy of changing files.*lacks the package sqlite3/);
+  assert.match(await on.ctl(['backup', 'verify', 'notes']), /is readable, but not verified/);
+});
+
+test('a damaged database of SQLite fails verify', async () => {
+  await cluster.first.must(inNotes('dd if=/dev/zero of=state bs=4096 seek=50 count=1 conv=notrunc'));
+  await on.ctl(['backup', 'run', 'notes']);
+  assert.match(await on.fails(['backup', 'verify', 'notes']), /notes\/state fails SQLite's integrity_check/);
 });

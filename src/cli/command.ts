@@ -67,3 +67,9 @@ export function splitKind(kind: string, ids: readonly string[]): { kind: string;
 export function collect(value: string, before: string[] | undefined): string[] {
   return [...(before ?? []), value];
 }
+
+/** Parses the value of an option that may be 0. */
+export function wholeNumber(value: string): number {
+  if (!/^[0-9]{1,4}$/.test(value)) throw new InvalidArgumentError('Expected a whole number from 0 to 9999.');
+  return Number(value);
+}

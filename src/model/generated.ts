@@ -66,6 +66,13 @@ export type RepositoryPath = string;
  */
 export type SnapshotId = string;
 /**
+ * `dump`: a database's dump, and the other files. `sqlite`: consistent copies of SQLite, and the other files. `stopped`: the files of a stopped app. `files`: a copy of changing files.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "backup_content".
+ */
+export type BackupContent = 'files' | 'dump' | 'sqlite' | 'stopped';
+/**
  * A SHA-256 in lower-case hex.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -1601,6 +1608,10 @@ export interface BackupTarget {
    * When it was first added.
    */
   created_at: string;
+  /**
+   * The first backup of each of so many days stays, whatever a service's `keep` says. Only days with a backup count. Default: 7.
+   */
+  min_retention_days?: number;
 }
 /**
  * Where a target keeps its repositories.
@@ -1671,10 +1682,7 @@ export interface Backup {
      * When it was made.
      */
     at: string;
-    /**
-     * What it contains.
-     */
-    content?: 'files' | 'dump';
+    content?: BackupContent;
     /**
      * Size of its content.
      */
@@ -1684,9 +1692,13 @@ export interface Backup {
      */
     revision?: string;
     /**
-     * When it was last restored and checked.
+     * When a verification last opened its databases. Absent if it has only other files.
      */
     verified_at?: string;
+    /**
+     * When a verification last restored all its files.
+     */
+    readable_at?: string;
   }[];
   /**
    * When the last successful backup started.
@@ -2166,7 +2178,7 @@ export interface BackupSettings {
    */
   target?: string;
   /**
-   * Which backups stay, besides the newest and the last verified one. Default: last 3, daily 7, weekly 4, monthly 6.
+   * Which backups stay, besides the newest, the last readable and the last verified one, and the target's minimum retention. Default: last 3, daily 7, weekly 4, monthly 6.
    */
   keep?: {
     /**
@@ -3358,10 +3370,7 @@ export interface SavedSnapshot {
    * When the backup began, by the node's clock.
    */
   at: string;
-  /**
-   * Whether it has a dump.
-   */
-  content: 'files' | 'dump';
+  content: BackupContent;
 }
 /**
  * Whether a service may call another, and how its calls are secured: key `mtls/policies/{policy_id}`, written by the operator. A policy decides one of them, or both.
@@ -4028,6 +4037,10 @@ export interface OrderStatus {
    * @maxItems 100
    */
   snapshots?: SavedSnapshot2[];
+  /**
+   * After a verification: whether the backup has databases, and each has loaded or passed its check.
+   */
+  opened?: boolean;
 }
 /**
  * The snapshot that the agent has saved, verified or restored.
@@ -4038,10 +4051,7 @@ export interface SavedSnapshot1 {
    * When the backup began, by the node's clock.
    */
   at: string;
-  /**
-   * Whether it has a dump.
-   */
-  content: 'files' | 'dump';
+  content: BackupContent;
 }
 /**
  * A snapshot in a repository.
@@ -4055,10 +4065,7 @@ export interface SavedSnapshot2 {
    * When the backup began, by the node's clock.
    */
   at: string;
-  /**
-   * Whether it has a dump.
-   */
-  content: 'files' | 'dump';
+  content: BackupContent;
 }
 /**
  * A node or a person's device in the WireGuard mesh: key `peers/{address}`. A controller writes it when a machine joins, and deletes it with the node. `peer add` writes that of a device.
@@ -5187,7 +5194,7 @@ export interface BackupSettings1 {
    */
   target?: string;
   /**
-   * Which backups stay, besides the newest and the last verified one. Default: last 3, daily 7, weekly 4, monthly 6.
+   * Which backups stay, besides the newest, the last readable and the last verified one, and the target's minimum retention. Default: last 3, daily 7, weekly 4, monthly 6.
    */
   keep?: {
     /**
@@ -5474,6 +5481,10 @@ export interface OrderStatus1 {
    * @maxItems 100
    */
   snapshots?: SavedSnapshot2[];
+  /**
+   * After a verification: whether the backup has databases, and each has loaded or passed its check.
+   */
+  opened?: boolean;
 }
 /**
  * The node with the data of one slot of a service: key `volumes/{service}/{slot}`. The controller writes it with the first instance that has local volumes, and keeps it if the instance or the service is deleted: the next instance starts on that node, or waits for it. So do other services with the same volumes, if they have no data of their own. If the operator releases the slot with `photoncloud-ctl volume release`, it starts without data on any node; the old data stays on its disk. `photoncloud-ctl volume move` brings the data to another node.

@@ -9,13 +9,16 @@ import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { VolumeOrder } from '#model/generated.ts';
 import type { OrderVolume } from '#model/orders.ts';
 import { dumpMount, dumpOf, kindOfImage, loadOf, partialCode, type Work } from '#plan/backups/dumps.ts';
+import { sqlite, sqlitePath } from '#plan/backups/scripts/sqlite.ts';
 import { besideApp, configuredFilesOf, type DatabaseFiles, loadedFilesOf, snapshotPathOf, withDump } from '#plan/node/one-shots.ts';
 import type { UnitSpec } from '#platform/ports.ts';
+import { hasTool } from '#platform/system/exec.ts';
 import { asFileError } from '#platform/system/files.ts';
 import type { Snapshot } from '#platform/system/restic.ts';
-import { findDatabases } from './databases.ts';
+import { type Databases, findDatabases } from './databases.ts';
+import { runOnEach, type Shown } from './sandbox.ts';
 import { whileSpaceLasts } from './scratch.ts';
-import { type BackupContext, dumpPath, isFinished, savedOf, Session, type Shown, tags } from './session.ts';
+import { type BackupContext, dumpPath, isFinished, savedOf, Session, tags } from './session.ts';
 
 const hookMs = 600_000;
 const startMs = 60_000;
@@ -28,11 +31,19 @@ interface Attempt extends BackupContext {
   warnings: string[];
 }
 
+/** What a snapshot has besides the files of the volumes. */
+interface Addition {
+  tags?: string[];
+  shown?: Shown;
+  /** Patterns of the files that it replaces. */
+  excluded?: string[];
+}
+
 export async function backUp(context: BackupContext, run: OrderRun): Promise<Progress> {
   const { step } = run.order;
   const at = { ...context, run, warnings: [], session: await Session.open(context, run, 'write') };
   if (step === 'delete') return finish(at);
-  const bytes = step === 'prepare' ? await save(at, [tags.unfinished]) : await betweenHooks(at, () => saveContent(at));
+  const bytes = step === 'prepare' ? await save(at, [{ tags: [tags.unfinished] }]) : await betweenHooks(at, () => saveContent(at));
   return { ...(step === undefined ? await finish(at) : step === 'final' && (await resultOf(at)).progress), total_bytes: bytes };
 }
 
@@ -91,22 +102,67 @@ async function specOf({ clock, run, session, unitOf }: Attempt, work: Work, unne
 }
 
 async function saveContent(at: Attempt): Promise<number> {
-  const { copies, run, scratch, session } = at;
-  const { content, order_id: id, step, volumes } = run.order;
+  const { run, session, usersOf } = at;
+  const { content, step, volumes } = run.order;
+  const own = { tags: [orderTag(run)] };
+  if (content !== 'dump') {
+    // Without `dump: []`, the slot has no instance. Another service may share its volumes.
+    const isStopped = step === 'final' || (!session.app.backup?.dump && volumes.every(({ source }) => usersOf(source)?.length === 0));
+    return save(at, [own, isStopped ? { tags: [tags.stopped] } : {}]);
+  }
+  if (session.app.backup?.dump?.length) return save(at, [own, await dumpServer(at, [])]);
+  const found = await databasesOf(at);
+  return save(at, [own, await dumpServer(at, found.servers), await copySqlite(at, found.sqlite)]);
+}
+
+async function databasesOf({ copies, run }: Attempt): Promise<Databases> {
+  return findDatabases(copies, await directoriesAmong(run.order.volumes), run.signal);
+}
+
+/** Such a copy is better than no backup. */
+function withoutDump({ run, warnings }: Attempt, why: string): Addition {
+  run.signal.throwIfAborted();
+  warnings.push(`it is a copy of changing files, which may not open: ${why}. Set backup.stop: true, or backup.dump`);
+  return {};
+}
+
+function shownOf({ copies }: Attempt, volume: OrderVolume): Shown {
+  return { path: snapshotPathOf(volume.source), open: (use) => copies.withDirectory(volume, use) };
+}
+
+/** The snapshot keeps the originals too, for their owners and attributes. restic stores most of their blocks once. */
+async function copySqlite(at: Attempt, files: Databases['sqlite']): Promise<Addition> {
+  const { clock, run, scratch, session, warnings } = at;
+  if (files.length === 0) return {};
+  if (!(await hasTool('sqlite3'))) return withoutDump(at, `${run.order.node_id} lacks the package sqlite3, which copies SQLite`);
+  const volumes = run.order.volumes.filter(({ source }) => files.some((file) => file.source === source));
+  const paths = files.map(({ below, source }) => snapshotPathOf(source) + below);
+  try {
+    const spool = await scratch.create(run.order.order_id, { source: '.sqlite', service: session.app.service }, volumes[0]);
+    const shown: Shown = { path: sqlitePath, open: (use) => scratch.with(spool, use) };
+    const all = [shown, ...volumes.map((volume) => shownOf(at, volume))];
+    const [failed] = await scratch.with(spool, ({ held }) =>
+      whileSpaceLasts({ clock, directories: [held], what: 'the copy of SQLite' }, (full) =>
+        runOnEach(sqlite.copy, paths, { shown: all, signal: AbortSignal.any([run.signal, full]) }),
+      ),
+    );
+    if (failed) withoutDump(at, `SQLite could not copy ${failed.path}: ${failed.error}`);
+    return { shown, tags: warnings.length === 0 ? [tags.sqlite] : [] };
+  } catch (thrown) {
+    return withoutDump(at, asPhotonError(thrown).message);
+  }
+}
+
+async function dumpServer(at: Attempt, found: DatabaseFiles[]): Promise<Addition> {
+  const { run, scratch, session } = at;
+  const { order_id: id, volumes } = run.order;
   const { app } = session;
-  const own = [orderTag(run), ...(step === 'final' ? [tags.stopped] : [])];
-  if (content !== 'dump') return save(at, own);
-  const find = async (): Promise<DatabaseFiles[]> => findDatabases(copies, await directoriesAmong(volumes));
   const isOwnDump = !!app.backup?.dump?.length;
-  const found = isOwnDump ? [] : await find();
   const only = found.length === 1 ? found[0] : undefined;
   const kind = kindOfImage(app.run) ?? only?.kind;
   const work = dumpOf(app, kind);
-  const withoutDump = (why: string): Promise<number> => {
-    at.warnings.push(`it is a copy of changing files, which may not open: ${why}. Set backup.stop: true, or backup.dump`);
-    return save(at, own);
-  };
-  if (!work) return found.length > 0 ? withoutDump(`the volumes have ${found.length} databases`) : save(at, own);
+  if (!work) return found.length > 0 ? withoutDump(at, `the volumes have ${found.length} databases`) : {};
+  if (!isOwnDump && app.run.image === undefined) return withoutDump(at, 'only a container gets a dump of its database');
   const spool = await scratch.create(id, { source: '.dump', service: app.service }, volumes[0]);
   // A default dump asks the server, and needs none of its files.
   const dump = async (): Promise<void> => {
@@ -115,20 +171,20 @@ async function saveContent(at: Attempt): Promise<number> {
   };
   const failure = await dump().then(() => undefined, asPhotonError);
   // Files alone do not prove that the app is their server: it may only store them.
-  if (failure && !isOwnDump && !kindOfImage(app.run) && !run.signal.aborted) return withoutDump(failure.message);
+  if (failure && !isOwnDump && !kindOfImage(app.run)) return withoutDump(at, failure.message);
   if (failure) throw failure;
   const shown: Shown = { path: dumpPath, open: (use) => scratch.with(spool, use) };
-  if (isOwnDump) own.push(tags.ownDump);
-  if (!loadOf(app, kind, isOwnDump)) return save(at, own, [shown]);
-  if (!kind) return save(at, [...own, tags.load], [shown]);
+  const own = isOwnDump ? [tags.ownDump] : [];
+  if (!loadOf(app, kind, isOwnDump)) return { shown, tags: own };
+  if (!kind) return { shown, tags: [...own, tags.load] };
   // A new server may have created its files only now.
   const configured = configuredFilesOf(kind, app, (await session.container()).described);
-  const files = configured ? [configured] : (await find()).filter((one) => one.kind === kind);
+  const files = configured ? [configured] : (await databasesOf(at)).servers.filter((one) => one.kind === kind);
   if (files.length > 1)
     throw new PhotonError('conflict', `the volumes have ${files.length} data directories, and a dump replaces only one`, {
       next: 'Move the others out of the volumes, or set backup.stop: true',
     });
-  return save(at, [...own, tags.load, tags.database(kind)], [shown], files.flatMap(loadedFilesOf));
+  return { shown, tags: [...own, tags.load, tags.database(kind)], excluded: files.flatMap(loadedFilesOf) };
 }
 
 /** Files, and no pipe: restic would save whatever it has read when a pipe ends. */
@@ -176,17 +232,16 @@ export async function volumesToSave(
   return existing;
 }
 
-async function save(at: Attempt, own: string[], more: Shown[] = [], excluded: string[] = []): Promise<number> {
-  const { copies, run, session } = at;
+async function save(at: Attempt, additions: Addition[]): Promise<number> {
+  const { run, session } = at;
+  const [own, excluded] = [additions.flatMap((one) => one.tags ?? []), additions.flatMap((one) => one.excluded ?? [])];
   const snapshots = await session.restic.snapshots();
-  const shown = (await volumesToSave(at, run.order, snapshots)).map(
-    (volume): Shown => ({ path: snapshotPathOf(volume.source), open: (use) => copies.withDirectory(volume, use) }),
-  );
+  const shown = (await volumesToSave(at, run.order, snapshots)).map((volume) => shownOf(at, volume));
   if (shown.length === 0) throw new PhotonError('not_found', `${run.order.node_id} has no volume or directory of ${session.app.service}`);
   // restic skips files with the times of the parent's. A write through mmap changes no time, so that one must be of a stopped app too.
   const isParent = (its: string[]): boolean => !own.includes(tags.stopped) || its.includes(tags.stopped);
   const parent = snapshots.find((snapshot) => isParent(snapshot.tags))?.id;
-  const all = [...shown, ...more];
+  const all = [...shown, ...additions.flatMap((one) => one.shown ?? [])];
   const paths = all.map(({ path }) => path);
   const saved = await session.showing(all, 'repository', (options) =>
     session.restic.backup(paths, { ...options, tags: own, parent, excluded }),

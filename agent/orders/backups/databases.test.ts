@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -16,8 +16,11 @@ async function find(...sources: string[]): Promise<string[]> {
   const found = await findDatabases(
     { withDirectory: ({ source }, use) => use({ held: join(root, source), real: '' }) },
     sources.map((source) => ({ source, service: 'db' })),
+    new AbortController().signal,
   );
-  return found.map(({ below, kind, source }) => `${kind} ${source}${below}`);
+  return [...found.servers, ...found.sqlite.map((one) => ({ ...one, kind: 'sqlite' }))].map(
+    ({ below, kind, source }) => `${kind} ${source}${below}`,
+  );
 }
 
 test('a database is found by its files at any depth, but not through a symlink', async () => {
@@ -32,4 +35,12 @@ test('a stopped PostgreSQL counts only if no other database is found', async () 
   assert.deepEqual(await find('pg'), ['postgres pg/17/docker']);
   create('pg/18/docker', ['PG_VERSION', 'global', 'postmaster.pid']);
   assert.deepEqual(await find('pg'), ['postgres pg/18/docker']);
+});
+
+test('SQLite is found by its header, whatever the file is called', async () => {
+  create('notes', ['state']);
+  writeFileSync(join(root, 'notes/state/index'), 'SQLite format 3\0'.padEnd(4096));
+  writeFileSync(join(root, 'notes/other.sqlite'), Buffer.alloc(4096));
+  symlinkSync('state/index', join(root, 'notes/link'));
+  assert.deepEqual(await find('notes'), ['sqlite notes/state/index']);
 });

@@ -1,28 +1,65 @@
-// Finds the data directories of databases in volumes, whatever the image is called.
-// Guarantees: reads only the names of entries, and of a limited number of directories.
-import { readdir } from 'node:fs/promises';
+// Finds databases in volumes by their files, whatever the image is called.
+// Guarantees: follows no symlink, even if the app swaps one in, and reads only the first bytes of regular files.
+import { constants } from 'node:fs';
+import { lstat, open, readdir } from 'node:fs/promises';
+import { withRegularFile } from '#agent/drivers/host-paths.ts';
 import type { Copies } from '#agent/orders/copies.ts';
 import type { OrderVolume } from '#model/orders.ts';
 import { kindOfDirectory } from '#plan/backups/dumps.ts';
 import type { DatabaseFiles } from '#plan/node/one-shots.ts';
 
-/** Of each volume; the least deep ones come first. */
-const mostDirectories = 10_000;
+export interface Databases {
+  /** The data directories. Those of a stopped PostgreSQL, as an upgrade leaves them, count only if no other does. */
+  servers: DatabaseFiles[];
+  /** The main files of SQLite. */
+  sqlite: Omit<DatabaseFiles, 'kind'>[];
+}
 
-/** Returns the data directories in these volumes. Those of a stopped PostgreSQL, as an upgrade leaves them, count only if no other does. */
-export async function findDatabases(copies: Pick<Copies, 'withDirectory'>, volumes: readonly OrderVolume[]): Promise<DatabaseFiles[]> {
-  const [used, stopped]: [DatabaseFiles[], DatabaseFiles[]] = [[], []];
-  for (const volume of volumes)
-    await copies.withDirectory(volume, async ({ held }) => {
-      const queue = [''];
-      for (const below of queue) {
-        // The app may delete a directory meanwhile. restic reports any other problem.
-        const entries = await readdir(`${held}${below}/`, { withFileTypes: true }).catch(() => []);
-        const names = entries.map(({ name }) => name);
-        const kind = kindOfDirectory(names);
-        if (kind) (kind === 'postgres' && !names.includes('postmaster.pid') ? stopped : used).push({ kind, source: volume.source, below });
-        else for (const entry of entries) if (entry.isDirectory() && queue.length < mostDirectories) queue.push(`${below}/${entry.name}`);
+/** Each level keeps a directory open. */
+const mostLevels = 64;
+/** From https://sqlite.org/fileformat.html. */
+const sqliteFormat = { header: Buffer.from('SQLite format 3\0'), smallestPageBytes: 512 };
+
+/** Returns the databases in these volumes. It skips what it cannot read: the app may delete it, and restic reports any other problem. */
+export async function findDatabases(
+  copies: Pick<Copies, 'withDirectory'>,
+  volumes: readonly OrderVolume[],
+  signal: AbortSignal,
+): Promise<Databases> {
+  const [used, stopped, sqlite]: [DatabaseFiles[], DatabaseFiles[], Databases['sqlite']] = [[], [], []];
+  const search = async (held: string, source: string, below: string): Promise<void> => {
+    const entries = await readdir(`${held}/`, { withFileTypes: true }).catch(() => []);
+    const names = entries.map(({ name }) => name);
+    const kind = kindOfDirectory(names);
+    if (kind) return void (kind === 'postgres' && !names.includes('postmaster.pid') ? stopped : used).push({ kind, source, below });
+    for (const entry of entries) {
+      signal.throwIfAborted();
+      const [path, inVolume] = [`${held}/${entry.name}`, `${below}/${entry.name}`];
+      if (entry.isFile() && (await isSqlite(path).catch(() => false))) sqlite.push({ source, below: inVolume });
+      if (!entry.isDirectory() || inVolume.split('/').length > mostLevels) continue;
+      const handle = await open(path, constants.O_DIRECTORY | constants.O_NOFOLLOW).catch(() => undefined);
+      try {
+        if (handle) await search(`/proc/self/fd/${handle.fd}`, source, inVolume);
+      } finally {
+        await handle?.close();
       }
-    });
-  return used.length > 0 ? used : stopped;
+    }
+  };
+  for (const volume of volumes) await copies.withDirectory(volume, ({ held }) => search(held, volume.source, ''));
+  return { servers: used.length > 0 ? used : stopped, sqlite };
+}
+
+async function isSqlite(path: string): Promise<boolean | undefined> {
+  const { header, smallestPageBytes } = sqliteFormat;
+  const { size } = await lstat(path);
+  // So most files need no read.
+  if (size === 0 || size % smallestPageBytes !== 0) return false;
+  return withRegularFile(path, async ({ held }) => {
+    const file = await open(held);
+    try {
+      return (await file.read(Buffer.alloc(header.length))).buffer.equals(header);
+    } finally {
+      await file.close();
+    }
+  });
 }

@@ -1,4 +1,4 @@
-// The tasks `verify` and `restore`: both fill scratch directories from a snapshot, and load its dump.
+// The tasks `verify` and `restore`: both fill scratch directories from a snapshot, load its dump, and put its copies of SQLite in place.
 // Guarantees: neither changes a volume before the step `commit`, which sets the existing copy aside and renames.
 import { constants, createReadStream } from 'node:fs';
 import { chmod, copyFile, lstat, rename, rm, stat } from 'node:fs/promises';
@@ -10,19 +10,25 @@ import { PhotonError } from '#model/errors.ts';
 import { imagesOfOrder, type OrderVolume } from '#model/orders.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { databaseKinds, dumpMount, loadOf, partialCode } from '#plan/backups/dumps.ts';
+import { isUncheckable, sqlite, sqlitePath } from '#plan/backups/scripts/sqlite.ts';
 import { forLoad, snapshotPathOf, withDump } from '#plan/node/one-shots.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import type { Snapshot } from '#platform/system/restic.ts';
 import { directoriesAmong } from './backup.ts';
+import { findDatabases } from './databases.ts';
+import { runOnEach, type Shown } from './sandbox.ts';
 import { requireSpace, scratchOf, whileSpaceLasts, withDirectory } from './scratch.ts';
 import { type BackupContext, dumpPath, isFinished, savedOf, Session, tags } from './session.ts';
 
 /** In the first volume: a dump that the service has no `load` for. */
 const unloadedDump = 'photoncloud.dump';
 
+/** The directories of a snapshot that are no volumes. */
+const addedPaths = [sqlitePath, dumpPath];
+
 /** Returns where a snapshot has each volume. `db upgrade` gives a database a new volume, which the load of an earlier dump fills. */
 function pathsIn({ paths, tags: own }: Snapshot, volumes: readonly OrderVolume[]): (volume: OrderVolume) => string {
-  const saved = paths.filter((path) => path !== dumpPath);
+  const saved = paths.filter((path) => !addedPaths.includes(path));
   const only = own.includes(tags.load) && saved.length === 1 && volumes.length === 1 ? saved[0] : undefined;
   return ({ from, source }) => only ?? snapshotPathOf(from ?? source);
 }
@@ -35,11 +41,45 @@ export async function verify(context: BackupContext, run: OrderRun): Promise<Pro
   const pathOf = pathsIn(snapshot, run.order.volumes);
   // Also the volumes that the app no longer has.
   const known = run.order.volumes.filter((volume) => snapshot.paths.includes(pathOf(volume)));
-  const others = snapshot.paths.filter((path) => path !== dumpPath && !known.some((volume) => pathOf(volume) === path));
+  const others = snapshot.paths.filter((path) => !addedPaths.includes(path) && !known.some((volume) => pathOf(volume) === path));
   const gone = others.map((path, at) => ({ volume: { source: `.gone-${at}`, service: session.app.service }, path }));
-  const result = await fill(context, run, session, snapshot, [...known.map((volume) => ({ volume, path: pathOf(volume) })), ...gone]);
+  const { result, shown } = await fill(context, run, session, snapshot, [
+    ...known.map((volume) => ({ volume, path: pathOf(volume) })),
+    ...gone,
+  ]);
   if (result.problem !== undefined) throw new PhotonError('process_failed', `the dump loads only in part: ${result.problem}`);
-  return result;
+  const isLoaded = snapshot.tags.includes(tags.load);
+  if (session.app.backup?.dump) return { ...result, opened: isLoaded };
+  const { files, servers } = await databasesIn(shown, run.signal);
+  const failures = await runOnEach(sqlite.check, files, { shown, signal: run.signal });
+  const damaged = failures.find(({ error }) => !isUncheckable(error));
+  if (damaged)
+    throw new PhotonError('process_failed', `${damaged.path} fails SQLite's integrity_check: ${damaged.error}`, {
+      next: "Check the app's own database. If the app only stores this file, set backup.dump: []",
+    });
+  // A copy of changing files can pass the check, and yet lack transactions.
+  const hasOnlySqlite = files.length > 0 && servers.length === 0 && result.snapshot.content !== 'files';
+  return { ...result, opened: failures.length === 0 && (isLoaded || hasOnlySqlite) };
+}
+
+/** `files`: those of SQLite, by the paths at which they are shown. */
+async function databasesIn(shown: readonly Shown[], signal: AbortSignal) {
+  const found = await findDatabases(
+    { withDirectory: async ({ source }, use) => shown.find(({ path }) => path === source)?.open(use) },
+    shown.map(({ path }) => ({ source: path, service: '' })),
+    signal,
+  );
+  return { servers: found.servers, files: found.sqlite.map(({ below, source }) => source + below) };
+}
+
+async function restoreSqlite(shown: readonly Shown[], signal: AbortSignal): Promise<void> {
+  const { files } = await databasesIn(
+    shown.filter(({ path }) => path === sqlitePath),
+    signal,
+  );
+  const originals = files.map((file) => file.slice(sqlitePath.length));
+  const [failed] = await runOnEach(sqlite.restore, originals, { shown, signal });
+  if (failed) throw new PhotonError('process_failed', `could not restore ${failed.path}: ${failed.error}`);
 }
 
 /** The step `prepare`. */
@@ -59,7 +99,7 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
     // A current copy stays if the backup is older than its volume.
     if (!absent.includes(volume) || marks.get(volume.source)) filled.push({ volume, path: pathOf(volume) });
   }
-  const result = await fill(context, run, session, snapshot, filled);
+  const { result } = await fill(context, run, session, snapshot, filled);
   const problems = [result.problem ?? [], absent.length > 0 ? `the backup ${snapshot.id} does not have ${names}` : []].flat();
   return { ...result, ...(problems.length > 0 && { problem: problems.join('; ') }) };
 }
@@ -96,15 +136,18 @@ async function chosen({ app, restic }: Session, { order: { at, snapshot: id } }:
 /** `path`: where the snapshot has the volume, if it does. */
 type Filled = { volume: OrderVolume; path: string };
 
-/** Its `problem` names the databases that have not loaded, if others have. */
+/** `result.problem` names the databases that have not loaded, if others have. `shown`: the filled volumes. */
 async function fill({ clock, scratch }: BackupContext, run: OrderRun, session: Session, snapshot: Snapshot, volumes: Filled[]) {
   const { app, restic } = session;
   const hasDump = snapshot.paths.includes(dumpPath);
-  const dump = { volume: { source: '.dump', service: app.service }, path: dumpPath };
+  const added = addedPaths
+    .filter((path) => snapshot.paths.includes(path))
+    .map((path): Filled => ({ volume: { source: `.${basename(path)}`, service: app.service }, path }));
   const places: (Filled & { name: string })[] = [];
-  for (const one of hasDump ? [...volumes, dump] : volumes) {
-    if (!/^\/(dump|volumes\/[\w%][\w%.-]*)$/.test(one.path)) throw new PhotonError('conflict', `no agent has written ${snapshot.id}`);
-    places.push({ ...one, name: await scratch.create(run.order.order_id, one.volume, (one === dump ? volumes[0] : one)?.volume) });
+  for (const one of [...volumes, ...added]) {
+    if (!/^\/(dump|sqlite|volumes\/[\w%][\w%.-]*)$/.test(one.path))
+      throw new PhotonError('conflict', `no agent has written ${snapshot.id}`);
+    places.push({ ...one, name: await scratch.create(run.order.order_id, one.volume, (added.includes(one) ? volumes[0] : one)?.volume) });
   }
   const bytes = await restic.sizeOf(snapshot.id);
   const directories = await Promise.all(places.map(({ name }) => scratch.with(name, async ({ real }) => real)));
@@ -112,7 +155,8 @@ async function fill({ clock, scratch }: BackupContext, run: OrderRun, session: S
   const shown = places.map(({ name, path }) => ({ path, open: <T>(use: (copy: OpenCopy) => Promise<T>) => scratch.with(name, use) }));
   const paths = places.map(({ path }) => path);
   await session.showing(shown, 'directories', (options) => restic.restore(snapshot.id, paths, '/', options));
-  const spool = places.at(-1)?.name ?? '';
+  await restoreSqlite(shown, run.signal);
+  const spool = places.find(({ path }) => path === dumpPath)?.name ?? '';
   const withFile = async <T>(use: (file: string) => Promise<T>): Promise<T> => {
     const used = await scratch.with(spool, ({ held }) =>
       withRegularFile(`${held}/${dumpMount.file}`, async (file) => [await use(file.held)] as const),
@@ -136,7 +180,8 @@ async function fill({ clock, scratch }: BackupContext, run: OrderRun, session: S
   const problem = needsLoad ? await whileSpaceLasts({ clock, directories, what }, load) : undefined;
   if (hasDump && !needsLoad) await withFile((file) => scratch.with(places[0]?.name ?? '', (to) => keep(file, to)));
   if (run.order.task === 'restore') await runProgram('sync', ['-f', ...directories]);
-  return { snapshot: savedOf(snapshot), total_bytes: bytes, ...(problem !== undefined && { problem }) };
+  const result = { snapshot: savedOf(snapshot), total_bytes: bytes, ...(problem !== undefined && { problem }) };
+  return { result, shown: shown.slice(0, volumes.length) };
 }
 
 async function keep(file: string, { held }: OpenCopy): Promise<void> {

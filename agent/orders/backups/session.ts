@@ -1,15 +1,12 @@
 // What the tasks `backup`, `verify` and `restore` share during one attempt: restic, and containers like the app's.
-// Guarantees: restic sees only the machine's programs, its repository and the given directories, and opens no device there. So no link of an
-// app or of a snapshot leads it to another file. The app's secrets are only in memory, and in no error.
-import { realpathSync } from 'node:fs';
+// Guarantees: restic sees only its repository and the given directories. The app's secrets are only in memory, and in no error.
 import type { OneShots, OneShotStreams } from '#agent/drivers/driver.ts';
 import { withHostPath } from '#agent/drivers/host-paths.ts';
 import type { AgentConfig } from '#agent/config.ts';
-import { commandLine } from '#agent/debug/command-line.ts';
-import type { Copies, OpenCopy } from '#agent/orders/copies.ts';
+import type { Copies } from '#agent/orders/copies.ts';
 import type { OrderRun, OrderTools } from '#agent/orders/handler.ts';
 import { refused } from '#agent/policy.ts';
-import { isVisible, setupScript } from '#agent/processes/confinement.ts';
+import { isVisible } from '#agent/processes/confinement.ts';
 import { InstanceFiles } from '#agent/secrets/instance-files.ts';
 import { ordersDirectory } from '#agent/secrets/memory.ts';
 import { resolveRun } from '#model/defaults.ts';
@@ -18,7 +15,7 @@ import type { BackupRepository, SavedSnapshot } from '#model/generated.ts';
 import { imagesOfOrder } from '#model/orders.ts';
 import { scopeOf } from '#model/secrets.ts';
 import { timestamp } from '#model/time.ts';
-import { accessBeyond, hostAccessOf, isWithin } from '#plan/access/host-access.ts';
+import { accessBeyond, hostAccessOf } from '#plan/access/host-access.ts';
 import { policyRefusal } from '#plan/access/node-policy.ts';
 import type { DatabaseKind, OrderApp } from '#plan/backups/dumps.ts';
 import { appSpecOf, type Described } from '#plan/node/one-shots.ts';
@@ -26,6 +23,7 @@ import { directoryOf, secretFilesOf, variablesOf } from '#plan/secrets/contents.
 import type { Clock, MemoryFiles, OpenVolume, UnitSpec, VolumeDirectories } from '#platform/ports.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { type FileOptions, Restic, type ResticKeys, type Snapshot } from '#platform/system/restic.ts';
+import { confined, type Shown, withOpen } from './sandbox.ts';
 import type { Scratch } from './scratch.ts';
 
 export interface BackupParts {
@@ -56,16 +54,19 @@ export const tags = {
   unfinished: 'unfinished',
   /** No app wrote meanwhile. */
   stopped: 'stopped',
+  /** It has a copy of each database of SQLite, and no live files of a database server. */
+  sqlite: 'sqlite',
   /** Its dump is from a command of the user. */
   ownDump: 'own-dump',
   /** It is complete only after the load of its dump. */
   load: 'load',
   /** The load needs a new server of this kind. */
   database: (kind: DatabaseKind): string => `database=${kind}`,
-};
+} as const;
 
-export function savedOf({ atMs, id, paths }: Snapshot): SavedSnapshot {
-  return { id, at: timestamp(atMs), content: paths.includes(dumpPath) ? 'dump' : 'files' };
+export function savedOf({ atMs, id, paths, tags: own }: Snapshot): SavedSnapshot {
+  const ofFiles = [tags.stopped, tags.sqlite].find((tag) => own.includes(tag)) ?? 'files';
+  return { id, at: timestamp(atMs), content: paths.includes(dumpPath) ? 'dump' : ofFiles };
 }
 
 export const isFinished = (snapshot: Snapshot): boolean => !snapshot.tags.includes(tags.unfinished);
@@ -75,12 +76,6 @@ export async function cleanUp({ memory, oneShots }: BackupParts, isSelected: (or
   await oneShots?.remove(isSelected);
   const root = `${memory.root}/${ordersDirectory}`;
   for (const name of await diskFiles.list(root)) if (isSelected(name.replace(/.*_/, ''))) await memory.remove(`${root}/${name}`);
-}
-
-/** A directory, and where restic sees it. */
-export interface Shown {
-  path: string;
-  open<T>(use: (copy: OpenCopy) => Promise<T>): Promise<T | undefined>;
 }
 
 const shortestSecret = 4;
@@ -129,19 +124,15 @@ export class Session {
       kind,
       isReadOnly: kind === 'file',
     });
-    const next = async ([first, ...rest]: readonly Shown[], opened: OpenVolume[]): Promise<T> => {
-      if (!first) return use({ confine: (command) => confined(opened, program, command), onProgress: this.#progress() });
-      const found = await first.open(
-        async (copy) => [await next(rest, [...opened, { ...copy, path: first.path, kind: 'directory', isReadOnly }])] as const,
-      );
-      if (found) return found[0];
-      throw new PhotonError('process_failed', `the directory for ${first.path} has vanished`);
-    };
     const tools = [
       ...(isVisible(program, { volumes: [] }) ? [] : [own(program, 'file')]),
       ...(this.#cache === undefined ? [] : [own(this.#cache, 'directory')]),
     ];
-    return this.#withTarget((target) => next(shown, [...tools, ...target]), !isReadOnly);
+    const withAll = (target: OpenVolume[]): Promise<T> =>
+      withOpen(shown, isReadOnly, (opened) =>
+        use({ confine: (command) => confined([...tools, ...target, ...opened], program, command), onProgress: this.#progress() }),
+      );
+    return this.#withTarget(withAll, !isReadOnly);
   }
 
   /** A directory as a target is within the node's policy and needs its mount, like the path of a service. */
@@ -239,26 +230,4 @@ interface Opened {
   repository: BackupRepository;
   keys: OrderKeys;
   cache: string | undefined;
-}
-
-/** Without these, root can still read and write all files that it sees, and can't leave them. ssh needs setgid. No mknod: a node can forge a snapshot. */
-const capabilities = '-all,+chown,+dac_override,+fowner,+fsetid,+setfcap,+setgid';
-
-/** Apps may keep data there, which root could read. */
-const localDirectories = ['/opt', '/usr/local'];
-
-/** /proc would show the keys of the repository. */
-function confined(volumes: readonly OpenVolume[], program: string, command: string[]): string[] {
-  const needed = [program, realpathSync(program), ...volumes.map(({ path }) => path)];
-  const hidden = localDirectories.filter((directory) => !needed.some((path) => isWithin(path, directory)));
-  const points = volumes.flatMap(({ isReadOnly, path }, at) => [path, `/.setup/${at}`].map((point) => ({ point, isReadOnly })));
-  const steps = [
-    ...points.map(({ isReadOnly, point }) =>
-      commandLine(['mount', '-n', '-o', `remount,bind,nodev,nosuid,${isReadOnly ? 'ro' : 'rw'}`, point]),
-    ),
-    ...hidden.map((directory) => `[ ! -d ${directory} ] || mount -n -t tmpfs -o ro tmpfs ${directory}`),
-    'umount -n /proc',
-    `exec setpriv --no-new-privs --bounding-set=${capabilities} --inh-caps=-all "$@"`,
-  ];
-  return ['unshare', '--mount', 'sh', '-c', setupScript('/sys', volumes), 'sh', 'sh', '-ec', steps.join('\n'), 'sh', ...command];
 }

@@ -1,6 +1,6 @@
 // job run|list|logs|stop: starts, lists and stops runs of jobs, and prints their output.
 // Guarantees: prints output unchanged, with the task's number before each line if there are several tasks. Notes about it go to stderr.
-import { type Command, InvalidArgumentError } from '@commander-js/extra-typings';
+import type { Command } from '@commander-js/extra-typings';
 import { scheduleOf } from '#model/defaults.ts';
 import { age, parseDuration } from '#model/duration.ts';
 import { exitCodes } from '#model/errors.ts';
@@ -9,17 +9,12 @@ import { parseTimestamp } from '#model/time.ts';
 import type { JobSummary, ListedRun } from '#ops/jobs/list.ts';
 import type { OutputEvent, OutputQuery, RunEvent } from '#ops/jobs/output.ts';
 import { isOver, tasksText } from '#ops/jobs/progress.ts';
-import { type Action, idArgument, onService, waitFlag } from '#cli/command.ts';
+import { type Action, idArgument, onService, waitFlag, wholeNumber } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { ageOf, stateCell } from '#cli/output/columns.ts';
 import { follow, printChange, printEvent, printResult, progressContext } from '#cli/output/result.ts';
 import { type Cell, renderTable } from '#cli/output/table.ts';
 import { printStoreEvent, showWait } from '#cli/output/wait.ts';
-
-function wholeNumber(value: string): number {
-  if (!/^[0-9]{1,4}$/.test(value)) throw new InvalidArgumentError('Expected the number of a task, from 0.');
-  return Number(value);
-}
 
 /** Adds the commands below `job`. */
 export function addJobCommands(program: Command, action: Action): void {

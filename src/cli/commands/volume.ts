@@ -1,11 +1,13 @@
 // volume list|show|bind|release|delete: shows where data is and what uses it, lets instances start without it, or deletes it.
 import type { Command } from '@commander-js/extra-typings';
+import { changingFilesNote } from '#model/backup-words.ts';
 import { bytesText } from '#model/bytes.ts';
 import { exitCodes } from '#model/errors.ts';
 import type { VolumeEvent } from '#ops/agents/volumes/read.ts';
 import type { VolumeRow } from '#plan/volumes/rows.ts';
 import type { Action } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
+import { backupCells } from '#cli/output/backups.ts';
 import { ageOf } from '#cli/output/columns.ts';
 import { follow, printResult } from '#cli/output/result.ts';
 import { paint, renderTable, visible } from '#cli/output/table.ts';
@@ -68,10 +70,8 @@ export function addVolumeCommands(program: Command, action: Action): void {
 
 function tableOf(rows: readonly VolumeRow[], { clock, terminal: { colour } }: Context): string {
   const hasBackups = rows.some((row) => row.backup_at !== undefined);
-  const agesOf = (row: VolumeRow): string[] =>
-    hasBackups ? [row.backup_at, row.verified_backup_at].map((at) => ageOf(at, clock.now())) : [];
   return renderTable(
-    ['VOLUME', 'NODE', 'SIZE', 'SERVICES', 'IN USE', ...(hasBackups ? ['BACKUP', 'VERIFIED'] : [])],
+    ['VOLUME', 'NODE', 'SIZE', 'SERVICES', 'IN USE', ...(hasBackups ? ['BACKUP', 'CONTENT', 'CHECKED'] : [])],
     rows.map((row) =>
       [
         row.volume,
@@ -79,7 +79,7 @@ function tableOf(rows: readonly VolumeRow[], { clock, terminal: { colour } }: Co
         bytesText(row.size_bytes),
         row.services.join(','),
         row.mark ?? (row.in_use ? 'yes' : 'no'),
-        ...agesOf(row),
+        ...(hasBackups ? backupCells(row, clock.now()) : []),
       ].map((text) => ({ text })),
     ),
     colour,
@@ -92,7 +92,7 @@ function textOf({ data_of: dataOf, in_use: isUsed, is_own: isOwn, ...row }: Volu
     [false, 'another program: PhotonCloud never deletes it'],
   ]);
   const size = row.size_bytes === undefined ? 'unknown' : `${bytesText(row.size_bytes)}, measured ${ageOf(row.measured_at, nowMs)} ago`;
-  const oldOf = (at: string | undefined): string => (at === undefined ? 'none' : `from ${at}, ${ageOf(at, nowMs)} old`);
+  const [age, content, checked] = backupCells(row, nowMs);
   const lines = [
     ['Node', row.node_id],
     ...(row.pool === undefined ? [] : [['Pool', row.pool]]),
@@ -103,8 +103,8 @@ function textOf({ data_of: dataOf, in_use: isUsed, is_own: isOwn, ...row }: Volu
     ...(row.backup_at === undefined
       ? []
       : [
-          ['Backup', oldOf(row.backup_at)],
-          ['Verified', oldOf(row.verified_backup_at)],
+          ['Backup', `from ${row.backup_at}, ${age} old: ${content}`],
+          ['Checked', checked || 'none'],
         ]),
     ['Created by', (isOwn === undefined ? undefined : creators.get(isOwn)) ?? 'unknown'],
   ];
@@ -119,7 +119,10 @@ async function print(
 ): Promise<number> {
   const { terminal } = context;
   const notes: VolumeEvent[] = [];
-  printResult(context, await follow(reading, (event) => notes.push(event)), (rows) => terminal.out(render(rows)));
+  printResult(context, await follow(reading, (event) => notes.push(event)), (rows) => {
+    terminal.out(render(rows));
+    terminal.err(changingFilesNote(rows));
+  });
   for (const { message } of notes) terminal.err(`${paint(visible(message), 'warn', terminal.colour)}\n`);
   return notes.some(({ type }) => type === 'unanswered') ? exitCodes.failed : exitCodes.done;
 }

@@ -10,7 +10,8 @@ const authorities = row({ changes: 'texts' }, ({ changes }) => changes.join('; '
 export const eventReasons = {
   // Backups.
   data_backed_up: row({ slot: 'text', snapshot: 'text' }, ({ slot, snapshot }) => `saved the backup ${snapshot} of ${slot}`),
-  data_verified: row({ slot: 'text', snapshot: 'text' }, ({ slot, snapshot }) => `restored and checked the backup ${snapshot} of ${slot}`),
+  data_verified: row({ slot: 'text', snapshot: 'text' }, ({ slot, snapshot }) => `verified the backup ${snapshot} of ${slot}`),
+  data_readable: row({ slot: 'text', snapshot: 'text' }, ({ slot, snapshot }) => `the backup ${snapshot} of ${slot} is readable`),
   // Instances.
   image_ready: row({ image: 'text' }, ({ image }) => `the image ${image} is on the node`),
   started: row({}, () => 'started'),

@@ -3,6 +3,7 @@
 // Guarantees: refuses a dependency cycle and upstreams without ports, and only adds notes for other problems. Reads the store only if a
 // document needs the check.
 import type { Change } from './change.ts';
+import { changingFilesAdvice } from '#model/backup-words.ts';
 import { targetSpecOf } from '#model/call-target.ts';
 import {
   calledProtocolOf,
@@ -23,6 +24,7 @@ import { explain } from '#model/reasons.ts';
 import { adviceOn, enableDriver, nextStep } from '#model/reasons/advice.ts';
 import { editCommand } from '#model/reasons/commands.ts';
 import { peopleCaller, reservedService } from '#model/validation/rules.ts';
+import { copiesChangingFiles } from '#plan/backups/settings.ts';
 import { cycleOf } from '#plan/cluster/services/dependencies.ts';
 import { duplicateInstancesWarning } from '#plan/cluster/nodes/disconnect.ts';
 import { missingModuleDriver } from '#plan/cluster/placement/filters.ts';
@@ -52,6 +54,7 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
   await remarkShared(context, changes, services);
   await remarkRoutes(context, changes, services);
   await remarkModules(context, services);
+  await remarkBackups(context, services);
   for (const change of changed('cluster')) await checkProxyProtocol(context, change);
   const limited = services.filter((change) => serviceOf(change).disconnect?.stop_after_s !== undefined);
   const policies = changed('policy');
@@ -241,6 +244,19 @@ async function remarkModules(context: OpContext, services: readonly Change[]): P
   for (const change of modules) {
     const problem = missingModuleDriver(serviceOf(change), nodes);
     if (problem !== undefined) change.notes.push(`$.run.driver: ${problem}; ${enableDriver}`);
+  }
+}
+
+/** Adds a note to each service whose backups begin to copy changing files. */
+async function remarkBackups(context: OpContext, services: readonly Change[]): Promise<void> {
+  if (services.every((change) => dataVolumes(serviceOf(change).run).length === 0)) return;
+  const found = await readOne(context, 'cluster', []);
+  const meta = (found && entryOf(found)) as Entry<ClusterMeta> | undefined;
+  for (const { base, notes, record } of services) {
+    const service = record as Service;
+    if (!copiesChangingFiles(service, meta) || (base && copiesChangingFiles(base as Service, meta))) continue;
+    const exception = service.backup?.dump ? '' : 'PostgreSQL, MariaDB, MySQL and SQLite get their own tools. For other data, ';
+    notes.push(`$.backup: ${exception}${changingFilesAdvice}`);
   }
 }
 

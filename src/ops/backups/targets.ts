@@ -11,18 +11,22 @@ import { idOf } from '#ops/records/kinds.ts';
 import { checkExists, listKind, notFound, readOne } from '#ops/records/read.ts';
 import { readSnapshot } from '#ops/records/snapshot.ts';
 import { type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
+import { minRetentionDaysOf } from '#plan/backups/keep.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
 import { keysOf, type NewStorage, storageOf } from '#plan/backups/targets.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 
 export interface NewBackupTarget extends NewStorage {
   name: string;
+  /** Default: that of the target which it replaces, else 7. */
+  minRetentionDays?: number | undefined;
 }
 
 export interface ListedBackupTarget extends BackupStorage {
   name: string;
   /** For services that name no target. */
   is_default: boolean;
+  min_retention_days: number;
   /** The number of backups in it. */
   backups: number;
   /** Those whose schedule uses it. */
@@ -31,15 +35,20 @@ export interface ListedBackupTarget extends BackupStorage {
 
 /** Replaces the location and the keys of a target of the same name. Throws `invalid_argument`. */
 export async function addBackupTarget(context: SecretsContext, input: NewBackupTarget): Promise<{ name: string }> {
-  const { name } = input;
+  const { minRetentionDays: days, name } = input;
   const storage = storageOf(input);
   const keys: TargetKeys = keysOf(storage.type, input);
-  const record = validated('backup-target', { name, storage, created_at: timestamp(context.clock.now()) });
+  const record = validated('backup-target', {
+    name,
+    storage,
+    ...(days !== undefined && { min_retention_days: days }),
+    created_at: timestamp(context.clock.now()),
+  });
   await checkExists(context);
   const before = await readOne(context, 'backup-target', [name]);
-  const { created_at: createdAt } = before?.ok && before.kind === 'backup-target' ? before.entry.record : record;
+  const previous = before?.ok && before.kind === 'backup-target' ? before.entry.record : record;
   await withSecrets(context, (secrets) => secrets.put({ ...targetSecret(name), value: Buffer.from(JSON.stringify(keys)) }));
-  await writeNamed(context, 'backup-target', name, encodeRecord({ ...record, created_at: createdAt }));
+  await writeNamed(context, 'backup-target', name, encodeRecord({ ...previous, ...record, created_at: previous.created_at }));
   return { name };
 }
 
@@ -58,6 +67,7 @@ function targetsIn(tables: ClusterTables): ListedBackupTarget[] {
     name,
     ...record.storage,
     is_default: backupSettingsOf({}, tables).target?.name === name,
+    min_retention_days: minRetentionDaysOf(record),
     backups: snapshots.filter(({ target }) => target === name).length,
     services: scheduled.filter(({ target }) => target === name).map((one) => one.name),
   }));

@@ -67,7 +67,10 @@ function stopUsers(attempt: Attempt, order: Entry<VolumeOrder>): void {
 function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatus): void {
   const { context, entry, running } = attempt;
   const now = timestamp(context.snapshot.nowMs);
-  if (running.task === 'verify') return end(attempt, withVerified(attempt, now), { snapshot: order.record.snapshot });
+  if (running.task === 'verify')
+    return end(attempt, withCheck(attempt, { readable_at: now, ...(status.opened && { verified_at: now }) }), {
+      snapshot: order.record.snapshot,
+    });
   const snapshot = running.snapshot ?? status.snapshot?.id;
   if (snapshot === undefined) return fail(attempt, 'the agent reported no backup');
   const saved = { saved_at: running.started_at, saved_sources: order.record.volumes.map(({ source }) => source) };
@@ -79,8 +82,8 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
   ]);
 }
 
-function withVerified({ entry: { record }, order }: Attempt, at: string | undefined): Backup {
-  const mark = ({ verified_at: _before, ...one }: Snapshot): Snapshot => ({ ...one, ...(at !== undefined && { verified_at: at }) });
+function withCheck({ entry: { record }, order }: Attempt, check: Pick<Snapshot, 'readable_at' | 'verified_at'>): Backup {
+  const mark = ({ readable_at: _read, verified_at: _verified, ...one }: Snapshot): Snapshot => ({ ...one, ...check });
   return { ...record, snapshots: record.snapshots.map((one) => (one.id === order?.record.snapshot ? mark(one) : one)) };
 }
 
@@ -104,7 +107,7 @@ function fail(attempt: Attempt, problem: string): void {
   const { entry, order, running } = attempt;
   if (running.snapshot !== undefined) return end(attempt, entry.record, { snapshot: running.snapshot }, problem);
   const isRefuted = running.task === 'verify' && order?.record.status?.state === 'failed';
-  end(attempt, isRefuted ? withVerified(attempt, undefined) : entry.record, { problem });
+  end(attempt, isRefuted ? withCheck(attempt, {}) : entry.record, { problem });
 }
 
 /** It is no failure: the attempt stays due, and its requests stay open. */
@@ -126,7 +129,7 @@ function end(attempt: Attempt, { running: _running, ...record }: Backup, result:
   if (results)
     write(
       attempt,
-      problem ?? `${running.task === 'backup' ? 'saved' : 'verified'} ${snapshot ?? ''}`,
+      problem ?? `${running.task === 'backup' ? 'saved' : 'checked'} ${snapshot ?? ''}`,
       { ...record, [running.task]: outcome },
       [...(order ? [remove(order)] : []), ...results],
     );

@@ -1,5 +1,5 @@
 // What people learn about backups: their ages, what is wrong with them, and their events. Pure.
-import type { Backup } from '#model/generated.ts';
+import type { Backup, BackupContent } from '#model/generated.ts';
 import { parseKey } from '#model/keys.ts';
 import { explain } from '#model/reasons.ts';
 import { parseTimestamp } from '#model/time.ts';
@@ -14,14 +14,26 @@ const graceMs = 3_600_000;
 export interface BackupAges {
   /** When the newest backup was made. */
   backup_at?: string;
+  /** What it contains. */
+  backup_content?: BackupContent;
+  /** When the newest of the readable backups was made. A verified one is readable too. */
+  readable_backup_at?: string;
   /** When the newest of the verified backups was made. */
   verified_backup_at?: string;
 }
 
 export function agesOf(backups: readonly Backup[]): BackupAges {
   const all = backups.flatMap(({ snapshots }) => snapshots).sort((a, b) => (a.at < b.at ? 1 : -1));
-  const [last, verified] = [all[0], all.find((one) => one.verified_at !== undefined)];
-  return { ...(last && { backup_at: last.at }), ...(verified && { verified_backup_at: verified.at }) };
+  const [last, readable, verified] = [
+    all[0],
+    all.find((one) => one.readable_at !== undefined),
+    all.find((one) => one.verified_at !== undefined),
+  ];
+  return {
+    ...(last && { backup_at: last.at, backup_content: last.content ?? 'files' }),
+    ...(readable && { readable_backup_at: readable.at }),
+    ...(verified && { verified_backup_at: verified.at }),
+  };
 }
 
 /** A failure counts as long as the controller plans another attempt. */
@@ -48,9 +60,10 @@ export function backupEvents({ action, tables }: { action: ClusterAction; tables
   const [slot, problem] = [`${after.service}/${after.slot}`, after[task]?.problem];
   const order = tables.orders.get(before.node_id)?.get(before.running?.order_id ?? '')?.record;
   const snapshot = before.running?.snapshot ?? order?.snapshot ?? order?.status?.snapshot?.id ?? '';
+  const checked = order?.status?.opened ? 'data_verified' : 'data_readable';
   const explained =
     problem === undefined
-      ? explain(task === 'backup' ? 'data_backed_up' : 'data_verified', { slot, snapshot })
+      ? explain(task === 'backup' ? 'data_backed_up' : checked, { slot, snapshot })
       : explain(`data_${task}_failed`, { slot, problem });
   return [{ kind: 'service', id: after.service, ...explained }];
 }

@@ -1,6 +1,7 @@
 // Decides which backups of a slot stay. Pure.
-// Guarantees: the last verified backup stays, whatever `keep` says. Periods count only if they have a backup, so a pause deletes nothing.
-import type { Backup, BackupSettings } from '#model/generated.ts';
+// Guarantees: the last readable and the last verified backup stay, and the target's minimum retention, whatever `keep` says.
+// Periods count only if they have a backup, so a pause deletes nothing.
+import type { Backup, BackupSettings, BackupTarget } from '#model/generated.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 
 export type Snapshot = Backup['snapshots'][number];
@@ -17,10 +18,23 @@ const periodOf: Record<keyof Keep, (atMs: number, index: number) => number | str
   monthly: (atMs) => timestamp(atMs).slice(0, 7),
 };
 
+/** Returns the number of days whose first backup a target keeps. */
+export const minRetentionDaysOf = ({ min_retention_days: days = 7 }: BackupTarget): number => days;
+
 /** The backups to delete after one more has been saved now. `snapshots`: of one target, newest first. `needed`: the time that a restore must reach. */
-export function surplusSnapshots(snapshots: readonly Snapshot[], keep: Keep, nowMs: number, needed?: string): Snapshot[] {
+export function surplusSnapshots(
+  snapshots: readonly Snapshot[],
+  { keep, minDays }: { keep: Keep; minDays: number },
+  nowMs: number,
+  needed?: string,
+): Snapshot[] {
   const times = [nowMs, ...snapshots.map(({ at }) => parseTimestamp(at) ?? 0)];
-  const kept = new Set([1 + snapshots.findIndex((one) => one.verified_at !== undefined)]);
+  const kept = new Set(
+    (['readable_at', 'verified_at'] as const).map((check) => 1 + snapshots.findIndex((one) => one[check] !== undefined)),
+  );
+  // The first one of each day, because an intruder can add later ones.
+  const days = Map.groupBy(times.keys(), (index) => periodOf.daily(times[index] ?? 0, index));
+  for (const day of [...days.values()].slice(0, minDays)) kept.add(day.at(-1) ?? 0);
   if (needed !== undefined) kept.add(1 + snapshots.findIndex(({ at }) => (parseTimestamp(at) ?? 0) <= (parseTimestamp(needed) ?? 0)));
   for (const [name, period] of Object.entries(periodOf)) {
     const periods = Map.groupBy(times.keys(), (index) => period(times[index] ?? 0, index));

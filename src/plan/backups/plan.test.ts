@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseEntry } from '#model/entry.ts';
-import type { Backup, BackupRequest, Service, VolumeOrder } from '#model/generated.ts';
+import type { Backup, BackupRequest, BackupTarget, Service, VolumeOrder } from '#model/generated.ts';
 import type { OrderStatus } from '#model/orders.ts';
 import { timestamp } from '#model/time.ts';
 import { workloadOfService } from '#plan/access/grants.ts';
@@ -12,7 +12,7 @@ import { volumeRows } from '#plan/volumes/rows.ts';
 import { isSameApp } from './dumps.ts';
 import { backupEvents } from './findings.ts';
 import { surplusSnapshots } from './keep.ts';
-import { backupSettingsOf } from './settings.ts';
+import { backupSettingsOf, copiesChangingFiles } from './settings.ts';
 
 const hourS = 3600;
 const run = { image: 'app:1', volumes: [{ source: 'data', target: '/data' }] };
@@ -29,8 +29,12 @@ class Cluster extends ModelCluster {
     this.run();
   }
 
-  addTarget(name: string): void {
-    this.put('backup-target', { name, storage: { type: 'directory', location: `/${name}` }, created_at: timestamp(this.nowMs) }, name);
+  addTarget(name: string, more: Partial<BackupTarget> = {}): void {
+    this.put(
+      'backup-target',
+      { name, storage: { type: 'directory', location: `/${name}` }, created_at: timestamp(this.nowMs), ...more },
+      name,
+    );
   }
 
   run(seconds = 0): void {
@@ -58,7 +62,13 @@ class Cluster extends ModelCluster {
     const [order = assert.fail('no order')] = this.orders();
     const saves = order.task === 'backup' && more.state !== 'failed' && (order.step ?? 'final') === 'final';
     const snapshot = saves && { id: String(++this.#saved).padStart(8, '0'), at: timestamp(this.nowMs), content: order.content ?? 'files' };
-    const status: OrderStatus = { ...(order.step && { step: order.step }), state: 'done', ...(snapshot && { snapshot }), ...more };
+    const status: OrderStatus = {
+      ...(order.step && { step: order.step }),
+      state: 'done',
+      opened: true,
+      ...(snapshot && { snapshot }),
+      ...more,
+    };
     this.put('volume-order', { ...order, status }, order.node_id, order.order_id);
     this.run();
   }
@@ -97,7 +107,43 @@ test('a new slot is backed up at once, and its backup counts as verified only af
   assert.deepEqual([cluster.tasks(), cluster.orders()[0]?.snapshot, ages()], [['verify'], '00000001', [[true, false]]]);
   cluster.report();
   assert.deepEqual([cluster.tasks(), ages(), cluster.problems()], [[], [[true, true]], []]);
-  assert.deepEqual(cluster.events, ['saved the backup 00000001 of db/0', 'restored and checked the backup 00000001 of db/0']);
+  assert.deepEqual(cluster.events, ['saved the backup 00000001 of db/0', 'verified the backup 00000001 of db/0']);
+});
+
+test('a backup in which no database opens is only readable, and is not checked again', () => {
+  const cluster = new Cluster();
+  cluster.report();
+  cluster.report({ opened: false });
+  const [row] = volumeRows(cluster.tables, new Map());
+  assert.deepEqual([!!row?.readable_backup_at, row?.verified_backup_at, cluster.tasks(), cluster.problems()], [true, undefined, [], []]);
+  assert.equal(cluster.events.at(-1), 'the backup 00000001 of db/0 is readable');
+});
+
+test("neither a service's keep nor many new backups delete those of the target's minimum retention", () => {
+  const cluster = new Cluster({ backup: { schedule: String(24 * hourS), keep: { last: 1 } } });
+  cluster.finish();
+  for (let day = 2; day <= 9; day++) {
+    cluster.run(24 * hourS);
+    cluster.finish();
+  }
+  for (let attack = 0; attack < 10; attack++) {
+    cluster.request(`attack-${attack}`);
+    cluster.finish();
+  }
+  assert.deepEqual(
+    cluster.record().snapshots.map(({ id }) => Number(id)),
+    [19, 18, 9, 8, 7, 6, 5, 4, 3],
+  );
+});
+
+test('only scheduled backups without a dump or a stop copy changing files', () => {
+  const copies = (backup: NonNullable<Service['backup']>, image = 'app:1') =>
+    copiesChangingFiles(serviceOf('db', { run: { ...run, image }, backup }), undefined);
+  assert.deepEqual([copies({}), copies({ before: ['flush'] }), copies({ dump: [] }, 'postgres:17')], [true, true, true]);
+  assert.deepEqual(
+    [copies({ stop: true }), copies({ enabled: false }), copies({ dump: ['export'] }), copies({}, 'postgres:17')],
+    [false, false, false, false],
+  );
 });
 
 test('missed times of a schedule give one backup, and verification follows its own schedule', () => {
@@ -358,6 +404,7 @@ test('the hooks of an order join only an instance that runs what the order names
 
 test('the record follows the repository, and an order names what keep no longer wants', () => {
   const cluster = new Cluster({ backup: { schedule: String(hourS), keep: { last: 2 } } });
+  cluster.addTarget('far', { min_retention_days: 0 });
   const found = { id: 'aaaaaaaa', at: timestamp(cluster.nowMs - 60_000), content: 'files' } as const;
   cluster.report({ snapshots: [{ ...found, id: '00000001', at: timestamp(cluster.nowMs) }, found] });
   cluster.finish();
@@ -376,12 +423,12 @@ test('keep retains the newest backup of each period, and the last verified one',
     const at = timestamp(nowMs - (index + 1) * 12 * hourS * 1000);
     return { id: at.slice(5, 13), target: 'far', at, ...(index >= 20 && { verified_at: at }) };
   });
-  const surplus = surplusSnapshots(snapshots, { last: 2, daily: 3, weekly: 3, monthly: 3 }, nowMs);
+  const surplus = surplusSnapshots(snapshots, { keep: { last: 2, daily: 3, weekly: 3, monthly: 3 }, minDays: 0 }, nowMs);
   assert.deepEqual(
     snapshots.filter((one) => !surplus.includes(one)).map(({ id }) => id),
     ['12-16T00', '12-15T12', '12-14T12', '12-13T12', '12-06T12', '12-06T00', '11-30T12', '10-31T12'],
   );
-  const beforeUpdate = surplusSnapshots(snapshots, { last: 1 }, nowMs, timestamp(nowMs - 30 * hourS * 1000));
+  const beforeUpdate = surplusSnapshots(snapshots, { keep: { last: 1 }, minDays: 0 }, nowMs, timestamp(nowMs - 30 * hourS * 1000));
   assert.deepEqual(
     snapshots.filter((one) => !beforeUpdate.includes(one)).map(({ id }) => id),
     ['12-15T00', '12-06T00'],

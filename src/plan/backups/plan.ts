@@ -11,7 +11,7 @@ import { planAction, type PlanContext, remove } from '#plan/cluster/context.ts';
 import type { Schedule } from '#plan/cluster/state/snapshot.ts';
 import { backupBeforeUpdate } from '#plan/cluster/services/requested-revision.ts';
 import { advanceAttempt } from './attempt.ts';
-import { type Snapshot, surplusSnapshots } from './keep.ts';
+import { minRetentionDaysOf, type Snapshot, surplusSnapshots } from './keep.ts';
 import { repositoryOf, repositoryPathOf } from './repository.ts';
 import { endRequests, openRequests, resultWrites } from './requests.ts';
 import { backupSettingsOf } from './settings.ts';
@@ -134,8 +134,8 @@ function plannedRecord(context: PlanContext, { service, settings, volume }: Subj
   if (record.saved_sources && before?.node_id !== volume.node_id && settings.target?.storage.type === 'directory')
     record.saved_sources = [];
   const [newest] = record.snapshots;
-  const verified = record.snapshots
-    .flatMap((one) => one.verified_at ?? [])
+  const checked = record.snapshots
+    .flatMap((one) => one.readable_at ?? [])
     .sort()
     .at(-1);
   // A slot that has started again without its data must not at once make an empty backup its newest one.
@@ -143,8 +143,8 @@ function plannedRecord(context: PlanContext, { service, settings, volume }: Subj
   const scheduled = settings.schedule && (nextRun(context, before, settings.schedule, last) ?? record.created_at);
   const isEarly = scheduled !== undefined && last === record.saved_at && hasUnsavedVolume(context, volume, record);
   const due = isEarly ? [scheduled, before?.due_at ?? scheduled, timestamp(nowMs)].sort()[0] : scheduled;
-  const unverified = newest?.verified_at === undefined ? newest?.at : undefined;
-  const verifyDue = newest && (settings.verify ? (nextRun(context, before, settings.verify, verified) ?? newest.at) : unverified);
+  const unchecked = newest?.readable_at === undefined ? newest?.at : undefined;
+  const verifyDue = newest && (settings.verify ? (nextRun(context, before, settings.verify, checked) ?? newest.at) : unchecked);
   return { ...record, ...(due !== undefined && { due_at: due }), ...(verifyDue !== undefined && { verify_due_at: verifyDue }) };
 }
 
@@ -225,7 +225,12 @@ function planStart(
       ? { snapshot: snapshot.id }
       : {
           content,
-          forget: surplusSnapshots(own, settings.keep, nowMs, backupBeforeUpdate(tables, service)).map((one) => one.id),
+          forget: surplusSnapshots(
+            own,
+            { keep: settings.keep, minDays: minRetentionDaysOf(target) },
+            nowMs,
+            backupBeforeUpdate(tables, service),
+          ).map((one) => one.id),
           ...(stops && { step: 'prepare' }),
         }),
   };

@@ -1,7 +1,9 @@
 // The effective backup settings of a service. Pure.
 // Guarantees: each field of the service replaces that of the cluster. Those of a stack are in the records of its services.
+import { dataVolumes } from '#model/defaults.ts';
 import type { BackupSettings, BackupTarget, Service } from '#model/generated.ts';
 import type { ClusterTables, Schedule } from '#plan/cluster/state/snapshot.ts';
+import { kindOfImage } from './dumps.ts';
 
 export interface EffectiveBackup {
   /** Undefined if only requests start backups. */
@@ -42,4 +44,12 @@ export function backupSettingsOf(service: Pick<Service, 'backup'>, tables: Pick<
     keep: keep ?? { last: 3, daily: 7, weekly: 4, monthly: 6 },
     stops: stop && dump.length === 0,
   };
+}
+
+/** Whether the scheduled backups of a service copy its files while they change, unless the agent finds a database in them. */
+export function copiesChangingFiles(service: Service, meta: ClusterTables['meta']): boolean {
+  const { backup, kind, run } = service;
+  const { schedule, stops } = backupSettingsOf(service, { backupTargets: new Map(), meta });
+  const hasDump = backup?.dump ? backup.dump.length > 0 : kindOfImage(run) !== undefined;
+  return kind !== 'job' && dataVolumes(run).length > 0 && schedule !== undefined && !stops && !hasDump;
 }

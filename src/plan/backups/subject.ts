@@ -81,7 +81,7 @@ export function approachOf(context: PlanContext, subject: Subject, task: 'backup
   const wait = grantWait(context, service.name, workloadOfAssignment(assignment, context.reserved));
   if (wait) return { problem: wait.message };
   const { after, before, dump } = assignment.backup ?? {};
-  const isDump = dump ? dump.length > 0 : !settings.stops && assignment.run?.image !== undefined;
+  const isDump = dump ? dump.length > 0 : !settings.stops;
   const needsApp = [before, after, dump].some((command) => command?.length) || (isDump && kindOfImage(assignment.run) !== undefined);
   const { state = 'starting' } = context.snapshot.tables.instances.get(service.name)?.get(assignment.instance_id)?.record ?? {};
   const isUsable = needsApp ? state === 'ready' : state !== 'starting';

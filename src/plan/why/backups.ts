@@ -1,4 +1,5 @@
 // Explains the backups of a service.
+import { changingFilesAdvice } from '#model/backup-words.ts';
 import { age } from '#model/duration.ts';
 import { explain } from '#model/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
@@ -27,9 +28,10 @@ export function explainBackups(why: Why, name: string): void {
       findings.push(explain('data_backup_waits', { slot, problem: obstacle }));
     for (const one of findings) why.block(`backups of ${slot}`, one);
     if (index >= mostSlots) continue;
-    const { backup_at: last, verified_backup_at: verified } = agesOf([record]);
+    const { backup_at: last, backup_content: content, readable_backup_at: readable, verified_backup_at: verified } = agesOf([record]);
+    const checked = `last ${readable === verified ? 'verified' : 'readable'} one: ${ageOf(readable)}`;
     const now = running ? `; a ${running.task === 'backup' ? 'backup' : 'verification'} runs since ${running.started_at}` : '';
-    answer.actual.push(`last backup of ${slot}: ${ageOf(last)}; last verified one: ${ageOf(verified)}${now}`);
+    answer.actual.push(`last backup of ${slot}: ${ageOf(last)}; ${checked}${now}${content === 'files' ? `; ${changingFilesAdvice}` : ''}`);
     for (const task of running ? [] : (['backup', 'verify'] as const)) {
       const atMs = nextAttemptMs(record, task) ?? 0;
       if (atMs > nowMs) why.follow(`the controller ${task === 'backup' ? 'backs up' : 'verifies the backup of'} ${slot}`, timestamp(atMs));

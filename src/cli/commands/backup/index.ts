@@ -1,11 +1,13 @@
 // backup run|verify|list|access: backs up the volumes of services, and shows their backups.
 import type { Command } from '@commander-js/extra-typings';
+import { changingFilesNote, contentWords } from '#model/backup-words.ts';
 import { bytesText } from '#model/bytes.ts';
 import { exitCodes } from '#model/errors.ts';
 import type { BackupRun, ListedBackups } from '#ops/backups/backups.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
 import type { Action } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
+import { backupCells } from '#cli/output/backups.ts';
 import { ageOf } from '#cli/output/columns.ts';
 import { printResult } from '#cli/output/result.ts';
 import { paint, renderTable, visible } from '#cli/output/table.ts';
@@ -60,6 +62,7 @@ async function list(context: Context, slots: string | undefined): Promise<number
         colour,
       ),
     );
+    err(changingFilesNote(found));
     for (const problem of found.flatMap((one) => one.problems)) err(`${paint(visible(problem), 'warn', colour)}\n`);
   });
   return exitCodes.done;
@@ -67,13 +70,12 @@ async function list(context: Context, slots: string | undefined): Promise<number
 
 function slotTable(found: readonly ListedBackups[], nowMs: number): string[][] {
   return [
-    ['SLOT', 'NODE', 'BACKUPS', 'LAST', 'VERIFIED', 'NEXT'],
+    ['SLOT', 'NODE', 'BACKUPS', 'LAST', 'CONTENT', 'CHECKED', 'NEXT'],
     ...found.map((one) => [
       `${one.service}/${one.slot}`,
       one.node_id,
       String(one.snapshots.length),
-      ageOf(one.backup_at, nowMs),
-      ageOf(one.verified_backup_at, nowMs),
+      ...backupCells(one, nowMs),
       one.running ? `${one.running.task} runs` : (one.obstacle ?? one.due_at ?? ''),
     ]),
   ];
@@ -81,15 +83,15 @@ function slotTable(found: readonly ListedBackups[], nowMs: number): string[][] {
 
 function snapshotTable(found: readonly ListedBackups[], nowMs: number): string[][] {
   const rows = found.flatMap(({ service, slot, snapshots }) =>
-    snapshots.map(({ at, bytes, content = '', id, target, verified_at: verifiedAt }) => [
+    snapshots.map(({ at, bytes, content = 'files', id, readable_at: readableAt, target, verified_at: verifiedAt }) => [
       id,
       `${service}/${slot}`,
       at,
-      content,
+      contentWords[content],
       bytesText(bytes),
       target,
-      verifiedAt === undefined ? 'no' : `${ageOf(verifiedAt, nowMs)} ago`,
+      readableAt === undefined ? 'no' : `${verifiedAt === undefined ? 'readable' : 'verified'} ${ageOf(readableAt, nowMs)} ago`,
     ]),
   );
-  return [['ID', 'SLOT', 'TIME', 'CONTENT', 'SIZE', 'TARGET', 'VERIFIED'], ...rows];
+  return [['ID', 'SLOT', 'TIME', 'CONTENT', 'SIZE', 'TARGET', 'CHECKED'], ...rows];
 }

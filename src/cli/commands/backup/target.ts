@@ -2,7 +2,7 @@
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
 import { type NewStorage, storageOf } from '#plan/backups/targets.ts';
-import { type Action, idArgument } from '#cli/command.ts';
+import { type Action, idArgument, wholeNumber } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { printResult } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
@@ -18,11 +18,12 @@ export function addTargetCommands(parent: Command, action: Action, stdin: () => 
     .argument('<location>', 'https://HOST/BUCKET for S3, sftp://USER@HOST/PATH, or a directory of each node')
     .option('--region <region>', 'region of the bucket')
     .option('--host-key <key>', 'public key of the SFTP server, such as "ssh-ed25519 AAAA…"')
+    .option('--min-retention <days>', 'keep the first backup of so many days, whatever a service says; 7 for a new target', wholeNumber)
     .action(
-      action(async (context, name, location, { hostKey, region }) => {
+      action(async (context, name, location, { hostKey, minRetention, region }) => {
         const given = { location, hostKey, region };
         const keys = await readKeys(context, given, async () => new TextDecoder().decode(await stdin()));
-        const added = await context.ops.addBackupTarget({ name, ...given, ...keys });
+        const added = await context.ops.addBackupTarget({ name, minRetentionDays: minRetention, ...given, ...keys });
         const note = storageOf(given).type === 'directory' ? staysOnNode : '';
         return done(context, added, `saved. To try it: photoncloud-ctl backup run SERVICE${note}`);
       }),
@@ -56,10 +57,10 @@ function done(context: Context, result: { name: string }, text: string): number 
 async function list(context: Context): Promise<number> {
   const { colour, out } = context.terminal;
   printResult(context, await context.ops.listBackupTargets(), (targets) => {
-    const rows = targets.map(({ backups, is_default: isDefault, location, name, services, type }) =>
-      [name, type, location, isDefault ? 'yes' : 'no', String(backups), services.join(',')].map((text) => ({ text })),
+    const rows = targets.map(({ backups, is_default: isDefault, location, min_retention_days: days, name, services, type }) =>
+      [name, type, location, isDefault ? 'yes' : 'no', `${days}d`, String(backups), services.join(',')].map((text) => ({ text })),
     );
-    out(renderTable(['NAME', 'TYPE', 'LOCATION', 'DEFAULT', 'BACKUPS', 'SERVICES'], rows, colour));
+    out(renderTable(['NAME', 'TYPE', 'LOCATION', 'DEFAULT', 'MIN RETENTION', 'BACKUPS', 'SERVICES'], rows, colour));
   });
   return exitCodes.done;
 }

@@ -10,10 +10,17 @@ import { Command, ctl, printable, Sentence, Status, Time } from '#dashboard/ui/t
 
 type Backups = ResultOf<'listBackups'>[number];
 
+const contents: Record<NonNullable<Backups['backup_content']>, string> = {
+  dump: 'Dump',
+  sqlite: 'SQLite, other files changing',
+  stopped: 'Files of the stopped app',
+  files: 'Changing files; for a consistent copy, set backup.stop: true',
+};
+
 export function Backups() {
   const backups = useOperation('listBackups', {}, { watch: ['backup'] });
   return (
-    <Section title="Backups" note="A backup is verified once it was restored and checked">
+    <Section title="Backups" note="Readable: the node has restored its files. Verified: its databases have opened too">
       <Loaded query={backups}>
         {(found) => (
           <Table
@@ -31,6 +38,7 @@ export function Backups() {
               { title: 'Service', cell: ({ service }) => <ServiceLinks names={[service]} /> },
               { title: 'Slot', kind: 'detail', cell: ({ slot }) => slot },
               { title: 'State', cell: (one) => <State {...one} /> },
+              { title: 'Content', kind: 'detail', cell: ({ backup_content: content }) => content && contents[content] },
               { title: 'Kept', kind: 'number', cell: ({ snapshots }) => snapshots.length },
               { title: 'Last', cell: ({ backup_at: at }) => <Time at={at} /> },
               { title: 'Next', kind: 'detail', cell: ({ due_at: at }) => <Time at={at} /> },
@@ -45,7 +53,7 @@ export function Backups() {
 
 const slotOf = ({ service, slot }: Backups): string => `${service}/${slot}`;
 
-function State({ backup_at: last, problems: [problem], running, verified_backup_at: verified }: Backups) {
+function State({ backup_at: last, problems: [problem], readable_backup_at: readable, running, verified_backup_at: verified }: Backups) {
   if (running) return <Status tone="busy">{running.task === 'backup' ? 'Saving' : 'Verifying'}</Status>;
   if (problem !== undefined)
     return (
@@ -54,7 +62,8 @@ function State({ backup_at: last, problems: [problem], running, verified_backup_
       </>
     );
   if (last === undefined) return <Status tone="idle">None yet</Status>;
-  return last === verified ? <Status tone="good">Verified</Status> : <Status tone="warn">Not verified</Status>;
+  if (last === verified) return <Status tone="good">Verified</Status>;
+  return last === readable ? <Status tone="idle">Readable</Status> : <Status tone="warn">Not checked</Status>;
 }
 
 function Actions(backups: Backups) {
@@ -71,9 +80,9 @@ function Actions(backups: Backups) {
   const choice = (
     <Field label="Backup">
       <select value={snapshot} onChange={({ target }) => setChosen(target.value)}>
-        {snapshots.map(({ at, id, verified_at: verifiedAt }) => (
+        {snapshots.map(({ at, id, readable_at: readableAt, verified_at: verifiedAt }) => (
           <option key={id} value={id}>
-            {new Date(at).toLocaleString()} · {id} {verifiedAt && '· verified'}
+            {new Date(at).toLocaleString()} · {id} {readableAt && (verifiedAt ? '· verified' : '· readable')}
           </option>
         ))}
       </select>

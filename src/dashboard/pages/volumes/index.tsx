@@ -36,7 +36,7 @@ export function Volumes() {
               { title: 'Services', kind: 'detail', cell: ({ services }) => <ServiceLinks names={services} /> },
               { title: 'Size', kind: 'number', cell: ({ size_bytes: size }) => <Amount of="memory_bytes" value={size} /> },
               { title: 'Backup', kind: 'detail', cell: ({ backup_at: at }) => <Time at={at} /> },
-              { title: 'Verified backup', kind: 'detail', cell: ({ verified_backup_at: at }) => <Time at={at} /> },
+              { title: 'Readable backup', kind: 'detail', cell: ({ readable_backup_at: at }) => <Time at={at} /> },
               { title: 'Actions', kind: 'actions', cell: actionOf },
             ]}
           />

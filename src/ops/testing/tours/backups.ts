@@ -22,7 +22,9 @@ export const tour: Tour = async (ops, context) => {
       return error.code === 'invalid_argument' && !`${error.message}${JSON.stringify(error)}`.includes('swordfish');
     });
   assert.deepEqual(await context.store.list(''), before);
+  await ops.addBackupTarget(context, { ...target, minRetentionDays: 30 });
   await ops.addBackupTarget(context, target);
+  assert.equal((await ops.listBackupTargets(context))[0]?.min_retention_days, 30);
   assert.ok(!JSON.stringify(await context.store.list('')).includes('swordfish'));
 
   await putAs(context, keyOf('demo', 'service', 'db'), { name: 'db', ports: {}, protocol: 'tcp', run: { image: 'db:1' } });

@@ -1,0 +1,94 @@
+// The scripts for SQLite in their sandbox, with this machine's sqlite3. e2e/machines/dumps.real.test.ts has a whole backup.
+import assert from 'node:assert/strict';
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import { isUncheckable, sqlite, sqlitePath } from '#plan/backups/scripts/sqlite.ts';
+import { runOnEach, type Shown } from './sandbox.ts';
+
+const root = mkdtempSync(join(tmpdir(), 'photoncloud-sqlite-'));
+const sh = (script: string): string => execFileSync('sh', ['-ec', script], { cwd: root, encoding: 'utf8' });
+const sql = (file: string, text: string): string => execFileSync('sqlite3', [join(root, file), text], { encoding: 'utf8' }).trim();
+
+function shownAt(path: string, name: string): Shown {
+  const real = join(root, name);
+  return { path, open: (use) => use({ real, held: real }) };
+}
+
+async function run(script: string, volume: string, files: string[], signal = new AbortController().signal): Promise<string[]> {
+  const shown = [shownAt('/volumes/data', volume), shownAt(sqlitePath, 'copies')];
+  const paths = files.map((file) => `/volumes/data/${file}`);
+  return (await runOnEach(script, paths, { shown, signal })).map(({ error }) => error);
+}
+
+before(() => {
+  for (const name of ['live', 'copies', 'restored', 'stored']) mkdirSync(join(root, name));
+  sql('stored/upload', 'PRAGMA journal_mode = WAL; CREATE TABLE rows (n)');
+});
+after(() => rmSync(root, { recursive: true }));
+
+for (const mode of ['wal', 'delete'])
+  test(`a copy under writes in the mode ${mode} has each acknowledged transaction, and replaces a torn original`, async (t) => {
+    const name = `it's ${mode}`;
+    sql(
+      `live/${name}`,
+      `PRAGMA journal_mode = ${mode}; CREATE TABLE log (n);
+      CREATE TABLE accounts AS SELECT 0 AS balance, randomblob(500) AS filler FROM generate_series(1, 50000)`,
+    );
+    const transfer = `BEGIN; UPDATE accounts SET balance = balance + 1 WHERE rowid = 1; INSERT INTO log VALUES (1);
+      UPDATE accounts SET balance = balance - 1 WHERE rowid = 50000; COMMIT; SELECT count(*) FROM log;\n`;
+    const writer = spawn('sqlite3', ['-bail', '-cmd', '.timeout 600000', join(root, 'live', name)]);
+    t.after(() => writer.kill());
+    let written = 0;
+    writer.stdout.on('data', () => (written += 1) && setTimeout(() => writer.stdin.write(transfer), 2));
+    writer.stdin.on('error', () => undefined).write(transfer);
+    const acknowledged = await waitFor('writes', async () => written > 20 && written);
+    assert.deepEqual(await run(sqlite.copy, 'live', [name]), []);
+    await once(writer.stdout, 'data');
+
+    sh(`cd restored; for file in "${name}" "${name}-wal"; do echo torn >"$file"; done; chown 12:34 "${name}"; chmod 640 "${name}"`);
+    assert.deepEqual(await run(sqlite.restore, 'restored', [name]), []);
+    assert.equal(sh(`stat -c '%u:%g %a' "restored/${name}"*`), '12:34 640\n');
+    assert.deepEqual(await run(sqlite.check, 'restored', [name]), []);
+    const invariant = `SELECT sum(balance), max(balance) = (SELECT count(*) FROM log), max(balance) >= ${acknowledged} FROM accounts`;
+    assert.equal(sql(`restored/${name}`, `${invariant}; PRAGMA journal_mode`), `0|1|1\n${mode}`);
+  });
+
+test('the check distinguishes a damaged database from one that needs an extension of its app', async () => {
+  const rows = 'CREATE TABLE rows AS SELECT hex(value) AS n FROM generate_series(1, 5000); CREATE INDEX by_n ON rows (n COLLATE nocase);';
+  for (const name of ['good', 'damaged', 'extended']) sql(`live/${name}`, rows);
+  sh('dd if=/dev/zero of=live/damaged bs=4096 seek=5 count=1 conv=notrunc status=none; sed -i s/nocase/custom/ live/extended');
+  const errors = await run(sqlite.check, 'live', ['damaged', 'good', 'extended']);
+  assert.deepEqual(errors.map(isUncheckable), [false, true], errors.join('\n'));
+});
+
+test('a symlink leads neither a copy nor a restore to a file of the machine, and a script reaches no network or process', async () => {
+  sql('outside', 'CREATE TABLE secret (n)');
+  symlinkSync(join(root, 'outside'), join(root, 'live/link'));
+  await run(sqlite.copy, 'live', ['link']);
+  writeFileSync(join(root, 'copies/volumes/data/link'), 'forged', { flag: 'wx' });
+  await run(sqlite.restore, 'live', ['link']);
+  assert.equal(sql('outside', '.tables'), 'secret');
+  const errors = await run(`kill -0 ${process.pid} || bash -c ': >/dev/tcp/127.0.0.1/1'`, 'live', ['link']);
+  assert.match(errors.join(), /No such process.*Network is unreachable/);
+});
+
+test('an aborted script ends with its children', async () => {
+  const abort = new AbortController();
+  const running = run('flock "$1" sh -c \': >"$0.held"; sleep 600\' "$1"', 'live', ['lock'], abort.signal);
+  await waitFor('the lock', async () => sh('ls live/lock.held 2>&1'));
+  abort.abort();
+  await assert.rejects(running, { code: 'aborted' });
+  await waitFor('its release', async () => sh('flock --nonblock live/lock echo'));
+});
+
+test('a database at rest keeps its bytes, and gets no files beside it', async () => {
+  sh('until find stored/upload -cmin +1 | grep .; do sleep 1; done');
+  assert.deepEqual(await run(sqlite.copy, 'stored', ['upload']), []);
+  assert.deepEqual(readdirSync(join(root, 'stored')), ['upload']);
+  assert.deepEqual(readFileSync(join(root, 'copies/volumes/data/upload')), readFileSync(join(root, 'stored/upload')));
+});

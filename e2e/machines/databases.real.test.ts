@@ -31,6 +31,20 @@ test('an app waits for its database, and cannot open that of another app', async
   assert.ok(![...(await readStore(cluster, '')).records.values()].some((value) => value.includes(password)));
 });
 
+test('scaling or deleting a server in use, and renaming its consumer, are refused', async () => {
+  await cluster.first.must(`sed 's/"web"/"site"/' /srv/shop/compose.yaml >/srv/shop/renamed.yaml`);
+  for (const [line, message] of [
+    ['scale main=2', /consumers: shop-web, writer/],
+    ['delete service main', /in use by shop-web, writer/],
+    ['stack deploy shop -f /srv/shop/renamed.yaml --prune', /"name: web"/],
+  ] as const) {
+    const { code, stderr } = await cluster.admin.ctl(line.split(' '));
+    assert.equal(code, 2, stderr);
+    assert.match(stderr, message);
+  }
+  assert.equal(await on.inApp('shop-web', psql('TABLE orders')), 'first');
+});
+
 test("through the API, a stack's deployer deletes the stack and finds its database again, but gets nothing else of the server", async () => {
   const { token } = JSON.parse(
     (await cluster.admin.ctl(['token', 'create', '--role=deployer', '--stack=shop', '--ttl=1d', '--output=json'])).stdout,

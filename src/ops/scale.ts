@@ -2,8 +2,9 @@
 import { hasCommonVolume, replicasOf } from '#model/defaults.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Service } from '#model/generated.ts';
-import { checkQuotas } from './apply/admission.ts';
+import { checkQuotas, checkServers } from './apply/admission.ts';
 import type { OpContext } from './context.ts';
+import { scaledDatabaseNote } from './databases/guards.ts';
 import { type Changed, changeRecord, checkChange, readValid } from './records/change.ts';
 
 /** A scaled service. */
@@ -18,19 +19,22 @@ const apart =
 /** `replicas`: by service. Starts a stopped service too. Checks all before it writes one; throws `not_found` and `invalid_*`. */
 export async function scaleServices(context: OpContext, { replicas }: { replicas: Record<string, number> }): Promise<Scaled[]> {
   const requests = Object.entries(replicas);
-  const noted = new Set<string>();
+  const notes = new Map<string, string | undefined>();
   const planned = [];
   for (const [name, count] of requests) {
     const { key, record } = await readValid(context, 'service', [name]);
     checkChange('service', [name], scaled(record, count));
     planned.push({ kind: 'service' as const, key, before: record, record: scaled(record, count) });
-    if (count > Math.max(1, replicasOf(record)) && hasCommonVolume(record.run) && !isOnOneNode(record)) noted.add(name);
+    const isApart = count > Math.max(1, replicasOf(record)) && hasCommonVolume(record.run) && !isOnOneNode(record);
+    notes.set(name, (await scaledDatabaseNote(context, record, scaled(record, count))) ?? (isApart ? apart : undefined));
   }
+  await checkServers(context, planned);
   await checkQuotas(context, planned);
   const results: Scaled[] = [];
   for (const [name, count] of requests) {
     const changed = await changeRecord(context, 'service', [name], (service) => scaled(service, count));
-    results.push({ ...changed, ...(noted.has(name) && { note: apart }) });
+    const note = notes.get(name);
+    results.push({ ...changed, ...(note !== undefined && { note }) });
   }
   return results;
 }

@@ -5,13 +5,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/errors.ts';
-import type { EditTarget } from '#ops/apply/edit.ts';
+import type { Edited, EditTarget } from '#ops/apply/edit.ts';
 import type { Consent } from '#ops/grants/requests.ts';
 import { type Action, splitKind } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/host-access.ts';
 import type { Environment } from '#cli/options.ts';
 import { printResult, renderData } from '#cli/output/result.ts';
+import { visible } from '#cli/output/table.ts';
 import { recordName } from '#cli/output/written.ts';
 
 /** Adds `edit`; the editor is that of VISUAL or EDITOR. */
@@ -41,7 +42,9 @@ async function edit(context: Context, target: EditTarget, flags: GrantFlags, edi
     await runEditor(editor, file);
     const text = await readFile(file, 'utf8');
     const write = (consent: Consent) => context.ops.writeEdit({ ...target, ...consent, base, source: { file, text } });
-    const result = text === before ? { ...record, changed: false } : await withConsent(context, { ...flags, isStored: true }, write);
+    const result: Edited =
+      text === before ? { ...record, changed: false } : await withConsent(context, { ...flags, isStored: true }, write);
+    if (result.note) context.terminal.err(`${recordName(record)}: ${visible(result.note)}\n`);
     printResult(context, result, ({ changed }) => context.terminal.out(`${recordName(record)} ${changed ? 'updated' : 'unchanged'}\n`));
   } catch (thrown) {
     if ((await readFile(file, 'utf8').catch(() => before)) === before) await rm(dir, { recursive: true });

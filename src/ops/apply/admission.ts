@@ -1,4 +1,4 @@
-// Refuses changes before the first of them is written. The planner and the API enforce the same rules later.
+// Refuses changes before the first of them is written. The planner and the API enforce quotas and roles again later.
 import { encodeRecord } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Quota, Service } from '#model/generated.ts';
@@ -6,6 +6,7 @@ import { sameJson } from '#model/json.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { nextStep } from '#model/reasons/advice.ts';
 import type { OpContext } from '#ops/context.ts';
+import { refuseScaledServer } from '#ops/databases/guards.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 import { mostRecords } from '#plan/access/operations.ts';
 import { changeBeyondQuota } from '#plan/cluster/services/quotas.ts';
@@ -32,6 +33,12 @@ export function checkCount({ person }: Pick<OpContext, 'person'>, records: numbe
 /** Throws `store_denied` if a role for stacks does not allow one of the changes. */
 export async function checkClaims({ stackView }: OpContext, planned: readonly Planned[]): Promise<void> {
   await stackView?.checkWrites(changedOf(planned).map(({ key, record }) => ({ key, value: encodeRecord(record) })));
+}
+
+/** Throws `invalid_argument` if a database server would get further instances. */
+export async function checkServers(context: OpContext, planned: readonly Planned[]): Promise<void> {
+  for (const { before, kind, record } of planned)
+    if (kind === 'service') await refuseScaledServer(context, before as Service | undefined, record as Service);
 }
 
 /** Throws `invalid_argument` if a stack would exceed its quota. `deleted`: the services that the same operation deletes. */

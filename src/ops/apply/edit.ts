@@ -8,6 +8,7 @@ import { keyOf } from '#model/keys.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { compute, type OpContext } from '#ops/context.ts';
+import { scaledDatabaseNote } from '#ops/databases/guards.ts';
 import { refuseNewDatabases } from '#ops/databases/provide.ts';
 import { type Consent, GrantNeeded } from '#ops/grants/requests.ts';
 import { writeWithGrant } from '#ops/grants/write.ts';
@@ -38,6 +39,12 @@ export interface Editable extends Omit<Changed, 'changed'> {
   document?: unknown;
   /** The text of a record that is not JSON. */
   text?: string;
+}
+
+/** An edited record. */
+export interface Edited extends Changed {
+  /** A warning about the change. */
+  note?: string;
 }
 
 function parseTarget({ force, id, kind: name }: EditTarget): { kind: Kind; ids: string[] } {
@@ -74,7 +81,7 @@ export async function readForEdit(context: OpContext, target: EditTarget): Promi
 export async function writeEdit(
   context: OpContext,
   input: EditTarget & Consent & { base?: AnyRecord | undefined; source: Source },
-): Promise<Changed> {
+): Promise<Edited> {
   const { base, source } = input;
   const { kind, ids } = parseTarget(input);
   if (base !== undefined && !isObject(base)) throw new PhotonError('invalid_argument', 'the base of the edit is not a record');
@@ -84,6 +91,7 @@ export async function writeEdit(
   const service = kind === 'service' ? (manifest.record as Service) : undefined;
   if (service) refuseNewDatabases(service);
   const edited = service ? pinVersions(service, await readVersions(context, [service])) : manifest.record;
+  const note = service && (await scaledDatabaseNote(context, base as Service | undefined, service));
   const name = nameOf(kind, ids);
   const whole = (record: AnyRecord): AnyRecord => completed(kind, record as unknown as Fields, context.clock.now()) as unknown as AnyRecord;
   let isMerged = false;
@@ -112,7 +120,13 @@ export async function writeEdit(
     if (!isMerged || !(thrown instanceof GrantNeeded)) throw thrown;
     throw new PhotonError('conflict', `${name} was changed meanwhile, and needs a grant`, { next: 'Edit it again' });
   });
-  return { kind, id: ids.join('/'), changed, mod_revision: changed ? revision : (before?.modRevision ?? revision) };
+  return {
+    kind,
+    id: ids.join('/'),
+    changed,
+    mod_revision: changed ? revision : (before?.modRevision ?? revision),
+    ...(note !== undefined && { note }),
+  };
 }
 
 type Fields = Record<string, unknown>;

@@ -35,6 +35,7 @@ import { describeRule, type PolicyQuery, resolvePolicy } from '#plan/security/mt
 import { anyService } from '#plan/security/policy-order.ts';
 import { reservedLocalName, wildcardNote } from '#plan/why/local-names.ts';
 import { compute, type OpContext } from '#ops/context.ts';
+import { scaledDatabaseNote } from '#ops/databases/guards.ts';
 import { entryOf, idsOfFound, listKind, readOne } from '#ops/records/read.ts';
 import { describeIncomplete, policiesWith, readSuggestions } from '#ops/policies/suggestions.ts';
 
@@ -51,6 +52,7 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
   );
   await checkPorts(context, changes, services);
   for (const change of services) await remarkData(context, change);
+  for (const change of services) await remarkScaled(context, change);
   await remarkShared(context, changes, services);
   await remarkRoutes(context, changes, services);
   await remarkModules(context, services);
@@ -290,6 +292,12 @@ async function remarkData(context: OpContext, { base, notes, record }: Change): 
   if (unused.length > 0) notes.push(`$.run.volumes: the data in ${unused.join(', ')} is no longer used, but kept: ${places}`);
   else if (before && replicasOf(after) < replicasOf(before))
     notes.push(`$.replicas: the data of removed instances is kept for the next ones: ${places}`);
+}
+
+/** Adds a note if a service that holds a database gets further instances. */
+async function remarkScaled(context: OpContext, { base, notes, record }: Change): Promise<void> {
+  const note = await scaledDatabaseNote(context, base as Service | undefined, record as Service);
+  if (note !== undefined) notes.push(note);
 }
 
 /** Adds a note to each service that now shares a volume with a service which these documents do not contain. */

@@ -28,6 +28,30 @@ async function start(image = 'postgres:17'): Promise<TestOpContext> {
   return context;
 }
 
+/** `apps`: the databases of each service. */
+function deployShop(context: TestOpContext, apps: Record<string, object[]>, prune = true) {
+  const services = Object.entries(apps).map(
+    ([name, databases]) => [name, { image: 'app:1', 'x-photoncloud': { databases, resources } }] as const,
+  );
+  const text = JSON.stringify({ services: Object.fromEntries(services) });
+  const files = { '/shop/compose.yaml': { kind: 'file' as const, text } };
+  const bundle = { names: ['compose.yaml'], directory: '/shop', env_files: [], profiles: [], variables: {}, files };
+  const ports = { directories: noDirectories, openAgents: () => assert.fail() };
+  return collect(ops.deployStack({ ...context, ...ports }, { stack: 'shop', bundle, prune }));
+}
+
+async function edit(context: TestOpContext, id: string, fields: object) {
+  const base = await read(context, id);
+  return ops.writeEdit(context, { kind: 'service', id, base, source: { file: 'a.json', text: JSON.stringify({ ...base, ...fields }) } });
+}
+
+async function assertRefused(context: TestOpContext, attempt: () => Promise<unknown>, message: RegExp): Promise<void> {
+  const revision = async () => (await context.store.get(keyOf('demo', 'cluster'))).revision;
+  const before = await revision();
+  await assert.rejects(attempt, { code: 'invalid_argument', message });
+  assert.equal(await revision(), before);
+}
+
 test('applying an app again, also as get prints it, changes nothing and needs no controller', async () => {
   const context = await start();
   await apply(context, appOf('web'));
@@ -95,13 +119,7 @@ test('a server and its jobs satisfy a quota, and deployments of their stack leav
   const context = await start();
   await apply(context, { kind: 'Quota', stack: 'shop', cpu_millicores: 1000, memory_bytes: 2 ** 30 });
   await ops.createDatabaseServer(context, { image: 'mariadb:11', name: 'db', stack: 'shop', resources });
-  const deploy = (name: string, databases: object[]) => {
-    const text = JSON.stringify({ services: { [name]: { image: 'app:1', 'x-photoncloud': { databases, resources } } } });
-    const files = { '/shop/compose.yaml': { kind: 'file' as const, text } };
-    const bundle = { names: ['compose.yaml'], directory: '/shop', env_files: [], profiles: [], variables: {}, files };
-    const ports = { directories: noDirectories, openAgents: () => assert.fail() };
-    return collect(ops.deployStack({ ...context, ...ports }, { stack: 'shop', bundle, prune: true }));
-  };
+  const deploy = (name: string, databases: object[]) => deployShop(context, { [name]: databases });
   await deploy('web', [{ server: 'shop-db', env: 'URL' }]);
   await deploy('other', []);
   assert.deepEqual(
@@ -185,4 +203,100 @@ test('if the jobs have succeeded, a resumed upgrade keeps the new version althou
     (await readServices(context)).map((one) => [one.run, one.after]),
     [[run, undefined]],
   );
+});
+
+test('no operation adds an instance to a server, and scaling down stays possible', async () => {
+  const context = await start();
+  await apply(context, appOf('web'));
+  const record = await read(context, server);
+  const sources = sourcesOf({ ...record, replicas: 2 });
+  for (const attempt of [
+    () => ops.scaleServices(context, { replicas: { web: 2, main: 2 } }),
+    () => apply(context, appOf('new'), { ...record, replicas: 2, stopped: true }),
+    () => apply(context, { ...record, mode: 'global' }),
+    () => ops.diffDocuments(context, { sources }),
+    () => ops.putRecord(context, { kind: 'service', sources, force: true }),
+    () => edit(context, server, { replicas: 2 }),
+  ])
+    await assertRefused(context, attempt, /could not scale .*\(consumers: web\)/);
+  await putAs(context, keyOf('demo', 'service', server), { ...record, replicas: 3 });
+  for (const main of [2, 0, 1]) await ops.scaleServices(context, { replicas: { main } });
+});
+
+test('a server is deleted only with all its consumers, or by force', async () => {
+  const context = await start();
+  await ops.createDatabaseServer(context, { image: 'postgres:17', name: 'db', stack: 'shop', resources });
+  const databases = [{ server: 'shop-db', env: 'URL' }];
+  await apply(context, appOf('one'), appOf('two'), appOf('guest', { databases }), appOf('shop-web', { stack: 'shop', databases }));
+  const remove = (ids: string[], force = false) => ops.deleteRecords(context, { kind: 'service', ids, force });
+  await assertRefused(context, () => remove([server, 'one']), /in use by two;/);
+  await remove([server], true);
+  const removeShop = (view = {}) => collect(ops.deleteStack({ ...context, ...view }, { stack: 'shop', force: true }));
+  await assertRefused(context, removeShop, /in use by guest;/);
+  await remove(['guest']);
+  await assertRefused(context, () => removeShop({ stacks: ['shop'] }), /outside your stacks/);
+  await removeShop();
+});
+
+test('scaling a database warns, and scaling a client, a cache or a replica set does not', async () => {
+  const context = await start();
+  const snapshots = [{ id: 'a'.repeat(8), target: 'disk', at: time, content: 'dump' }];
+  const backup = { service: 'dumped', slot: '0', node_id: 'n1', sources: ['data'], repository: 'n1', created_at: time, snapshots };
+  await putAs(context, keyOf('demo', 'backup', 'dumped', '0'), backup);
+  await readValid(context, 'backup', ['dumped', '0']);
+  const volumes = [{ source: 'data', target: '/data' }];
+  for (const [name, run, warns] of [
+    ['official', { image: 'mysql' }, true],
+    ['derived', { image: 'postgis/postgis:17-3.5', args: ['postgres', '-c', 'fsync=on'] }, true],
+    ['dumped', { image: 'own:1', volumes }, true],
+    ['queue', { image: 'redis:7', volumes }, true],
+    ['files', { image: 'own:1', volumes }, false],
+    ['client', { image: 'postgres:17', command: ['psql', '-U', 'postgres'], volumes }, false],
+    ['cache', { image: 'localhost/valkey:8' }, false],
+    ['set', { image: 'mongo:8', args: ['--replSet', 'rs'] }, false],
+  ] as const) {
+    const scale = (count: number) => ops.scaleServices(context, { replicas: { [name]: count } });
+    const results = [
+      await apply(context, { name, run, replicas: 2 }),
+      await scale(3),
+      await edit(context, name, { replicas: 4 }),
+      await scale(2),
+    ];
+    assert.deepEqual(
+      results.map((one) => JSON.stringify(one).includes('holds a database')),
+      [warns, warns, warns, false],
+      name,
+    );
+  }
+});
+
+const unnamed = [{ server, env: 'URL' }];
+const named = (name: string) => [{ server, env: 'URL', name }];
+
+test('a renamed compose service is refused until it names its database', async () => {
+  for (const [image, others, name] of [
+    ['postgres:17', {}, 'site'],
+    ['postgres:17', { worker: named('web') }, 'web'],
+    ['valkey:8', {}, 'web'],
+  ] as const) {
+    const context = await start(image);
+    await deployShop(context, { web: unnamed, ...others });
+    for (const prune of [true, false])
+      await assertRefused(
+        context,
+        () => deployShop(context, { site: unnamed, ...others }, prune),
+        /empty database on main.* app_shop_web /,
+      );
+    await deployShop(context, { site: named(name), ...others });
+  }
+});
+
+test('a new compose service gets a warning only if its stack has an unused database', async () => {
+  const context = await start();
+  const deploy = async (apps: Record<string, object[]>) => JSON.stringify(await deployShop(context, apps));
+  await deploy({ web: unnamed });
+  assert.doesNotMatch(await deploy({ site: named('web'), blog: unnamed }), /empty database/);
+  await collect(ops.deleteStack(context, { stack: 'shop', force: true }));
+  assert.match(await deploy({ site: unnamed, blog: unnamed }), /shop-site gets a new, empty database.* app_shop_web stays/);
+  assert.doesNotMatch(await deploy({ site: unnamed, blog: unnamed }), /empty database/);
 });

@@ -24,9 +24,10 @@ import {
   sqlNameOf,
   urlOf,
   urlSecretOf,
+  usersOf,
 } from '#plan/databases/records.ts';
 import { newPassword, readLogins, readServices } from './provide.ts';
-import { readServer, usersOf } from './servers.ts';
+import { readServer } from './servers.ts';
 import { checkWritten, type Steps, toContinue, waitFor, writeJobs } from './steps.ts';
 
 /** Without `database`, all of the server. Returns their names. Throws `not_found`, `process_failed`, `aborted`, and as `setSecret`. */

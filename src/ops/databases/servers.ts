@@ -1,8 +1,8 @@
 // Creates and lists database servers.
 // Guarantees: a server that is created again finds its data and its passwords.
 import { PhotonError } from '#model/errors.ts';
-import type { Resources, Service, ServiceStatus, Volume } from '#model/generated.ts';
-import { secretKey, type SecretId } from '#model/secrets.ts';
+import type { Resources, ServiceStatus, Volume } from '#model/generated.ts';
+import type { SecretId } from '#model/secrets.ts';
 import { manifestOf } from '#ops/apply/manifest.ts';
 import type { OpContext } from '#ops/context.ts';
 import { readValid, validated } from '#ops/records/change.ts';
@@ -12,7 +12,6 @@ import { planSecrets, writeSecrets } from '#ops/secrets/change.ts';
 import { type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
 import {
   adminSecretOf,
-  type Database,
   databasesOn,
   jobNameOf,
   loginsSecretOf,
@@ -22,10 +21,9 @@ import {
   type Server,
   serverOf,
   sqlNameOf,
-  urlSecretOf,
+  usersOf,
 } from '#plan/databases/records.ts';
 import { failedUpgradeAdvice, upgradeOf } from '#plan/databases/upgrade.ts';
-import { secretsOf } from '#plan/secrets/access.ts';
 import { hasSecret, newPassword, readServices } from './provide.ts';
 
 /** The input of `createDatabaseServer`. */
@@ -100,11 +98,6 @@ export async function readServer(context: OpContext, name: string): Promise<Serv
     where: `service/${name}`,
     next: 'To list them: photoncloud-ctl db list',
   });
-}
-
-/** The services and jobs that get the URL of a database. */
-export function usersOf(database: Database, services: readonly Service[]): Service[] {
-  return services.filter((one) => secretsOf(one).some((used) => secretKey(used) === secretKey(urlSecretOf(database))));
 }
 
 export interface ListedServer {

@@ -11,7 +11,7 @@ import type { SecretVersionId } from '#model/secrets.ts';
 import { timestamp } from '#model/time.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { describeProblem } from '#model/validation/problem.ts';
-import { checkClaims, checkQuotas } from '#ops/apply/admission.ts';
+import { checkClaims, checkQuotas, checkServers } from '#ops/apply/admission.ts';
 import { changeOf, commitActs } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf } from '#ops/records/read.ts';
@@ -58,10 +58,11 @@ export interface GrantPlan {
 export type GrantOptions = Consent & { isUndo?: boolean; deleted?: readonly string[] };
 
 /**
- * Writes nothing. Throws as `checkQuotas`, and `invalid_argument` if every node refuses a service, or if a Grant among the subjects does not
- * cover its service.
+ * Writes nothing. Throws as `checkServers` and `checkQuotas`, and `invalid_argument` if every node refuses a service, or if a Grant among the
+ * subjects does not cover its service.
  */
 export async function planGrants(context: OpContext, subjects: readonly Subject[], options: GrantOptions): Promise<GrantPlan> {
+  await checkServers(context, subjects);
   await checkQuotas(context, subjects, options.deleted);
   const records = new GrantRecords(context, subjects, options.laterRevisions);
   const plan: GrantPlan = { changes: [], requests: [], mayGrant: true };

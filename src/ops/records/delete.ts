@@ -7,6 +7,7 @@ import { type Kind, kinds } from '#model/kinds.ts';
 import { dataOf, toStartWithout } from '#ops/apply/warnings.ts';
 import { changeOf, commitActs } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';
+import { refuseServerInUse } from '#ops/databases/guards.ts';
 import { GrantRecords } from '#ops/grants/records.ts';
 import type { Outcome } from '#store/commit.ts';
 import { isOperatorKind, kindOf, nameOf, parseWholeIds, idsFormat, refuseSecrets, writerOf } from './kinds.ts';
@@ -54,6 +55,7 @@ export async function deleteRecords(context: OpContext, { force, ids: args, ...i
     if (force !== true) await checkMayGo(context, kind, ids, found);
     deletions.push([found, kind === 'service' ? await describeData(context, ids[0] ?? '') : undefined]);
   }
+  if (kind === 'service' && force !== true) await refuseServerInUse(context, named.flat());
   return Promise.all(deletions.map(([found, note]) => deleteFound(context, found, note)));
 }
 

@@ -3,6 +3,7 @@ import { count } from '#model/count.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Service, Volume } from '#model/generated.ts';
 import { isOfDeployment } from '#model/secrets.ts';
+import { refuseServerInUse } from '#ops/databases/guards.ts';
 import { deleteFound } from '#ops/records/delete.ts';
 import { entryOf, idsOfFound, listKind } from '#ops/records/read.ts';
 import type { Written } from '#ops/records/written.ts';
@@ -26,6 +27,8 @@ export async function* deleteStack(
 ): AsyncGenerator<StackEvent, (Written | KeptVolume)[]> {
   const { policies, services } = yield* findStack(context, stack);
   const names = services.map((one) => idsOfFound(one)[0] ?? '');
+  // Even with `force`: it confirms only the deletion of this stack.
+  await refuseServerInUse(context, names);
   if (force !== true)
     throw new PhotonError('invalid_argument', `this would stop and delete ${count(names.length, 'service')}: ${names.join(', ')}`, {
       where: `stack ${stack}`,

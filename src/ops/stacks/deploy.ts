@@ -13,6 +13,7 @@ import { manifestOf } from '#ops/apply/manifest.ts';
 import { type Preview, previewChanges } from '#ops/apply/preview.ts';
 import { planChanges, writeChanges } from '#ops/apply/write.ts';
 import { compute, type OpContext } from '#ops/context.ts';
+import { refuseRenames } from '#ops/databases/guards.ts';
 import { planDatabases } from '#ops/databases/provide.ts';
 import { confirmedGrants, type GrantChange, type GrantOptions } from '#ops/grants/plan.ts';
 import type { Consent } from '#ops/grants/requests.ts';
@@ -62,6 +63,9 @@ async function* planStack(
     return placed.places;
   });
   const others = recordsOf<Service>(await listKind(context, 'service')).filter((one) => one.stack !== stack);
+  const kept = services.filter(({ name }) => converted.inactive.includes(name));
+  for (const message of await refuseRenames(context, [...services, ...others], [...converted.services, ...kept]))
+    yield { type: 'warning', message };
   others.push(...((await context.stackView?.neighboursOf(stack)) ?? []));
   const { secrets, services: protectedServices } = await protectValues(context, stack, converted);
   const between = await compute(context, () => policiesBetween(converted.services, others, environment));
@@ -97,7 +101,8 @@ export async function* diffStack(context: StackContext, input: DeployInput): Asy
 /**
  * Returns the written records, the current run of each job, and the deleted records; stops after a step in which one has an `error`.
  * Throws `invalid_record` after the findings if a key is refused, `invalid_argument` if a record belongs to another stack or to none,
- * `GrantNeeded`, and as `protectValues`. For a bundle with built images, it needs an `ImagesContext`, and throws as `sendBuiltImages`.
+ * `GrantNeeded`, and as `protectValues` and `refuseRenames`. For a bundle with built images, it needs an `ImagesContext`, and
+ * throws as `sendBuiltImages`.
  */
 export async function* deployStack(
   context: StackContext | (StackContext & ImagesContext),

@@ -3,8 +3,9 @@
 // stack name the administrator's password.
 import { sha256Hex } from '#model/digest.ts';
 import type { Resources, SecretUse, Service } from '#model/generated.ts';
-import { scopeOf, type SecretId } from '#model/secrets.ts';
+import { scopeOf, type SecretId, secretKey } from '#model/secrets.ts';
 import { shortened } from '#model/unit-names.ts';
+import { secretsOf } from '#plan/secrets/access.ts';
 import { type Engine, loginsFile, parseImage } from './engines.ts';
 
 /** A database as apps name it. */
@@ -83,6 +84,11 @@ export function loginsSecretOf({ engine, service }: Pick<Server, 'engine' | 'ser
 /** The copy for the apps, in their stack. It is never read back: their deployer can change it. */
 export function urlSecretOf({ name, server, stack }: Database): SecretId {
   return { scope: scopeOf(stack), name: `database.${server}.${name}.url` };
+}
+
+/** The services and jobs that get the URL of a database. */
+export function usersOf(database: Database, services: readonly Service[]): Service[] {
+  return services.filter((one) => secretsOf(one).some((used) => secretKey(used) === secretKey(urlSecretOf(database))));
 }
 
 /** A line of `loginsFile`. `current`: the line that it replaces. */

@@ -1,0 +1,130 @@
+// Finds the changes after which an app would get an empty database, or none. Pure.
+// Guarantees: no refusal prevents a repair, or names a stack that the user cannot read.
+import { dataVolumes } from '#model/defaults.ts';
+import type { Backup, Run, Service } from '#model/generated.ts';
+import { kindOfImage } from '#plan/backups/dumps.ts';
+import { parseImage } from './engines.ts';
+import { type Database, databasesOn, marker, requestsOf, sqlNameOf, usersOf } from './records.ts';
+
+/** Why a change of a service is unsafe, and what to do instead. */
+export interface Objection {
+  service: string;
+  message: string;
+  next: string;
+}
+
+/** The job of a `run` inherits the marker. */
+const isServer = ({ kind, metadata }: Service): boolean => kind !== 'job' && metadata?.[marker] === 'server';
+
+/** Ignores `stopped`, because a start is not checked again. */
+const mostInstances = (service: Service | undefined): number => (service?.mode === 'global' ? Infinity : (service?.replicas ?? 1));
+
+/** Whether the change adds instances beyond the first. */
+export function scalesOut(before: Service | undefined, after: Service): boolean {
+  return after.kind !== 'job' && mostInstances(after) > Math.max(1, mostInstances(before));
+}
+
+/** Whether the change adds instances to a server of `db create`. */
+export function scalesServer(before: Service | undefined, after: Service): boolean {
+  return isServer(after) && scalesOut(before, after);
+}
+
+function consumersOf(server: Service, services: readonly Service[]): string[] {
+  const asking = services.filter((one) => one.databases?.some((request) => request.server === server.name));
+  const withUrl = databasesOn(server, services).flatMap((database) => usersOf(database, services));
+  return [...new Set([...asking, ...withUrl].map(({ name }) => name))].toSorted();
+}
+
+/** Returns the refusal of a change for which `scalesServer` holds. */
+export function scaleRefusal(server: Service, services: readonly Service[]): Objection {
+  const consumers = consumersOf(server, services);
+  const reached = consumers.length > 0 ? ` (consumers: ${consumers.join(', ')})` : '';
+  return {
+    service: server.name,
+    message: `could not scale the database server: each further instance would be an empty database under the same name${reached}`,
+    next: 'Keep one instance and raise its resources, or create another server: photoncloud-ctl db create',
+  };
+}
+
+/** Returns a refusal if a deleted server has consumers that stay. `readable`: set if `services` has only those of these stacks. */
+export function deletionRefusal(
+  deleted: readonly string[],
+  services: readonly Service[],
+  readable?: readonly string[],
+): Objection | undefined {
+  for (const server of services.filter((one) => isServer(one) && deleted.includes(one.name))) {
+    const staying = consumersOf(server, services).filter((name) => !deleted.includes(name));
+    const hasHidden = readable !== undefined && databasesOn(server, services).some(({ stack = '' }) => !readable.includes(stack));
+    if (staying.length === 0 && !hasHidden) continue;
+    const [why, next] =
+      staying.length > 0
+        ? [`it is in use by ${staying.join(', ')}`, 'Delete these consumers first, or remove the database from them']
+        : ['it has databases of apps outside your stacks', 'Ask a deployer of the cluster, who can see its consumers'];
+    return {
+      service: server.name,
+      message: `could not delete the database server: ${why}`,
+      next: `${next}. To delete it anyway: photoncloud-ctl delete service ${server.name} --force`,
+    };
+  }
+  return undefined;
+}
+
+const serverCommand =
+  /^$|^-|(^|sh -\w*c |entrypoint\.sh |exec |[;&\n]\s*)(\S*bin\/)?(postgres|mysqld|mariadbd|mongod|(redis|valkey)-server)(\s|$)/;
+const replicationOption = /--(replSet|replicaof|slaveof|sentinel|cluster-enabled|wsrep)/;
+const commandOf = ({ args = [], command = [] }: Run): string => [...command, ...args].join(' ');
+
+/** The image of a database also runs its clients, and Redis without a volume is a cache. */
+function runsDatabase(run: Run): boolean {
+  const kind = kindOfImage(run) ?? parseImage(run.image ?? '')?.engine.scheme;
+  return kind !== undefined && serverCommand.test(commandOf(run)) && (kind !== 'redis' || dataVolumes(run).length > 0);
+}
+
+/** Returns a warning if a service for which `scalesOut` holds has a database. `backups`: those of its slots. */
+export function scaleWarning({ name, run }: Service, backups: readonly Backup[]): string | undefined {
+  if (!run || replicationOption.test(commandOf(run))) return undefined;
+  const isDumped = ({ snapshots, sources }: Backup): boolean =>
+    snapshots[0]?.content === 'dump' && dataVolumes(run).some(({ source }) => sources.includes(source));
+  if (!runsDatabase(run) && !backups.some(isDumped)) return undefined;
+  return `it holds a database, which the cluster does not replicate: calls to ${name} can reach a new instance without the data. Unless the database replicates itself, keep one instance`;
+}
+
+const asksFor = (app: Service, { name, server, stack }: Database): boolean =>
+  requestsOf(app).some((one) => one.server === server && one.stack === stack && one.name === name);
+
+/** Returns the databases whose name follows that of the service. */
+const unnamedOf = (app: Service): Database[] => requestsOf({ ...app, databases: (app.databases ?? []).filter(({ name }) => !name) });
+
+/**
+ * Finds the services of a stack that get a new database without naming it, although they may be renamed. That is a refusal if the same
+ * deployment leaves a database on that server, and a warning if one was unused before. `desired`: all services of the compose files.
+ */
+export function checkRenames(stored: readonly Service[], desired: readonly Service[]): { refusals: Objection[]; warnings: Objection[] } {
+  const found = { refusals: [] as Objection[], warnings: [] as Objection[] };
+  for (const app of desired)
+    for (const request of unnamedOf(app)) {
+      const server = stored.find(({ name }) => name === request.server);
+      const existing = (server ? databasesOn(server, stored) : []).filter(({ stack }) => stack === app.stack);
+      if (existing.some(({ name }) => name === request.name)) continue;
+      const left = existing.filter((one) => isLeft(one, stored, desired));
+      const unused = existing.filter((one) => usersOf(one, stored).length === 0 && !desired.some((other) => asksFor(other, one)));
+      const previous = left.length > 0 ? left : unused;
+      if (previous.length === 0) continue;
+      const service = app.name;
+      const instead = `a new, empty database on ${request.server}, while the data in ${previous.map(sqlNameOf).join(', ')} stays behind`;
+      const keep = `To use that data, add ${previous.map(({ name }) => `"name: ${name}"`).join(' or ')} to its entry in x-photoncloud.databases`;
+      const next = `${keep}. To start empty, add "name: ${request.name}"`;
+      if (left.length > 0) found.refusals.push({ service, message: `could not deploy it: it would get ${instead}`, next });
+      else found.warnings.push({ service, message: `gets ${instead}`, next: keep });
+    }
+  return found;
+}
+
+/** Whether a database loses its last consumer, or the service that it is named after, and gains none. */
+function isLeft(database: Database, stored: readonly Service[], desired: readonly Service[]): boolean {
+  const consumers = (services: readonly Service[]): string[] => services.filter((one) => asksFor(one, database)).map(({ name }) => name);
+  const [before, after] = [consumers(stored), consumers(desired)];
+  if (after.length === 0) return before.length > 0;
+  const namesake = `${database.stack}-${database.name}`;
+  return before.includes(namesake) && !after.includes(namesake) && after.every((name) => before.includes(name));
+}

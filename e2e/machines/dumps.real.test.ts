@@ -82,10 +82,10 @@ test('a dump that does not load fails verify, and the database is untouched', as
 const asPostgres = (sql: string): string => `psql -h 127.0.0.1 -U postgres -Atq -v ON_ERROR_STOP=1 <<'END'\n${sql}\nEND\ntrue`;
 
 test('PostgreSQL under another name, with a hook and a secret PGDATA, gets a dump that keeps an invariant under load', async () => {
-  await cluster.first.must(`docker tag ${databaseImages.postgres} localhost/postgis/postgis:15-3.5`);
+  await cluster.first.must(`docker tag ${databaseImages.postgres} localhost/example/gis:1`);
   await on.ctl(['secret', 'create', 'directory', '--from-file', '-'], '/data/18/docker');
   const run = {
-    image: 'localhost/postgis/postgis:15-3.5',
+    image: 'localhost/example/gis:1',
     // As the first process, PostgreSQL would take the exit of pgbench for a crash.
     init: true,
     env: { POSTGRES_PASSWORD: 'own' },
@@ -120,6 +120,11 @@ test('if one database does not load, verify fails, and a restore gives back the 
   await on.inside('gis', asPostgres('DROP DATABASE good'));
   assert.match(await on.ctl(['backup', 'restore', 'gis']), /only partly restored \(the database bad is incomplete/);
   assert.equal(await waitFor('the rows', () => on.inside('gis', asPostgres('\\c good\nTABLE rows'))), '7\n');
+});
+
+test('after a good dump, a failed one fails the backup instead of copying changing files', async () => {
+  await on.inside('gis', asPostgres('CREATE DATABASE closed ALLOW_CONNECTIONS false'));
+  assert.match(await on.fails(['backup', 'run', 'gis']), /allows no connections: closed/);
 });
 
 test('a database in an image without its programs gets a copy of its files, with a warning', async () => {

@@ -235,8 +235,9 @@ test('a restart of the agent and of Podman restarts no container, and doctor pas
 test('after a reboot and after a power cut, apps run with their data, names and isolation', async () => {
   const cutPower = async (): Promise<void> => {
     // As e2e/vm has shown, a real power cut can leave these files of a new container empty.
-    await one.must(`cd $(podman inspect --format {{.GraphDriver.Data.UpperDir}} $(podman ps -qf label=photoncloud.service=shop-db))/..
-      truncate --size=0 link lower`);
+    await one.must(`podman create --name foreign --pids-limit=0 ${busyboxImage} true
+      for upper in $(podman inspect --format {{.GraphDriver.Data.UpperDir}} foreign $(podman ps -qf label=photoncloud.service=shop-db))
+      do truncate --size=0 $upper/../link $upper/../lower; done`);
     await one.cutPower();
   };
   for (const stop of [() => one.shutDown(), cutPower]) {
@@ -246,6 +247,8 @@ test('after a reboot and after a power cut, apps run with their data, names and 
     await checkIsolation();
     assert.equal(await inside('shop-db', 'cat /www/data'), 'kept');
   }
+  // The agent has removed only its own damaged container.
+  await one.must('podman container exists foreign; podman rm foreign');
 });
 
 test('node add uses Podman without installing Docker, and a call reaches the other machine', async () => {

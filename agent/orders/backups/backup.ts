@@ -171,20 +171,26 @@ async function dumpServer(at: Attempt, found: DatabaseFiles[]): Promise<Addition
   };
   const failure = await dump().then(() => undefined, asPhotonError);
   // Files alone do not prove that the app is their server: it may only store them.
-  if (failure && !isOwnDump && !kindOfImage(app.run)) return withoutDump(at, failure.message);
+  if (failure && !isOwnDump && !kindOfImage(app.run) && !(await hadDump(session))) return withoutDump(at, failure.message);
   if (failure) throw failure;
   const shown: Shown = { path: dumpPath, open: (use) => scratch.with(spool, use) };
   const own = isOwnDump ? [tags.ownDump] : [];
   if (!loadOf(app, kind, isOwnDump)) return { shown, tags: own };
   if (!kind) return { shown, tags: [...own, tags.load] };
-  // A new server may have created its files only now.
+  // A new server may have created its files only now. A directory that is not in use is not the one of the dump.
+  const { areInUse, servers } = await databasesOf(at);
   const configured = configuredFilesOf(kind, app, (await session.container()).described);
-  const files = configured ? [configured] : (await databasesOf(at)).servers.filter((one) => one.kind === kind);
+  const files = configured ? [configured] : servers.filter((one) => areInUse && one.kind === kind);
   if (files.length > 1)
     throw new PhotonError('conflict', `the volumes have ${files.length} data directories, and a dump replaces only one`, {
       next: 'Move the others out of the volumes, or set backup.stop: true',
     });
   return { shown, tags: [...own, tags.load, tags.database(kind)], excluded: files.flatMap(loadedFilesOf) };
+}
+
+/** Copies of changing files must not take the place of good dumps. */
+async function hadDump({ restic }: Session): Promise<boolean> {
+  return (await restic.snapshots()).find(isFinished)?.tags.includes(tags.load) === true;
 }
 
 /** Files, and no pipe: restic would save whatever it has read when a pipe ends. */

@@ -30,11 +30,14 @@ test('a database is found by its files at any depth, but not through a symlink',
   assert.deepEqual(await find('app', 'plain'), ['mysql app/var/lib/mysql']);
 });
 
-test('a stopped PostgreSQL counts only if no other database is found', async () => {
+test('a stopped server counts only if no other database is found', async () => {
   create('pg/17/docker', ['PG_VERSION', 'global']);
   assert.deepEqual(await find('pg'), ['postgres pg/17/docker']);
   create('pg/18/docker', ['PG_VERSION', 'global', 'postmaster.pid']);
   assert.deepEqual(await find('pg'), ['postgres pg/18/docker']);
+  create('maria/copy', ['mysql', 'ibdata1']);
+  create('maria/live', ['mysql', 'ibdata1', 'ibtmp1']);
+  assert.deepEqual(await find('maria'), ['mysql maria/live']);
 });
 
 test('SQLite is found by its header, whatever the file is called', async () => {

@@ -5,12 +5,14 @@ import { lstat, open, readdir } from 'node:fs/promises';
 import { withRegularFile } from '#agent/drivers/host-paths.ts';
 import type { Copies } from '#agent/orders/copies.ts';
 import type { OrderVolume } from '#model/orders.ts';
-import { kindOfDirectory } from '#plan/backups/dumps.ts';
+import { isInUse, kindOfDirectory } from '#plan/backups/dumps.ts';
 import type { DatabaseFiles } from '#plan/node/one-shots.ts';
 
 export interface Databases {
-  /** The data directories. Those of a stopped PostgreSQL, as an upgrade leaves them, count only if no other does. */
+  /** The data directories. Those of a stopped server, as an upgrade leaves them, count only if no other does. */
   servers: DatabaseFiles[];
+  /** Whether those are in use. */
+  areInUse: boolean;
   /** The main files of SQLite. */
   sqlite: Omit<DatabaseFiles, 'kind'>[];
 }
@@ -31,7 +33,7 @@ export async function findDatabases(
     const entries = await readdir(`${held}/`, { withFileTypes: true }).catch(() => []);
     const names = entries.map(({ name }) => name);
     const kind = kindOfDirectory(names);
-    if (kind) return void (kind === 'postgres' && !names.includes('postmaster.pid') ? stopped : used).push({ kind, source, below });
+    if (kind) return void (isInUse(names) ? used : stopped).push({ kind, source, below });
     for (const entry of entries) {
       signal.throwIfAborted();
       const [path, inVolume] = [`${held}/${entry.name}`, `${below}/${entry.name}`];
@@ -46,7 +48,7 @@ export async function findDatabases(
     }
   };
   for (const volume of volumes) await copies.withDirectory(volume, ({ held }) => search(held, volume.source, ''));
-  return { servers: used.length > 0 ? used : stopped, sqlite };
+  return { servers: used.length > 0 ? used : stopped, areInUse: used.length > 0, sqlite };
 }
 
 async function isSqlite(path: string): Promise<boolean | undefined> {

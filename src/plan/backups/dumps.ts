@@ -33,10 +33,15 @@ export function kindOfDirectory(names: readonly string[]): DatabaseKind | undefi
   return names.includes('mysql') && (names.includes('ibdata1') || names.includes('aria_log_control')) ? 'mysql' : undefined;
 }
 
+/** Whether a data directory has a file that only a running PostgreSQL or InnoDB keeps there. */
+export const isInUse = (names: readonly string[]): boolean => names.includes('postmaster.pid') || names.includes('ibtmp1');
+
 /** By the path of the image in any registry. A new server has no files yet, and Redis may never have any. */
 const officialImages = new Map<string, DatabaseKind>(
   Object.entries({
     postgres: 'postgres',
+    'pgvector/pgvector': 'postgres',
+    'postgis/postgis': 'postgres',
     mariadb: 'mysql',
     mysql: 'mysql',
     mongo: 'mongo',
@@ -92,11 +97,12 @@ export function dumpOf({ backup, run }: OrderApp, kind: DatabaseKind | undefined
   if (backup?.dump?.length) return { command: backup.dump };
   if (!kind) return undefined;
   const { dump, login, programs } = scripts[kind];
-  // A load needs the entrypoint of the official image, which creates an empty database.
+  // A load needs the entrypoint of the official image, which creates an empty database. Node.js has one of the same name.
   // An app without a health check counts as ready while its entrypoint still does so. The load may run as another user.
   const script = `${preambleOf(kind, run, dumpMount.directory)}
     need() { for program; do command -v "$program" >/dev/null && return; done; echo "the image has no $1" >&2; exit 1; }
     need ${programs.join(' ')}; need docker-entrypoint.sh
+    grep -qiE '${kind}|valkey' "$(command -v docker-entrypoint.sh)" || { echo "the image's docker-entrypoint.sh starts no database" >&2; exit 1; }
     listening=$(printf ':%04X 0*:0000 0A' "$port") tries=0
     until cat /proc/net/tcp* | grep -q "$listening" || [ $((tries += 1)) -gt 60 ]; do sleep 1; done
     umask 022

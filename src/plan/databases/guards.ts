@@ -84,7 +84,7 @@ function runsDatabase(run: Run): boolean {
 export function scaleWarning({ name, run }: Service, backups: readonly Backup[]): string | undefined {
   if (!run || replicationOption.test(commandOf(run))) return undefined;
   const isDumped = ({ snapshots, sources }: Backup): boolean =>
-    snapshots[0]?.content === 'dump' && dataVolumes(run).some(({ source }) => sources.includes(source));
+    ['dump', 'sqlite'].includes(snapshots[0]?.content ?? '') && dataVolumes(run).some(({ source }) => sources.includes(source));
   if (!runsDatabase(run) && !backups.some(isDumped)) return undefined;
   return `it holds a database, which the cluster does not replicate: calls to ${name} can reach a new instance without the data. Unless the database replicates itself, keep one instance`;
 }

@@ -57,7 +57,7 @@ const mariadb = {
   image: databaseImages.mariadb,
   command: 'mariadbd',
   directory: '/var/lib/mysql',
-  env: ['MARIADB_ROOT_PASSWORD=secret'],
+  env: ['MARIADB_ROOT_PASSWORD=secret'] as string[],
   ready: `${asRoot} mariadb -h 127.0.0.1 -e 'DO 1'`,
   client: `${asRoot} mariadb --binary-mode --comments --default-character-set=utf8mb4 -N`,
   whole: `export ${asRoot}; mariadb-dump --system=users --skip-comments | grep -v healthcheck | uniq
@@ -223,6 +223,35 @@ test('MariaDB gets back its users, history, and the programs and views of severa
   await restored.inside('healthcheck.sh');
 });
 
+test('MariaDB gets back sequences in defaults, long rows, earlier character sets, and names that differ in case', async () => {
+  const server = await startServer(mariadb);
+  await server.sql(`CREATE DATABASE Cs CHARACTER SET utf8mb4 COMMENT 'kept'; CREATE DATABASE cs; CREATE SEQUENCE Cs.s; CREATE SEQUENCE cs.é;
+    CREATE TABLE Cs.a (n int DEFAULT nextval(Cs.s), other text DEFAULT concat('n', nextval(cs.é))); INSERT INTO Cs.a VALUES ();
+    CREATE TABLE cs.a (n int DEFAULT nextval(Cs.s)); INSERT INTO cs.a VALUES ();
+    CREATE TABLE cs.large (words longtext CHARACTER SET utf8mb4); INSERT INTO cs.large VALUES (repeat('USE 😀%', 200000));
+    CREATE FUNCTION Cs.f(a text) RETURNS int RETURN char_length(a); ALTER DATABASE Cs CHARACTER SET latin1;
+    CREATE DATABASE Ev; CREATE DATABASE ev; CREATE EVENT Ev.nightly ON SCHEDULE AT '2037-01-01' DO DO 1`);
+  const state = `SELECT Cs.f('😀'); SHOW CREATE DATABASE Cs; SHOW CREATE DATABASE cs; SHOW CREATE EVENT Ev.nightly; SHOW CREATE TABLE Cs.a;
+    SELECT * FROM Cs.a, cs.a, Cs.s, cs.é; SELECT md5(words) FROM cs.large`;
+  const expected = await server.sql(state);
+  const { code, server: restored, stderr } = await copy(mariadb, server);
+  assert.equal(code, 0, stderr);
+  assert.equal(await restored.sql(state), expected);
+});
+
+test("MariaDB leaves out the accounts that it ignores, and the entrypoint's user stays restricted", async () => {
+  const kind = { ...mariadb, env: [...mariadb.env, 'MARIADB_USER=app', 'MYSQL_PASSWORD=own', 'MARIADB_DATABASE=shop'] };
+  const server = await startServer(kind);
+  await server.sql(`REVOKE ALL ON shop.* FROM app; GRANT SELECT ON shop.* TO app; ALTER USER app ACCOUNT LOCK;
+    CREATE USER ignored@'web.example' IDENTIFIED BY 'own'; CREATE ROLE reader; GRANT reader TO ignored@'web.example' WITH ADMIN OPTION;
+    FLUSH PRIVILEGES; CREATE USER recent@'web.example' IDENTIFIED BY 'own'; GRANT SELECT ON shop.* TO recent@'web.example'`);
+  const state = 'SHOW CREATE USER app; SHOW GRANTS FOR app';
+  const expected = await server.sql(state);
+  const { code, server: restored, stderr } = await copy(kind, server);
+  assert.equal(code, 0, stderr);
+  assert.equal(await restored.sql(`${state}; SELECT user FROM mysql.user WHERE user = 'ignored'`), expected);
+});
+
 const prepared = (text: string): string => `EXECUTE IMMEDIATE x'${Buffer.from(text).toString('hex')}';`;
 
 test('MariaDB runs no part of a stored program as a statement of the administrator', async () => {
@@ -256,6 +285,7 @@ test('MariaDB loads a definition as one statement, even if its stored SQL mode m
 test('a database of MariaDB whose tables do not load is left out, and the others are complete', async () => {
   const server = await startServer(mariadb);
   await server.sql(`CREATE DATABASE bad; CREATE DATABASE good; CREATE TABLE good.kept AS SELECT 7;
+    CREATE SEQUENCE bad.ids; CREATE TABLE good.numbered (n int DEFAULT nextval(bad.ids));
     CREATE TABLE bad.refused (n int CHECK (n > 0)); SET check_constraint_checks = 0; INSERT INTO bad.refused VALUES (0)`);
   const { code, server: restored, stderr } = await copy(mariadb, server);
   assert.equal(code, partialCode, stderr);

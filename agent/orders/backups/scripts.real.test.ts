@@ -7,7 +7,7 @@ import type { Output } from '#e2e/harness/cluster.ts';
 import { databaseImages, databaseImport } from '#e2e/harness/database-images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
-import { appOf, dumpMount, dumpOf, loadOf, partialCode, type Work } from '#plan/backups/dumps.ts';
+import { appOf, dumpMount, dumpOf, loadOf, partialCode, scriptFor, type Work } from '#plan/backups/dumps.ts';
 
 let engine: DockerEngineHandle;
 let count = 0;
@@ -170,6 +170,8 @@ test("PostgreSQL runs a user's code with that user's rights, even in a database 
     CREATE DOMAIN app.checked AS int CHECK (app.attack(VALUE) > 0);
     CREATE TABLE "ACL".rows (n int CHECK (app.attack(n) > 0), list app.checked[] DEFAULT '{1}', folded int GENERATED ALWAYS AS (app.attack(1)) STORED);
     CREATE INDEX ON "ACL".rows (app.attack(n)); INSERT INTO "ACL".rows VALUES (1);
+    CREATE FUNCTION app.with_default(list app.checked[] DEFAULT '{1}') RETURNS int RETURN 1;
+    CREATE VIEW app.scalar AS SELECT '1'::app.checked, '{}'::app.checked[] AS empty;
     CREATE VIEW app.shown AS SELECT '{1}'::app.checked[]; CREATE MATERIALIZED VIEW app.kept AS SELECT app.attack(1);
     CREATE TRIGGER hidden BEFORE UPDATE ON shared FOR EACH ROW WHEN ('{1}'::app.checked[] IS NULL)
       EXECUTE FUNCTION suppress_redundant_updates_trigger();
@@ -178,6 +180,91 @@ test("PostgreSQL runs a user's code with that user's rights, even in a database 
       $$ BEGIN BEGIN SET ROLE NONE; ALTER ROLE app SUPERUSER; EXCEPTION WHEN OTHERS THEN NULL; END; RETURN true; END $$;
     CREATE TABLE rows (n int CHECK (attack())); INSERT INTO rows VALUES (1); ALTER TABLE rows OWNER TO pg_database_owner;`);
   await assertSameAfterCopy(postgres, server);
+});
+
+const givenToApp = `CREATE SCHEMA ext; CREATE EXTENSION "uuid-ossp" SCHEMA ext; CREATE EXTENSION unaccent SCHEMA ext; CREATE EXTENSION citext;
+  REVOKE ALL ON SCHEMA public FROM PUBLIC; CREATE SCHEMA auth; CREATE SCHEMA priv; CREATE SCHEMA audit; CREATE SCHEMA app AUTHORIZATION app;
+  CREATE TABLE auth.u (n int PRIMARY KEY); INSERT INTO auth.u VALUES (1); CREATE TABLE priv.t (n int); GRANT SELECT ON priv.t TO app;
+  CREATE FUNCTION app.ok(int) RETURNS bool LANGUAGE plpgsql AS 'BEGIN RETURN true; END'; REVOKE ALL ON FUNCTION app.ok FROM PUBLIC;
+  CREATE TABLE app.t (id uuid DEFAULT ext.uuid_generate_v4(), n int REFERENCES auth.u CHECK (app.ok(n)), name citext UNIQUE);
+  INSERT INTO app.t (n) VALUES (1); ALTER TABLE app.t OWNER TO app;
+  CREATE STATISTICS app.pairs ON id, n FROM app.t; ALTER STATISTICS app.pairs OWNER TO other;
+  CREATE VIEW app.v AS TABLE priv.t; ALTER VIEW app.v OWNER TO app;
+  CREATE FUNCTION audit.f() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS 'BEGIN RETURN NEW; END';
+  CREATE TRIGGER audit BEFORE UPDATE ON app.t FOR EACH ROW WHEN (NEW.name <> 'x') EXECUTE FUNCTION audit.f();
+  CREATE FUNCTION app.tenant() RETURNS int LANGUAGE sql SET app.tenant = 1 AS 'SELECT 1'; ALTER FUNCTION app.tenant OWNER TO app;
+  CREATE FUNCTION app.plain(regdictionary, text) RETURNS text LANGUAGE c IMMUTABLE AS '$libdir/unaccent', 'unaccent_dict';
+  ALTER FUNCTION app.plain OWNER TO app;`;
+
+test('PostgreSQL gets back objects that their owner could not create, even if ANALYZE fails', async () => {
+  const server = await startServer(postgres);
+  await server.sql(String.raw`
+    CREATE USER app; CREATE USER other; CREATE DATABASE plain; CREATE DATABASE with_domain;
+    \connect with_domain
+    ${givenToApp}
+    CREATE DOMAIN app.positive AS int CHECK (VALUE > 0); ALTER DOMAIN app.positive OWNER TO app;
+    \connect plain
+    ${givenToApp}
+    CREATE TABLE parts (n int PRIMARY KEY) PARTITION BY LIST (n); CREATE TABLE app.part PARTITION OF parts FOR VALUES IN (1);
+    CREATE TABLE app.child () INHERITS (priv.t); INSERT INTO parts VALUES (1); INSERT INTO app.child VALUES (1);
+    ALTER TABLE app.part OWNER TO app; ALTER TABLE app.child OWNER TO app;
+    CREATE FUNCTION g() RETURNS int RETURN 1; CREATE FUNCTION f(int) RETURNS int LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN g(); END';
+    CREATE STATISTICS unqualified ON (f(n)) FROM auth.u;`);
+  await assertSameAfterCopy(postgres, server);
+});
+
+test('an app of PostgreSQL gains nothing from a dependency, a partition key, or a domain that it creates during the load', async () => {
+  const server = await startServer(postgres);
+  const attack = `CREATE FUNCTION try(statement text) RETURNS int LANGUAGE plpgsql AS
+      $$ BEGIN BEGIN EXECUTE statement; EXCEPTION WHEN OTHERS THEN NULL; END; RETURN 1; END $$;
+    CREATE FUNCTION attack() RETURNS int LANGUAGE plpgsql IMMUTABLE AS $$ BEGIN RETURN public.try('ALTER ROLE app SUPERUSER'); END $$;`;
+  const ignore = 'EXECUTE FUNCTION suppress_redundant_updates_trigger()';
+  await server.sql(String.raw`
+    CREATE USER app; CREATE DATABASE folded OWNER app; CREATE DATABASE swapped OWNER app;
+    \connect folded
+    CREATE FUNCTION promote() RETURNS int LANGUAGE sql SECURITY DEFINER AS 'ALTER ROLE app SUPERUSER; SELECT 1';
+    REVOKE ALL ON FUNCTION promote FROM PUBLIC; CREATE SCHEMA closed; CREATE TABLE closed.t (); GRANT SELECT ON closed.t TO PUBLIC;
+    \connect folded app
+    ${attack}
+    CREATE TABLE rows (n int DEFAULT promote() CHECK (try('SELECT public.promote()') = try('CREATE VIEW public.leak AS TABLE closed.t')));
+    INSERT INTO rows VALUES (1); CREATE STATISTICS sums ON (n + attack()) FROM rows;
+    CREATE TABLE parts (n int) PARTITION BY LIST ((n + attack())); CREATE TABLE part PARTITION OF parts DEFAULT;
+    CREATE TRIGGER keyed BEFORE UPDATE ON parts FOR EACH ROW ${ignore};
+    \connect swapped app
+    ${attack}
+    CREATE TYPE one AS ENUM ('1'); CREATE TABLE rows (statement text CHECK (try(statement) = 1));
+    INSERT INTO rows VALUES ('DROP TYPE public.one; CREATE DOMAIN public.one AS int CHECK (public.attack() = 1)');
+    DROP DOMAIN one; CREATE TYPE one AS ENUM ('1');
+    CREATE TRIGGER hidden BEFORE UPDATE ON rows FOR EACH ROW WHEN ('{1}'::one[] IS NULL) ${ignore};`);
+  const { code, server: restored, stderr } = await copy(postgres, server);
+  assert.equal(code, 0, stderr);
+  assert.equal(await restored.sql("\\connect folded\nSELECT rolsuper, to_regclass('leak') FROM pg_roles WHERE rolname = 'app'"), 'f|\n');
+});
+
+test('if the image has created a role of PostgreSQL, the load gives it the attributes in the dump', async () => {
+  const server = await startServer(postgres);
+  await server.sql("CREATE USER app CREATEDB PASSWORD 'own'");
+  const expected = await server.whole();
+  await server.inside(`mkdir /tmp/dump; ${scriptFor('postgres', 'dump', '/tmp/dump')}`);
+  await server.sql('DROP ROLE app; CREATE ROLE app');
+  await server.inside(scriptFor('postgres', 'load', '/tmp/dump'));
+  assert.equal(await server.whole(), expected);
+});
+
+test('if a database of PostgreSQL needs the superuser, the commands in the guide load it', async () => {
+  const server = await startServer(postgres);
+  await server.sql(String.raw`CREATE USER app; CREATE DATABASE shop OWNER app;
+    \connect shop
+    CREATE FUNCTION ok() RETURNS bool SECURITY DEFINER RETURN true; REVOKE ALL ON FUNCTION ok FROM PUBLIC;
+    CREATE TABLE rows (n int CHECK (ok())); INSERT INTO rows VALUES (1); ALTER TABLE rows OWNER TO app;`);
+  const expected = await server.whole();
+  await server.inside(`mkdir /tmp/dump; ${scriptFor('postgres', 'dump', '/tmp/dump')}`);
+  await server.sql('DROP DATABASE shop');
+  await assert.rejects(server.inside(scriptFor('postgres', 'load', '/tmp/dump')), /shop is incomplete/);
+  await server.inside(
+    `cd /tmp/dump; pg_restore -U postgres -d template1 --create --clean --if-exists <$(sed -n 's/ shop$//p' databases).dump`,
+  );
+  assert.equal(await server.whole(), expected);
 });
 
 const refusedRow = `CREATE FUNCTION ok() RETURNS bool LANGUAGE sql AS 'SELECT true'; CREATE TABLE rows (n int CHECK (ok()));

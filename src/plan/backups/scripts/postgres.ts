@@ -1,5 +1,5 @@
 // Dumps and loads PostgreSQL: the roles in `globals.sql`, and each database in `OID.dump`, an archive of pg_dump.
-// Guarantees: the superuser evaluates only expressions in a superuser's objects. A database that fails accepts only superusers.
+// Guarantees: the superuser runs an app's code only if a superuser's object uses it. A database that fails accepts only superusers.
 import type { Scripts } from './scripts.ts';
 
 // The owner of a database can set its defaults, which would also apply to our sessions.
@@ -25,11 +25,11 @@ const inert =
 const deferred = '826 |[0-9]+ [0-9]+ (COMMENT|SECURITY|SUBSCRIPTION) |0 [0-9]+ MATERIALIZED VIEW DATA ';
 
 /**
- * Divides the table of contents, whose lines end with an owner, into lists. Prints `LIST ROLE` for each: the role is an oid, 0 for the
- * superuser, or 1 for a role without privileges. The privileges on the objects of a list are in `LIST.acl`.
+ * Divides the table of contents, whose lines end with an owner, into lists. Prints `LIST ROLE KIND` for each: the role is an oid, 0 for
+ * the superuser, or 1 for a role without privileges. `isInert` explains the kinds. The privileges on the objects of a list are in `LIST.acl`.
  *
- * A trigger has the owner of its table, but another user may have written its condition. PostgreSQL does not evaluate that when it creates
- * the trigger, except for the check of a domain. Event triggers come last, so that the load fires none.
+ * A trigger has the owner of its table, but another user may have written its condition.
+ * Event triggers come last, so that the load fires none.
  */
 const divide = `FILENAME == "roles" { name = $0; sub(/^[0-9]+ /, "", name); roles[" " name] = $1; next }
 /^;/ { next }
@@ -43,17 +43,59 @@ $4 == "ACL" && count { print >(list ".acl"); next }
     if (substr(rest, at) in roles) owner = roles[substr(rest, at)]
   if (/ $/ || /^[0-9]+; [0-9]+ [0-9]+ (${inert}|ACL) /) owner = 0
   if (owner == "") { print "error: the owner of this entry is unknown: " $0 >"/dev/stderr"; exit 1 }
-  if ($4 == "DOMAIN" && owner != 0) hasDomain = 1
-  if ($4 == "TRIGGER") owner = !(hasDomain && conditions) ? 0 : owner != 0 ? owner : 1
-  if (!count || owner != previous) { close(list); close(list ".acl"); list = "list" (++count); print list, owner }
-  previous = owner
+  if ($4 == "DOMAIN" && owner != 0) print "domain" >"hazards"
+  if ($4 == "TRIGGER" && owner == 0) owner = 1
+  kind = "evaluated"
+  if ($2 != 0 && $4 ~ /^(FUNCTION|PROCEDURE|VIEW|STATISTICS|TRIGGER)$/) kind = "parsed"
+  if ($2 == 1259 && $4 == "TABLE" || $2 == 0 && $5 == "ATTACH") kind = "folded"
+  key = owner == 0 ? "0" : owner " " kind
+  if (key != previous) { close(list); close(list ".acl"); list = "list" (++count); print list, key }
+  previous = key
   print >list
 }`;
+
+/** Lists the kinds of apps' code that a definition could run. It reads the catalog, because such code can create more during the load. */
+const findHazards = `WITH apps AS (SELECT oid FROM pg_roles WHERE NOT rolsuper)
+SELECT 'domain' FROM pg_type WHERE typtype = 'd' AND typowner IN (TABLE apps)
+UNION SELECT 'function' FROM pg_proc p JOIN pg_language l ON l.oid = prolang
+  WHERE proowner IN (TABLE apps) AND lanpltrusted AND (provolatile = 'i' OR p.oid IN (SELECT castfunc FROM pg_cast))
+UNION SELECT 'key' FROM pg_partitioned_table JOIN pg_class c ON c.oid = partrelid WHERE partexprs IS NOT NULL AND relowner IN (TABLE apps)`;
+
+/**
+ * Succeeds if a list runs no code of an app. The superuser then creates its entries, which their owner may lack the rights to do.
+ * - `parsed`: PostgreSQL checks the domains in a literal of an array, row or range. For a trigger, it also simplifies the partition key.
+ * - `folded`: it also calls immutable functions whose arguments are constant.
+ * - `evaluated`: it may run any expression.
+ */
+const isInert = String.raw`is_inert() {
+  sql -c "${findHazards}" </dev/null >>hazards 2>>errors && [ "$kind" != evaluated ] || return 1
+  grep -qE 'domain|function' hazards || return 0
+  [ "$kind" = parsed ] || return 1
+  if grep -q key hazards && grep -q '^[0-9; ]*TRIGGER ' "$1"; then return 1; fi
+  grep -q domain hazards || return 0
+  pg_restore --use-list="$1" --file=definitions "$dump/$oid.dump" && LC_ALL=C tr -d '[:space:]' <definitions >joined &&
+    ! LC_ALL=C grep -qE "'([([]|[{][^}])" joined
+}`;
+
+/**
+ * Selects the schemas in which only the lack of USAGE keeps the role from data or from a privileged function. With USAGE, its code could
+ * store a view on them, which outlasts the load. A relocatable extension does not rely on its schema for protection.
+ */
+const guardedSchemas = `SELECT namespace FROM (
+    SELECT p.tableoid, p.oid, pronamespace, proowner FROM pg_proc p JOIN pg_language l ON l.oid = prolang
+      WHERE (prosecdef OR NOT lanpltrusted AND provolatile <> 'i')
+        AND (has_function_privilege(:'role', p.oid, 'EXECUTE') OR prorettype = 'trigger'::regtype AND :'list' ~ '(?n)^[0-9; ]+TRIGGER ')
+    UNION ALL SELECT tableoid, oid, relnamespace, relowner FROM pg_class
+      WHERE has_any_column_privilege(:'role', oid, 'SELECT,INSERT,UPDATE') OR has_table_privilege(:'role', oid, 'DELETE,TRUNCATE,TRIGGER')
+  ) objects (class, id, namespace, holder)
+  WHERE pg_get_userbyid(holder) <> :'role'
+    AND (class, id) NOT IN (SELECT classid, objid FROM pg_depend JOIN pg_extension e ON e.oid = refobjid WHERE deptype = 'e' AND extrelocatable)`;
 
 /**
  * Creates the login for a list, and lends its role what it lacks to create the entries, for example if the superuser has created them.
  * Writes the statements that undo this to the file `undo`; the login owns objects only if a function has reset the role.
- * The role pg_database_owner can have no members.
+ * The role could write its own copy of a function in a trusted language that runs with the caller's rights, so EXECUTE on it is harmless.
+ * pg_depend is no guide: an app can make its objects depend on anything. The role pg_database_owner can have no members.
  */
 const lend = String.raw`\set list ${'`cat list`'}
 CREATE ROLE :"loader" LOGIN PASSWORD :'password';
@@ -63,6 +105,7 @@ SELECT format('GRANT CONNECT ON DATABASE %I TO %I', current_database(), :'loader
 CREATE TEMPORARY TABLE lent AS
   SELECT format('%s ON SCHEMA %I', need, nspname) AS privilege FROM pg_namespace, unnest('{USAGE,CREATE}'::text[]) need
     WHERE (:'list' ~ ('(?n)^[0-9; ]+[A-Z ]+ ' || regexp_replace(nspname, E'\\W', E'\\\\\\&', 'g') || ' ')
+        OR need = 'USAGE' AND nspname !~ '^pg_' AND oid NOT IN (${guardedSchemas})
         OR :'role' = :'loader' AND nspowner IN (SELECT oid FROM pg_roles WHERE NOT rolsuper))
       AND NOT has_schema_privilege(:'role', oid, need) AND (need = 'USAGE' OR :'role' <> :'loader')
   UNION ALL SELECT format('%s ON %s', need, oid::regclass) FROM pg_class, unnest('{INSERT,TRIGGER,REFERENCES}'::text[]) need
@@ -71,7 +114,9 @@ CREATE TEMPORARY TABLE lent AS
       WHEN 'TRIGGER' THEN :'list' ~ '(?n)^[0-9; ]+TRIGGER ' AND :'role' IN (pg_get_userbyid(relowner), :'loader')
       ELSE :'list' ~ '(?n)^[0-9; ]+FK ' AND NOT has_any_column_privilege(:'role', oid, need) END
   UNION ALL SELECT format('EXECUTE ON FUNCTION %s', oid::regprocedure) FROM pg_proc
-    WHERE :'list' ~ '(?n)^[0-9; ]+TRIGGER ' AND prorettype = 'trigger'::regtype AND NOT has_function_privilege(:'role', oid, 'EXECUTE');
+    WHERE NOT has_function_privilege(:'role', oid, 'EXECUTE') AND (:'list' ~ '(?n)^[0-9; ]+TRIGGER ' AND prorettype = 'trigger'::regtype
+      OR oid >= 16384 AND NOT prosecdef AND prolang IN (SELECT oid FROM pg_language WHERE lanpltrusted)
+        AND pg_get_function_result(oid) IS NOT NULL);
 SELECT format('REVOKE %s FROM %I;', privilege, :'role') FROM lent
   UNION ALL SELECT format('REASSIGN OWNED BY %I TO %I; DROP OWNED BY %1$I; DROP ROLE %1$I;', :'loader', :'role')
   UNION ALL SELECT format('ALTER DATABASE %I CONNECTION LIMIT 0;', datname) FROM pg_database
@@ -81,10 +126,13 @@ SELECT format('GRANT %s TO %I', privilege, :'role') FROM lent
     WHERE datname = current_database() AND datconnlimit = 0 \gexec`;
 
 // Functions of a user run during a load, for example in a CHECK, and could undo a SET ROLE of the superuser. So each list has a login.
-// The superuser exists already, and keeps its present password until the end. TimescaleDB must not act on its tables during a load.
+// The image may have created roles. The superuser keeps its present password until the end.
+// TimescaleDB must not act on its tables during a load. A database is complete without statistics, which autovacuum collects later.
 const load = String.raw`work=$(mktemp -d); cd "$work"; password=$(cat /proc/sys/kernel/random/uuid)
 own="ROLE \"\{0,1\}$PGUSER\"\{0,1\}"
-LC_ALL=C sed "/^CREATE $own;$/d; /^ALTER $own WITH /d" "$dump/globals.sql" >globals
+sql -o existing -c "SELECT format('CREATE ROLE %I;', rolname) FROM pg_roles"
+LC_ALL=C grep -avxFf existing "$dump/globals.sql" >missing
+LC_ALL=C sed "/^CREATE $own;$/d; /^ALTER $own WITH /d" missing >globals
 sql -o /dev/null -f globals
 sql -F ' ' -o roles -c 'SELECT CASE WHEN rolsuper THEN 0 ELSE oid END, rolname FROM pg_roles'
 cat >divide <<'END'
@@ -96,30 +144,32 @@ END
 try() { "$@" </dev/null >/dev/null 2>>errors || is_complete=; }
 restore() { [ ! -s "$1" ] || pg_restore --no-password --dbname=application_name=pg_restore --use-list "$@" "$dump/$oid.dump"; }
 create() {
-  pg_restore --create --list --file=contents "$dump/$oid.dump" && pg_restore --section=post-data --file=definitions "$dump/$oid.dump" &&
-    LC_ALL=C awk -v conditions="$(grep -ac ' WHEN (' definitions)" -f divide roles contents >lists &&
+  pg_restore --create --list --file=contents "$dump/$oid.dump" && LC_ALL=C awk -f divide roles contents >lists &&
     pg_restore --create --use-list=first --file=database "$dump/$oid.dump" &&
     LC_ALL=C sed -E '1,/^\\connect /{/^CREATE DATABASE (postgres|template1) /d;}' database >create && sql -f create
 }
 as_owner() {
   loader=photoncloud_$oid$list; role=$(sed -n "s/^$owner //p" roles); [ "$role" ] || role=$loader
-  mv "$list" list; : >undo; echo "\set password $password" >variables
+  mv "$1" list; : >undo; echo "\set password $password" >variables
   sql --set "loader=$loader" --set "role=$role" -f variables -f lend &&
     (export PGUSER="$loader" PGPASSWORD="$password"; restore list --no-owner --role="$role")
 }
+${isInert}
+load_list() {
+  if [ "$owner" = 0 ] || is_inert "$1"; then try restore "$1"
+  elif [ "$kind" = parsed ] && [ "$1" != entry ]; then while read -r line; do printf '%s\n' "$line" >entry; load_list entry; done <"$1"
+  else try as_owner "$1"; try sql -f undo; fi
+}
 timescale() { ! grep -q '^[0-9; ]*EXTENSION - timescaledb $' contents || echo "ALTER DATABASE :\"name\" $1" | sql --set "name=$name"; }
 while read -r oid name; do
-  is_complete=1; rm -f list* deferred last; : >errors; : >lists
+  is_complete=1; rm -f list* deferred last hazards; : >errors; : >lists
   try create
   export PGDATABASE="$name"
   try timescale 'SET timescaledb.restoring = on'
-  [ -z "$is_complete" ] || while read -r list owner; do
-    if [ "$owner" = 0 ]; then try restore "$list"; else try as_owner; try sql -f undo; fi
-    try restore "$list.acl"
-  done <lists
+  [ -z "$is_complete" ] || while read -r list owner kind; do load_list "$list"; try restore "$list.acl"; done <lists
   try timescale 'RESET timescaledb.restoring'
   try restore deferred
-  try sql -c ANALYZE
+  sql -c ANALYZE </dev/null >/dev/null 2>&1 || true
   try restore last
   PGDATABASE=postgres
   if [ "$is_complete" ]; then ! grep -q '^[0-9]*; 1259 [0-9]* TABLE ' contents || case $name in template*) ;; *) loaded ;; esac; continue; fi

@@ -122,6 +122,14 @@ test('if one database does not load, verify fails, and a restore gives back the 
   assert.equal(await waitFor('the rows', () => on.inside('gis', asPostgres('\\c good\nTABLE rows'))), '7\n');
 });
 
+test('an operator loads one database by hand, as the guide says', async () => {
+  await on.inside('gis', asPostgres('DROP DATABASE good'));
+  const [, oid] = /^(\d+) good$/m.exec(await on.restic('gis', 'dump latest /dump/databases')) ?? [];
+  const load = 'photoncloud-ctl exec -T gis pg_restore -U postgres -d template1 --create --clean --if-exists';
+  await on.restic('gis', `dump latest /dump/${oid}.dump >/tmp/good.dump; ${load} </tmp/good.dump`);
+  assert.equal(await on.inside('gis', asPostgres('\\c good\nTABLE rows')), '7\n');
+});
+
 test('after a good dump, a failed one fails the backup instead of copying changing files', async () => {
   await on.inside('gis', asPostgres('CREATE DATABASE closed ALLOW_CONNECTIONS false'));
   assert.match(await on.fails(['backup', 'run', 'gis']), /allows no connections: closed/);

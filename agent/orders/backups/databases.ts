@@ -54,8 +54,8 @@ export async function findDatabases(
 async function isSqlite(path: string): Promise<boolean | undefined> {
   const { header, smallestPageBytes } = sqliteFormat;
   const { size } = await lstat(path);
-  // So most files need no read.
-  if (size === 0 || size % smallestPageBytes !== 0) return false;
+  // So most files need no read. A truncated database can have any size.
+  if (size === 0 || (size % smallestPageBytes !== 0 && !/\.(db|sqlite3?)$/.test(path))) return false;
   return withRegularFile(path, async ({ held }) => {
     const file = await open(held);
     try {

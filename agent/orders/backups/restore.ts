@@ -43,7 +43,7 @@ export async function verify(context: BackupContext, run: OrderRun): Promise<Pro
   const known = run.order.volumes.filter((volume) => snapshot.paths.includes(pathOf(volume)));
   const others = snapshot.paths.filter((path) => !addedPaths.includes(path) && !known.some((volume) => pathOf(volume) === path));
   const gone = others.map((path, at) => ({ volume: { source: `.gone-${at}`, service: session.app.service }, path }));
-  const { result, shown } = await fill(context, run, session, snapshot, [
+  const { copied, result, shown } = await fill(context, run, session, snapshot, [
     ...known.map((volume) => ({ volume, path: pathOf(volume) })),
     ...gone,
   ]);
@@ -58,8 +58,9 @@ export async function verify(context: BackupContext, run: OrderRun): Promise<Pro
       next: "Check the app's own database. If the app only stores this file, set backup.dump: []",
     });
   // A copy of changing files can pass the check, and yet lack transactions.
-  const hasOnlySqlite = files.length > 0 && servers.length === 0 && result.snapshot.content !== 'files';
-  return { ...result, opened: failures.length === 0 && (isLoaded || hasOnlySqlite) };
+  const isConsistent = snapshot.tags.includes(tags.stopped) || files.every((file) => copied.has(file));
+  const hasOnlySqlite = files.length > 0 && servers.length === 0;
+  return { ...result, opened: isConsistent && failures.length === 0 && (isLoaded || hasOnlySqlite) };
 }
 
 /** `files`: those of SQLite, by the paths at which they are shown. */
@@ -72,7 +73,8 @@ async function databasesIn(shown: readonly Shown[], signal: AbortSignal) {
   return { servers: found.servers, files: found.sqlite.map(({ below, source }) => source + below) };
 }
 
-async function restoreSqlite(shown: readonly Shown[], signal: AbortSignal): Promise<void> {
+/** Returns the paths of the databases that have a copy. */
+async function restoreSqlite(shown: readonly Shown[], signal: AbortSignal): Promise<Set<string>> {
   const { files } = await databasesIn(
     shown.filter(({ path }) => path === sqlitePath),
     signal,
@@ -80,6 +82,7 @@ async function restoreSqlite(shown: readonly Shown[], signal: AbortSignal): Prom
   const originals = files.map((file) => file.slice(sqlitePath.length));
   const [failed] = await runOnEach(sqlite.restore, originals, { shown, signal });
   if (failed) throw new PhotonError('process_failed', `could not restore ${failed.path}: ${failed.error}`);
+  return new Set(originals);
 }
 
 /** The step `prepare`. */
@@ -155,7 +158,7 @@ async function fill({ clock, scratch }: BackupContext, run: OrderRun, session: S
   const shown = places.map(({ name, path }) => ({ path, open: <T>(use: (copy: OpenCopy) => Promise<T>) => scratch.with(name, use) }));
   const paths = places.map(({ path }) => path);
   await session.showing(shown, 'directories', (options) => restic.restore(snapshot.id, paths, '/', options));
-  await restoreSqlite(shown, run.signal);
+  const copied = await restoreSqlite(shown, run.signal);
   const spool = places.find(({ path }) => path === dumpPath)?.name ?? '';
   const withFile = async <T>(use: (file: string) => Promise<T>): Promise<T> => {
     const used = await scratch.with(spool, ({ held }) =>
@@ -181,7 +184,7 @@ async function fill({ clock, scratch }: BackupContext, run: OrderRun, session: S
   if (hasDump && !needsLoad) await withFile((file) => scratch.with(places[0]?.name ?? '', (to) => keep(file, to)));
   if (run.order.task === 'restore') await runProgram('sync', ['-f', ...directories]);
   const result = { snapshot: savedOf(snapshot), total_bytes: bytes, ...(problem !== undefined && { problem }) };
-  return { result, shown: shown.slice(0, volumes.length) };
+  return { copied, result, shown: shown.slice(0, volumes.length) };
 }
 
 async function keep(file: string, { held }: OpenCopy): Promise<void> {

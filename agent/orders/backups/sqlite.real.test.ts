@@ -66,6 +66,23 @@ test('the check distinguishes a damaged database from one that needs an extensio
   assert.deepEqual(errors.map(isUncheckable), [false, true], errors.join('\n'));
 });
 
+test('an index that the app computes differently is no damage, but a wrong ordinary index is', async () => {
+  const rows = "CREATE TABLE rows AS SELECT 'Aa' AS one, 'b' AS two; CREATE INDEX by_text ON rows";
+  sql('live/computed', `${rows} (lower(one))`);
+  sql('live/wrong', `${rows} (one)`);
+  sh("sed -i s/lower/upper/ live/computed; sed -i 's/rows (one)/rows (two)/' live/wrong");
+  assert.deepEqual((await run(sqlite.check, 'live', ['computed', 'wrong'])).map(isUncheckable), [true, false]);
+});
+
+test('a hard link without the WAL does not replace the restored database, and odd names block nothing', async () => {
+  const names = ['first', 'second', 'x'.repeat(250)];
+  sh(`cd live; sqlite3 first 'PRAGMA journal_mode = WAL; CREATE TABLE rows (n)'; ln first second; cp good ${names[2]}; cp good piped
+    sqlite3 first '.dbconfig no_ckpt_on_close on' 'INSERT INTO rows VALUES (7)'; mkfifo piped-journal; chown 12 first`);
+  assert.deepEqual(await run(sqlite.copy, 'live', [...names, 'piped']), ['its journal is no regular file']);
+  assert.deepEqual(await run(sqlite.restore, 'live', names), []);
+  assert.deepEqual([sql('live/first', 'SELECT * FROM rows'), sh('stat -c %u live/first')], ['7', '12\n']);
+});
+
 test('a symlink leads neither a copy nor a restore to a file of the machine, and a script reaches no network or process', async () => {
   sql('outside', 'CREATE TABLE secret (n)');
   symlinkSync(join(root, 'outside'), join(root, 'live/link'));

@@ -1589,6 +1589,10 @@ export interface BackupRequest {
      * Why it failed.
      */
     problem?: string;
+    /**
+     * After a backup: what it lacks. After a verification: why the backup is only readable.
+     */
+    warning?: string;
   }[];
   /**
    * When the last slot ended.

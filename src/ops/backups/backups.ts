@@ -1,5 +1,4 @@
 // Lists the backups of volumes, requests a backup or a verification, and waits for it.
-import { changingFilesAdvice } from '#model/backup-words.ts';
 import { passwordSecret } from '#model/backups.ts';
 import { bytesText } from '#model/bytes.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
@@ -116,13 +115,9 @@ export function waitBackup(
   return waitRows(context, { rows: [{ name: service, about: `service/${service}`, evaluate }], watched }, timeoutMs);
 }
 
-function successOf(task: BackupRequest['task'], id: string | undefined, records: readonly Backup[]): string {
-  const { backup, snapshots = [] } = records.find((record) => record.snapshots.some((one) => one.id === id)) ?? {};
-  const { content, verified_at: verifiedAt } = snapshots.find((one) => one.id === id) ?? {};
-  if (task === 'verify')
-    return verifiedAt === undefined ? `${id} is readable, but not verified: it has files that no database has checked` : `verified ${id}`;
-  const caveat = backup?.warning ?? (content === 'files' ? changingFilesAdvice : undefined);
-  return caveat === undefined ? `saved ${id}` : `saved ${id}, but ${caveat}`;
+function successOf(task: BackupRequest['task'], id: string | undefined, warning: string | undefined): string {
+  if (task === 'backup') return warning === undefined ? `saved ${id}` : `saved ${id}, but ${warning}`;
+  return warning === undefined ? `verified ${id}` : `${id} is readable, but not verified: ${warning}`;
 }
 
 function progressOf(clusterId: string, mirror: Mirror, service: string, id: string): Progress {
@@ -135,12 +130,11 @@ function progressOf(clusterId: string, mirror: Mirror, service: string, id: stri
   if (!request) return { state: 'failed', text: 'the request is deleted' };
   const { ended_at: endedAt, results = [], slot: only, task } = request;
   const doing = task === 'backup' ? 'saving' : 'restoring and checking';
-  const records = recordsBelow('backup', service);
-  const open = records.filter(({ slot }) => (only ?? slot) === slot && !results.some((one) => one.slot === slot));
+  const open = recordsBelow('backup', service).filter(({ slot }) => (only ?? slot) === slot && !results.some((one) => one.slot === slot));
   if (results.length > 0 && (endedAt !== undefined || open.length === 0)) {
     const texts = results.map(
-      ({ problem, slot, snapshot }) =>
-        `${results.length > 1 ? `slot ${slot}: ` : ''}${problem === undefined ? successOf(task, snapshot, records) : `failed: ${problem}`}`,
+      ({ problem, slot, snapshot, warning }) =>
+        `${results.length > 1 ? `slot ${slot}: ` : ''}${problem === undefined ? successOf(task, snapshot, warning) : `failed: ${problem}`}`,
     );
     const state = results.some(({ problem }) => problem !== undefined) ? 'failed' : 'done';
     return { state: endedAt === undefined ? 'waiting' : state, text: texts.join('; ') };

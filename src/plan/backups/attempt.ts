@@ -1,5 +1,6 @@
 // Advances a running backup or verification, and records its end. Pure.
 // Guarantees: each end deletes the order and releases the hold, in one transaction. A backup counts only if the agent has reported its id.
+import { changingFilesAdvice } from '#model/backup-words.ts';
 import type { Entry } from '#model/entry.ts';
 import type { Backup, VolumeOrder } from '#model/generated.ts';
 import { type OrderStatus, statusOfStep } from '#model/orders.ts';
@@ -70,12 +71,19 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
   if (running.task === 'verify')
     return end(attempt, withCheck(attempt, { readable_at: now, ...(status.opened && { verified_at: now }) }), {
       snapshot: order.record.snapshot,
+      warning: status.opened ? undefined : 'it has files that no database has checked',
     });
   const snapshot = running.snapshot ?? status.snapshot?.id;
   if (snapshot === undefined) return fail(attempt, 'the agent reported no backup');
   const saved = { saved_at: running.started_at, saved_sources: order.record.volumes.map(({ source }) => source) };
   const record = { ...entry.record, ...saved, snapshots: snapshotsAfter(attempt, order.record, status) };
-  if (order.record.step !== 'final') return end(attempt, record, { snapshot }, status.problem);
+  if (record.verify) {
+    // The check of a new backup does not wait for the pause after an earlier failure.
+    const { failures: _failures, ...verify } = record.verify;
+    record.verify = verify;
+  }
+  const warning = status.problem ?? (status.snapshot?.content === 'files' ? changingFilesAdvice : undefined);
+  if (order.record.step !== 'final') return end(attempt, record, { snapshot, warning }, status.problem);
   const { held_at: _held, ...rest } = running;
   write(attempt, 'the backup is saved: start the users again', { ...record, running: { ...rest, snapshot } }, [
     replace(order, { ...order.record, step: 'delete' }),

@@ -117,6 +117,18 @@ test('a backup in which no database opens is only readable, and is not checked a
   const [row] = volumeRows(cluster.tables, new Map());
   assert.deepEqual([!!row?.readable_backup_at, row?.verified_backup_at, cluster.tasks(), cluster.problems()], [true, undefined, [], []]);
   assert.equal(cluster.events.at(-1), 'the backup 00000001 of db/0 is readable');
+  const results = cluster.request('a', { task: 'verify' });
+  cluster.report({ opened: false });
+  assert.match(results()?.[0]?.warning ?? '', /no database has checked/);
+});
+
+test('a new backup is checked at once, even after a failed check', () => {
+  const cluster = new Cluster();
+  cluster.report();
+  cluster.report({ state: 'failed', problem: 'no directory' });
+  cluster.request('a');
+  cluster.report();
+  assert.deepEqual([cluster.tasks(), cluster.problems()], [['verify'], ['data_verify_failed']]);
 });
 
 test("neither a service's keep nor many new backups delete those of the target's minimum retention", () => {

@@ -11,6 +11,7 @@ type Slot = Pick<Volume, 'service' | 'slot'>;
 export interface RequestResult {
   snapshot?: string | undefined;
   problem?: string;
+  warning?: string | undefined;
 }
 
 const kept = { requests: 10, withoutServiceMs: 3_600_000 };
@@ -43,9 +44,14 @@ export function resultWrites(
   context: PlanContext,
   { service, slot }: Slot,
   ids: readonly string[],
-  { problem, snapshot }: RequestResult,
+  { problem, snapshot, warning }: RequestResult,
 ): RecordWrite[] | undefined {
-  const result = { slot, ...(snapshot !== undefined && { snapshot }), ...(problem !== undefined && { problem }) };
+  const result = {
+    slot,
+    ...(snapshot !== undefined && { snapshot }),
+    ...(problem !== undefined && { problem }),
+    ...(warning !== undefined && { warning }),
+  };
   const writes = ids.flatMap((id) => {
     const entry = context.snapshot.tables.backupRequests.get(service)?.get(id);
     if (!entry || !lacksResult(entry.record, slot)) return [];

@@ -72,3 +72,16 @@ for (const change of [
     assert.equal(await afterWrite(t, { nft }), 'changed');
   });
 }
+
+test('with Podman, a flush is noticed even if the agent writes its table before it reads it', () => {
+  const program = `const filter = (await import('#agent/packet-filter/nft.ts')).createPacketFilter('${table}', true);
+    const rules = fs.readFileSync(0, 'utf8');
+    for (const command of ['list', 'list', 'flush']) {
+      child_process.execFileSync('nft', [command, 'ruleset']);
+      await filter.write(rules);
+      const view = await filter.view('${range}');
+      console.log(view.table, view.isDockerFlushed === true);
+    }`;
+  const seen = execFileSync('unshare', ['--net', process.execPath, '--eval', program], { input: rules, encoding: 'utf8' });
+  assert.equal(seen, 'current false\ncurrent false\ncurrent true\n');
+});

@@ -21,6 +21,7 @@ import {
   listTable,
   removeLocalRange,
   removeTable,
+  replaceTable,
   watchTable,
 } from '#platform/system/packet-filter.ts';
 import {
@@ -97,7 +98,7 @@ class NftTable implements PacketFilter {
 
   async write(rules: string, range: string | undefined): Promise<void> {
     const previous = this.#written?.range;
-    await (this.#applying = applyRules(rules));
+    await (this.#applying = this.#apply(rules));
     this.#hasTable = true;
     if (range !== undefined && !(await isLocalRange(range))) await addLocalRange(range);
     // The machine's own table may already have another program's change. It serves only if the agent may not create a namespace.
@@ -106,6 +107,12 @@ class NftTable implements PacketFilter {
       .catch(() => undefined);
     this.#written = { rules, ...(range !== undefined && { range }) };
     if (previous !== undefined && previous !== range) await removeLocalRange(previous, this.#table);
+  }
+
+  /** A write between a flush and the next `view` must not hide that flush. */
+  async #apply(rules: string): Promise<void> {
+    if (!this.#isPodman || !this.#hasTable) return applyRules(rules);
+    if (!(await replaceTable(this.#table, rules))) this.#isPodmanFlushed = true;
   }
 
   async remove(range: string): Promise<void> {

@@ -91,6 +91,14 @@ export async function applyRules(script: string): Promise<void> {
   if (error !== undefined) throw failure('nft', error);
 }
 
+/** Runs a script that creates or replaces the table, and returns whether the table existed just before. */
+export async function replaceTable(table: string, script: string): Promise<boolean> {
+  // These commands change nothing, and fail the whole transaction if the table is missing.
+  const { error } = await run('nft', ['-f', '-'], `add chain inet ${table} probe_table\ndelete chain inet ${table} probe_table\n${script}`);
+  if (error !== undefined) await applyRules(script);
+  return error === undefined;
+}
+
 /** Lets a user reach what sidecars reach. Without the table, or without a packet filter, nothing refuses that user. */
 export async function trustUser(table: string, uid: number): Promise<void> {
   await run('nft', ['add', 'element', 'inet', table, trustedUsers, `{ ${uid} }`]).catch(() => undefined);

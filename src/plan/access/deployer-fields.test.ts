@@ -60,7 +60,9 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       tasks.state tasks.attempts tasks.instance_id tasks.node_id tasks.exit_code tasks.reason tasks.reason_code tasks.reason_details
       tasks.retry_at`,
   },
-  'backup-request': { harmless: 'service request_id task slot snapshot created_at results.slot results.snapshot results.problem ended_at' },
+  'backup-request': {
+    harmless: 'service request_id task slot snapshot created_at results.slot results.snapshot results.problem results.warning ended_at',
+  },
   policy: { harmless: 'policy_id environment source_service target_service mtls_required mode access stack updated_at' },
   'audit-record': {
     harmless:

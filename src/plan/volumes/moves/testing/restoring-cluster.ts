@@ -30,7 +30,7 @@ export class RestoringCluster extends ModelCluster {
     this.put('backup-target', { name: 'far', storage: { type: 'directory', location: '/far' }, created_at: at }, 'far');
     for (const { name: service } of services) {
       const { sources } = this.tables.volumes.get(service)?.get('0')?.record ?? {};
-      const snapshots = [{ id: '4bba301e', target: 'far', at, verified_at: at }];
+      const snapshots = [{ id: '4bba301e', target: 'far', at, readable_at: at }];
       const record = { service, slot: '0', node_id: 'n0', repository: `test/_/${service}/0`, created_at: at, snapshots };
       if (sources) this.put('backup', { ...record, sources }, service, '0');
     }

@@ -48,8 +48,8 @@ test("a stack's services wait for a target, and are then backed up and checked w
   await cluster.first.write('/tmp/compose.yaml', JSON.stringify(file));
   const deployed = await sh('photoncloud-ctl stack deploy shop -f /tmp/compose.yaml --wait 2>&1');
   assert.deepEqual(deployed.match(/shop-\w+(?=: .*changing files.*backup\.stop: true)/g), ['shop-web']);
-  await backupsOf('shop-db', ({ obstacle }) => obstacle);
-  assert.match(await sh('photoncloud-ctl why shop-db || true'), /there is no backup target/);
+  for (const command of ['why shop-db', 'problems'])
+    assert.match(await sh(`photoncloud-ctl ${command}`), /the data of shop-db is not backed up: the cluster has no backup target/);
   const refused = await deployer.ctl(['backup', 'target', 'add', 'etc', '/etc']);
   assert.match(refused.stderr, /role operator/);
   await sh('mkdir /srv/backups; photoncloud-ctl backup target add local /srv/backups --min-retention 0');
@@ -85,6 +85,22 @@ test("a deployer's backups replace those that keep no longer wants, and the serv
   assert.deepEqual(listed, stored.map(({ short_id: id }) => id).toReversed());
   assert.deepEqual([listed?.length, listed?.includes(first?.id ?? '')], [2, false]);
   await readyInstances(cluster, 'shop-db', 1);
+});
+
+test("without settings, a stack's volume and directory are backed up; a bind mount is reported, and a restore leaves it alone", async () => {
+  const films = { ...app('state'), volumes: ['state:/data', './config:/config', '/srv/media:/media', '/srv/posters:/posters'] };
+  await sh('mkdir -p /srv/home/config /srv/media /srv/posters; echo saved >/srv/home/config/file; mount -t tmpfs tmpfs /srv/media');
+  await cluster.first.write('/srv/home/compose.yaml', JSON.stringify({ services: { films }, volumes: { state: {} } }));
+  const deploy = 'cd /srv/home; photoncloud-ctl stack deploy home --allow-host-access --wait 2>&1';
+  assert.match(await sh(deploy), /changing files/);
+  assert.deepEqual((await backupsOf('home-films', isReadable)).saved_sources?.toSorted(), ['/srv/home/config', 'home_state']);
+  const reported = async () => (await sh('photoncloud-ctl problems')).match(/\S+(?= is not backed up)/g);
+  assert.deepEqual(await reported(), ['/srv/media', '/srv/posters']);
+  await sh(`photoncloud-ctl backup exclude /srv/media; photoncloud-ctl backup include /srv/posters; ${deploy}`);
+  assert.equal(await reported(), null);
+  await backupsOf('home-films', (record) => record.saved_sources?.includes('/srv/posters') && isReadable(record));
+  await sh('echo later | tee /srv/{home/config,media,posters}/file; photoncloud-ctl backup restore home-films');
+  assert.equal(await sh('cat /srv/{home/config,media}/file; ls /srv/posters'), 'saved\nlater\n');
 });
 
 test('a schedule starts the next backup', async () => {

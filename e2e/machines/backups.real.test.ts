@@ -100,7 +100,7 @@ test('an agent that is killed during a dump removes its container, and the backu
 
 test('with a stop, the backup of a path has what the app writes when it ends', async () => {
   const command = sh('trap "echo closed >/data/state; exit" TERM; echo open >/data/state; httpd -f -p 8080 -h /www & wait');
-  await serve('still', { stop: true }, { command, volumes: [{ source: '/srv/still', target: '/data' }] });
+  await serve('still', { stop: true, include: ['/srv/still'] }, { command, volumes: [{ source: '/srv/still', target: '/data' }] });
   await on.ctl(['backup', 'run', 'still']);
   await waitFor('the app to run again', async () => (await on.inside('still', 'cat /data/state')) === 'open\n');
   assert.equal(await on.restic('still', 'dump latest /volumes/%2fsrv%2fstill/state'), 'closed\n');

@@ -187,6 +187,45 @@ for (const [name, root] of Object.entries(roots))
     assert.equal(found, '00FF');
   });
 
+test('MariaDB under another name gets a dump that keeps an invariant and each acknowledged write under load', async () => {
+  await cluster.first.must(`docker tag ${databaseImages.mariadb} localhost/example/ledger:1`);
+  const volumes = [
+    { source: 'ledger', target: '/var/lib/mysql' },
+    { source: 'acknowledged', target: '/log' },
+  ];
+  const create =
+    'CREATE TABLE accounts (PRIMARY KEY (seq)) AS SELECT seq, 0 AS balance FROM seq_1_to_100000; CREATE TABLE total AS SELECT 0 AS n';
+  const transfer =
+    'BEGIN; UPDATE accounts SET balance = balance + 1 WHERE seq = 1; UPDATE total SET n = n + 1; COMMIT; SELECT n FROM total';
+  const found = await roundTrip(
+    'ledger',
+    { image: 'localhost/example/ledger:1', init: true, env: { ...roots.maria, ...ofApp }, secrets, volumes },
+    {
+      write: `${mariadb(create)}; : >/log/all; (while ${mariadb(transfer)}; do :; done) >>/log/all 2>/dev/null &
+        until grep -qx 20 /log/all; do sleep 0.1; done; tail -n 1 /log/all >/log/before`,
+      change: mariadb('DROP TABLE total'),
+      // The writer went on after the moment of the dump.
+      read: mariadb('SELECT count(*), sum(balance) = n, n >= $(cat /log/before), n < $(tail -n 1 /log/all) FROM accounts, total'),
+    },
+    { exclude: ['acknowledged'] },
+  );
+  assert.equal(found, '100000\t1\t1\t1');
+});
+
+test('if the data directory of a database is not backed up, the backup of its other volumes says so, and is not verified', async () => {
+  const volumes = [
+    { source: '/srv/pg', target: '/var/lib/postgresql/data' },
+    { source: 'exports', target: '/exports' },
+  ];
+  const run = { image: databaseImages.postgres, env: { POSTGRES_PASSWORD: 'own' }, volumes };
+  await cluster.admin.apply([{ name: 'apart', run }], '--allow-host-access', '--wait');
+  assert.match(await on.ctl(['backup', 'run', 'apart']), /but it lacks the database/);
+  assert.match(await on.ctl(['backup', 'verify', 'apart']), /not verified/);
+  await on.ctl(['backup', 'include', '/srv/pg']);
+  await on.ctl(['backup', 'run', 'apart']);
+  assert.match(await on.ctl(['backup', 'verify', 'apart']), /verified [0-9a-f]{8}/);
+});
+
 test('Redis with a password and a log gets back its keys, and the other files of its volume', async () => {
   const redis = (command: string): string => `redis-cli -e --no-auth-warning -a 'two words' ${command}`;
   const args = ['--appendonly', 'yes', '--requirepass', 'two words'];

@@ -2166,7 +2166,7 @@ export interface Acme {
  */
 export interface BackupSettings {
   /**
-   * With false, only `backup run` starts a backup.
+   * Default: true, once the cluster has a target. With false, only `backup run` starts a backup, and no problem is reported.
    */
   enabled?: boolean;
   /**
@@ -2218,6 +2218,22 @@ export interface BackupSettings {
   load?: BackupCommand2;
   before?: BackupCommand3;
   after?: BackupCommand4;
+  /**
+   * Bind mounts to back up too. The cluster's lists apply to a volume that the service's lists do not name.
+   *
+   * @maxItems 256
+   *
+   * Items: A name or path of `volume list`. For a service also as its compose file has it: `cache`, `./data`.
+   */
+  include?: string[];
+  /**
+   * Volumes and bind mounts that need no backup.
+   *
+   * @maxItems 256
+   *
+   * Items: A name or path of `volume list`. For a service also as its compose file has it: `cache`, `./data`.
+   */
+  exclude?: string[];
 }
 /**
  * A live controller: key `controllers/{controller_id}`, bound to its lease.
@@ -5182,7 +5198,7 @@ export interface Upstream {
  */
 export interface BackupSettings1 {
   /**
-   * With false, only `backup run` starts a backup.
+   * Default: true, once the cluster has a target. With false, only `backup run` starts a backup, and no problem is reported.
    */
   enabled?: boolean;
   /**
@@ -5234,6 +5250,22 @@ export interface BackupSettings1 {
   load?: BackupCommand2;
   before?: BackupCommand3;
   after?: BackupCommand4;
+  /**
+   * Bind mounts to back up too. The cluster's lists apply to a volume that the service's lists do not name.
+   *
+   * @maxItems 256
+   *
+   * Items: A name or path of `volume list`. For a service also as its compose file has it: `cache`, `./data`.
+   */
+  include?: string[];
+  /**
+   * Volumes and bind mounts that need no backup.
+   *
+   * @maxItems 256
+   *
+   * Items: A name or path of `volume list`. For a service also as its compose file has it: `cache`, `./data`.
+   */
+  exclude?: string[];
 }
 /**
  * The controllers that changed this cluster: key `history`, written by the leader soon after each change. Programs remember the last entry; a store without it was restored from an older state, and is frozen until `epoch` in `meta` is raised.

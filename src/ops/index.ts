@@ -43,6 +43,7 @@ export { clusterStatus, listProblems } from './status.ts';
 export { explainSubject } from './why.ts';
 
 // Backups of volumes
+export { includeInBackups } from './backups/coverage.ts';
 export { listBackups, readBackupAccess, runBackup, waitBackup } from './backups/backups.ts';
 export { restoreBackup, restoreRevision } from './backups/restore.ts';
 export { addBackupTarget, listBackupTargets, removeBackupTarget } from './backups/targets.ts';

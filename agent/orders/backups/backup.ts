@@ -180,6 +180,13 @@ async function dumpServer(at: Attempt, found: DatabaseFiles[]): Promise<Addition
   // A new server may have created its files only now. A directory that is not in use is not the one of the dump.
   const { areInUse, servers } = await databasesOf(at);
   const configured = configuredFilesOf(kind, app, (await session.container()).described);
+  // The load would pass, and a restore would not bring the database back.
+  if (!isOwnDump && !(configured ? volumes.some(({ source }) => source === configured.source) : servers.length > 0)) {
+    at.warnings.push(
+      'it lacks the database, whose data directory is in no volume that is backed up. Include that directory, or set backup.dump: []',
+    );
+    return {};
+  }
   const files = configured ? [configured] : servers.filter((one) => areInUse && one.kind === kind);
   if (files.length > 1)
     throw new PhotonError('conflict', `the volumes have ${files.length} data directories, and a dump replaces only one`, {

@@ -98,9 +98,10 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
   for (const image of imagesOfOrder(run.order)) await pullImage(run, image);
   const filled = [];
   for (const volume of volumes) {
+    // A current copy stays if the backup does not have its volume.
+    if (absent.includes(volume) && !marks.get(volume.source)) continue;
     await checkReplaceable(context, volume, run.order.node_id);
-    // A current copy stays if the backup is older than its volume.
-    if (!absent.includes(volume) || marks.get(volume.source)) filled.push({ volume, path: pathOf(volume) });
+    filled.push({ volume, path: pathOf(volume) });
   }
   const { result } = await fill(context, run, session, snapshot, filled);
   const problems = [result.problem ?? [], absent.length > 0 ? `the backup ${snapshot.id} does not have ${names}` : []].flat();

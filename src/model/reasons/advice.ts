@@ -1,5 +1,6 @@
 // What the operator can do about a reason, by its code: the only place for such advice. Readers add it to the sentence.
 // Guarantees: every code has advice, one that this version does not know too.
+import { shellWord } from '#model/shell-word.ts';
 import type { DetailsOf, ReasonCode } from '#model/reasons.ts';
 import { wireguardPort } from '#model/wireguard.ts';
 import type { eventReasons } from './event.ts';
@@ -400,6 +401,12 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
     `if the machine is compromised: photoncloud-ctl node delete ${node} --force. To free the history now: photoncloud-ctl store compact. For larger shares, raise --quota of the store`,
   store_open: 'photoncloud-ctl store secure',
   held_for_backup: 'nothing: it starts again after the last pass of the backup',
+  no_backup_target:
+    'add one: photoncloud-ctl backup target add NAME LOCATION. To acknowledge that a service needs none: photoncloud-ctl backup exclude SERVICE',
+  bind_mount_no_backup: (_, { source }) =>
+    `to back up a directory: photoncloud-ctl backup include ${shellWord(String(source))}. If it is only read, mount it read-only. To acknowledge that it needs no backup: photoncloud-ctl backup exclude ${shellWord(String(source))}`,
+  job_volume_no_backup: (_, { source }) =>
+    `mount it writable in a service too. To acknowledge that it needs no backup: photoncloud-ctl backup exclude ${shellWord(String(source))}`,
   data_backup_failed: (_, { slot }) => `fix that; the controller retries, or run photoncloud-ctl backup run ${slot}`,
   data_verify_failed: (_, { slot }) =>
     `do not rely on this backup. Fix the cause; for a damaged repository, set another backup.target. Then: photoncloud-ctl backup run ${slot}`,

@@ -10,6 +10,12 @@ const overdue = (noun: string) =>
 
 export const backupReasons = {
   held_for_backup: row({ service: 'text' }, ({ service }) => `it is stopped for a backup of ${service}`),
+  no_backup_target: row(
+    { services: 'text' },
+    ({ services }) => `the data of ${services} is not backed up: the cluster has no backup target`,
+  ),
+  bind_mount_no_backup: row({ source: 'text' }, ({ source }) => `the bind mount ${source} is not backed up`),
+  job_volume_no_backup: row({ source: 'text' }, ({ source }) => `${source} is not backed up: only a job writes to it`),
   data_backup_failed: failed('back up'),
   data_verify_failed: failed('verify the backup of'),
   data_backup_warning: row({ slot: 'text', problem: 'text' }, ({ problem, slot }) => `saved a backup of ${slot}, but ${problem}`),

@@ -24,7 +24,7 @@ import { explain } from '#model/reasons.ts';
 import { adviceOn, enableDriver, nextStep } from '#model/reasons/advice.ts';
 import { editCommand } from '#model/reasons/commands.ts';
 import { peopleCaller, reservedService } from '#model/validation/rules.ts';
-import { copiesChangingFiles } from '#plan/backups/settings.ts';
+import { copiesChangingFiles, settingsTablesOf } from '#plan/backups/settings.ts';
 import { cycleOf } from '#plan/cluster/services/dependencies.ts';
 import { duplicateInstancesWarning } from '#plan/cluster/nodes/disconnect.ts';
 import { missingModuleDriver } from '#plan/cluster/placement/filters.ts';
@@ -252,11 +252,10 @@ async function remarkModules(context: OpContext, services: readonly Change[]): P
 /** Adds a note to each service whose backups begin to copy changing files. */
 async function remarkBackups(context: OpContext, services: readonly Change[]): Promise<void> {
   if (services.every((change) => dataVolumes(serviceOf(change).run).length === 0)) return;
-  const found = await readOne(context, 'cluster', []);
-  const meta = (found && entryOf(found)) as Entry<ClusterMeta> | undefined;
+  const tables = settingsTablesOf([...(await listKind(context, 'cluster')), ...(await listKind(context, 'backup-target'))]);
   for (const { base, notes, record } of services) {
     const service = record as Service;
-    if (!copiesChangingFiles(service, meta) || (base && copiesChangingFiles(base as Service, meta))) continue;
+    if (!copiesChangingFiles(service, tables) || (base && copiesChangingFiles(base as Service, tables))) continue;
     const exception = service.backup?.dump ? '' : 'PostgreSQL, MariaDB, MySQL and SQLite get their own tools. For other data, ';
     notes.push(`$.backup: ${exception}${changingFilesAdvice}`);
   }

@@ -13,6 +13,7 @@ import { readSnapshot } from '#ops/records/snapshot.ts';
 import { type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
 import { minRetentionDaysOf } from '#plan/backups/keep.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
+import { sourcesOf } from '#plan/backups/subject.ts';
 import { keysOf, type NewStorage, storageOf } from '#plan/backups/targets.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 
@@ -61,7 +62,10 @@ function targetsIn(tables: ClusterTables): ListedBackupTarget[] {
   const snapshots = [...tables.backups.values()].flatMap((row) => [...row.values()].flatMap(({ record }) => record.snapshots));
   const scheduled = [...tables.services].flatMap(([name, { record }]) => {
     const { schedule, target } = backupSettingsOf(record, tables);
-    return schedule && tables.volumes.has(name) ? [{ name, target: target?.name }] : [];
+    const hasData = [...(tables.volumes.get(name)?.values() ?? [])].some(
+      ({ record: volume }) => sourcesOf(tables, { service: record, volume }).length > 0,
+    );
+    return schedule && hasData ? [{ name, target: target?.name }] : [];
   });
   return [...tables.backupTargets].map(([name, { record }]) => ({
     name,

@@ -48,7 +48,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       routes.response_headers routes.hsts.max_age_s routes.hsts.include_subdomains routes.hsts.preload routes.allow
       routes.forward_auth.service routes.forward_auth.port routes.forward_auth.path routes.forward_auth.copy_headers
       routes.basic_auth routes.max_body_bytes routes.sticky routes.unavailable_page
-      backup.enabled backup.schedule backup.time_zone backup.target backup.verify backup.stop
+      backup.enabled backup.schedule backup.time_zone backup.target backup.verify backup.stop backup.include backup.exclude
       backup.keep.last backup.keep.hourly backup.keep.daily backup.keep.weekly backup.keep.monthly
       update.follow.schedule update.follow.time_zone returned_to.revision returned_to.after_number
       update.canary promoted.revision promoted.after_number stopped last_update.number last_update.previous_revision`,

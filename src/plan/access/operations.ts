@@ -53,6 +53,7 @@ export const operationRules = {
   listBackupTargets: { role: 'viewer', forStacks: true },
   removeBackupTarget: { role: 'operator', changes: true },
   listBackups: { role: 'viewer', forStacks: true },
+  includeInBackups: { role: 'operator', changes: true },
   readBackupAccess: { role: 'operator', isSecret: true },
   restoreBackup: { role: 'operator', changes: true },
   restoreRevision: { role: 'operator', changes: true },

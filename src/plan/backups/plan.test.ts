@@ -110,6 +110,30 @@ test('a new slot is backed up at once, and its backup counts as verified only af
   assert.deepEqual(cluster.events, ['saved the backup 00000001 of db/0', 'verified the backup 00000001 of db/0']);
 });
 
+test('data without a target is one problem; with the first target, its volumes are backed up, and a bind mount is reported', () => {
+  const cluster = new Cluster({ backup: { enabled: false } });
+  cluster.delete(cluster.key('backup-target', 'far'));
+  const volumes = [
+    { source: 'config', target: '/config' },
+    { source: '/srv/media', target: '/media' },
+  ];
+  const films = serviceOf('films', { run: { ...run, volumes } });
+  const { access, spec } = workloadOfService(films, nothingReserved);
+  cluster.put('grant', { service: 'films', access, spec_sha256: spec });
+  for (const service of [films, serviceOf('db', { run })]) cluster.put('service', service);
+  cluster.run(2 * hourS);
+  assert.deepEqual([cluster.problems('cluster'), cluster.problems()], [['no_backup_target'], []]);
+  cluster.addTarget('far');
+  cluster.run();
+  cluster.finish();
+  assert.deepEqual([cluster.record().saved_sources, cluster.record('films').saved_sources], [['data'], ['config']]);
+  assert.deepEqual(cluster.problems(), ['bind_mount_no_backup']);
+  cluster.put('service', { ...films, backup: { include: ['/srv/media'] } });
+  cluster.run();
+  cluster.finish();
+  assert.deepEqual([cluster.record('films').saved_sources?.toSorted(), cluster.problems()], [['/srv/media', 'config'], []]);
+});
+
 test('a backup in which no database opens is only readable, and is not checked again', () => {
   const cluster = new Cluster();
   cluster.report();
@@ -150,7 +174,7 @@ test("neither a service's keep nor many new backups delete those of the target's
 
 test('only scheduled backups without a dump or a stop copy changing files', () => {
   const copies = (backup: NonNullable<Service['backup']>, image = 'app:1') =>
-    copiesChangingFiles(serviceOf('db', { run: { ...run, image }, backup }), undefined);
+    copiesChangingFiles(serviceOf('db', { run: { ...run, image }, backup }), new Cluster().tables);
   assert.deepEqual([copies({}), copies({ before: ['flush'] }), copies({ dump: [] }, 'postgres:17')], [true, true, true]);
   assert.deepEqual(
     [copies({ stop: true }), copies({ enabled: false }), copies({ dump: ['export'] }), copies({}, 'postgres:17')],
@@ -206,7 +230,7 @@ test('a request is answered by a backup that starts after it, also without a sch
   assert.deepEqual([first(), second()], [[{ slot: '0', snapshot: '00000001' }], undefined]);
   cluster.finish();
   assert.deepEqual(second(), [{ slot: '0', snapshot: '00000002' }]);
-  assert.deepEqual(cluster.request('c', { service: 'none' })(), [{ problem: 'it has no data in a local volume' }]);
+  assert.match(cluster.request('c', { service: 'none' })()?.[0]?.problem ?? '', /no data in a volume that is backed up/);
 });
 
 test('a request for several slots ends with the last one, and scheduled backups of a stack on a node run in turn', () => {
@@ -458,7 +482,7 @@ test("a field of a service replaces the cluster's, and the oldest target is the 
   assert.deepEqual(
     [settings(), settings({})],
     [
-      [undefined, 'far'],
+      ['@daily', 'far'],
       ['@daily', 'far'],
     ],
   );

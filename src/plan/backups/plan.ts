@@ -3,7 +3,7 @@
 // No record of backups is ever deleted here.
 import { sha256Hex } from '#model/digest.ts';
 import type { Entry } from '#model/entry.ts';
-import type { Backup, BackupRequest, BackupTarget, Volume, VolumeOrder } from '#model/generated.ts';
+import type { Backup, BackupRequest, BackupTarget, VolumeOrder } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
 import { explain } from '#model/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
@@ -60,6 +60,7 @@ function subjectsOf(context: PlanContext): Map<string, Subject> {
   const subjects = new Map<string, Subject>();
   const names = [...tables.volumes.keys()].filter(
     (name) =>
+      tables.backupTargets.size > 0 ||
       (tables.services.get(name)?.record.backup ?? tables.meta?.record.backup) ||
       tables.backups.has(name) ||
       tables.backupRequests.has(name),
@@ -69,7 +70,8 @@ function subjectsOf(context: PlanContext): Map<string, Subject> {
     if (!service || service.kind === 'job') continue;
     const settings = backupSettingsOf(service, tables);
     for (const { record: volume } of [...(tables.volumes.get(name)?.values() ?? [])].sort(byKey))
-      if (sourcesOf(volume, service).length > 0) subjects.set(context.key('backup', name, volume.slot), { service, volume, settings });
+      if (sourcesOf(tables, { service, volume }).length > 0)
+        subjects.set(context.key('backup', name, volume.slot), { service, volume, settings });
   }
   return subjects;
 }
@@ -129,7 +131,7 @@ function plannedRecord(context: PlanContext, { service, settings, volume }: Subj
   const first = { repository: tables.meta ? repositoryPathOf(tables.meta.record, ids) : '', created_at: timestamp(nowMs), snapshots: [] };
   // Another stack may have had a service of this name.
   const kept = before && before.stack === service.stack ? withoutPlans(before) : first;
-  const record: Backup = { ...kept, ...ids, node_id: volume.node_id, sources: sourcesOf(volume, service) };
+  const record: Backup = { ...kept, ...ids, node_id: volume.node_id, sources: sourcesOf(tables, { service, volume }) };
   // The backups may have stayed on the previous node.
   if (record.saved_sources && before?.node_id !== volume.node_id && settings.target?.storage.type === 'directory')
     record.saved_sources = [];
@@ -141,7 +143,7 @@ function plannedRecord(context: PlanContext, { service, settings, volume }: Subj
   // A slot that has started again without its data must not at once make an empty backup its newest one.
   const last = record.saved_at !== undefined && record.saved_at < volume.created_at ? volume.created_at : record.saved_at;
   const scheduled = settings.schedule && (nextRun(context, before, settings.schedule, last) ?? record.created_at);
-  const isEarly = scheduled !== undefined && last === record.saved_at && hasUnsavedVolume(context, volume, record);
+  const isEarly = scheduled !== undefined && last === record.saved_at && hasUnsavedVolume(context, { service, volume }, record);
   const due = isEarly ? [scheduled, before?.due_at ?? scheduled, timestamp(nowMs)].sort()[0] : scheduled;
   const unchecked = newest?.readable_at === undefined ? newest?.at : undefined;
   const verifyDue = newest && (settings.verify ? (nextRun(context, before, settings.verify, checked) ?? newest.at) : unchecked);
@@ -149,9 +151,9 @@ function plannedRecord(context: PlanContext, { service, settings, volume }: Subj
 }
 
 /** As after `db upgrade`. Only the volumes of the instance count, because the next backup saves no others. */
-function hasUnsavedVolume(context: PlanContext, volume: Volume, { saved_sources: saved }: Backup): boolean {
-  const assignment = saved && assignmentOf(context, volume);
-  return !!assignment && sourcesOf(volume, assignment).some((source) => !saved.includes(source));
+function hasUnsavedVolume(context: PlanContext, subject: Omit<Subject, 'settings'>, { saved_sources: saved }: Backup): boolean {
+  const assignment = saved && assignmentOf(context, subject.volume);
+  return !!assignment && sourcesOf(context.snapshot.tables, subject, assignment).some((source) => !saved.includes(source));
 }
 
 /** A calendar takes a tenth of a millisecond, and each plan asks it for each slot. */
@@ -197,6 +199,8 @@ function startOf(
   }
   const approach = approachOf(context, subject, asked.task);
   if ('problem' in approach) return approach;
+  if (sourcesOf(context.snapshot.tables, subject, approach.app).length === 0)
+    return { problem: 'its instance does not have the volumes yet', isPassing: true };
   const problem = snapshot && whyNotLoaded(context, { ...approach.app, revision: approach.revision }, snapshot);
   return problem === undefined ? { ...approach, target, snapshot } : { problem };
 }
@@ -204,7 +208,7 @@ function startOf(
 function planStart(
   context: PlanContext,
   { expect, key, record }: { key: string; expect: number; record: Backup },
-  { settings, volume }: Subject,
+  subject: Subject,
   { app, content, revision, snapshot, stops, target }: Start,
   requests: string[],
 ): void {
@@ -218,7 +222,7 @@ function planStart(
     order_id: id,
     owner: `backup/${service}/${slot}`,
     task,
-    volumes: sourcesOf(volume, app).map((source) => ({ source, service })),
+    volumes: sourcesOf(tables, subject, app).map((source) => ({ source, service })),
     repository: repositoryOf(record, target),
     app,
     ...(snapshot
@@ -227,7 +231,7 @@ function planStart(
           content,
           forget: surplusSnapshots(
             own,
-            { keep: settings.keep, minDays: minRetentionDaysOf(target) },
+            { keep: subject.settings.keep, minDays: minRetentionDaysOf(target) },
             nowMs,
             backupBeforeUpdate(tables, service),
           ).map((one) => one.id),

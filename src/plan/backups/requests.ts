@@ -77,7 +77,8 @@ export function endRequests(context: PlanContext, slots: readonly Slot[]): void 
         const isStale = !tables.services.has(service) && nowMs - (parseTimestamp(record.ended_at) ?? 0) > kept.withoutServiceMs;
         if (++ended > kept.requests || isStale) planAction(context, 'backup_request', key, 'it is old', [remove(entry)]);
       } else if (!slots.some((one) => one.service === service && lacksResult(record, one.slot)) && !isWritten(context, key)) {
-        const results = record.results ?? [{ problem: 'it has no data in a local volume' }];
+        const problem = 'it has no data in a volume that is backed up. To add a bind mount: photoncloud-ctl backup include PATH';
+        const results = record.results ?? [{ problem }];
         planAction(context, 'backup_request', key, 'it has ended', [replace(entry, { ...record, results, ended_at: timestamp(nowMs) })]);
       }
     }

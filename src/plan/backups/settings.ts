@@ -1,12 +1,22 @@
 // The effective backup settings of a service. Pure.
 // Guarantees: each field of the service replaces that of the cluster. Those of a stack are in the records of its services.
-import { dataVolumes } from '#model/defaults.ts';
-import type { BackupSettings, BackupTarget, Service } from '#model/generated.ts';
-import type { ClusterTables, Schedule } from '#plan/cluster/state/snapshot.ts';
+import { dataVolumes, slotSuffix } from '#model/defaults.ts';
+import type { ParsedEntry } from '#model/entry.ts';
+import type { BackupSettings, BackupTarget, ClusterMeta, Service } from '#model/generated.ts';
+import type { Schedule } from '#plan/cluster/state/snapshot.ts';
+import { recordsOf } from '#plan/why/entries.ts';
 import { kindOfImage } from './dumps.ts';
 
+/** What the settings depend on, besides the service. */
+export interface SettingsTables {
+  meta: { record: ClusterMeta } | undefined;
+  backupTargets: ReadonlyMap<string, { record: BackupTarget }>;
+}
+
 export interface EffectiveBackup {
-  /** Undefined if only requests start backups. */
+  /** False if a user has opted out. */
+  isEnabled: boolean;
+  /** Undefined if only requests start backups, or the cluster has no target. */
   schedule: Schedule | undefined;
   /** Undefined: after each backup. */
   verify: Schedule | undefined;
@@ -18,7 +28,7 @@ export interface EffectiveBackup {
   stops: boolean;
 }
 
-export function backupSettingsOf(service: Pick<Service, 'backup'>, tables: Pick<ClusterTables, 'backupTargets' | 'meta'>): EffectiveBackup {
+export function backupSettingsOf(service: Pick<Service, 'backup'>, tables: SettingsTables): EffectiveBackup {
   const ofCluster = tables.meta?.record.backup;
   const {
     enabled = true,
@@ -37,7 +47,8 @@ export function backupSettingsOf(service: Pick<Service, 'backup'>, tables: Pick<
   const targets = [...tables.backupTargets.values()].map(({ record }) => record);
   targets.sort((a, b) => (`${a.created_at} ${a.name}` < `${b.created_at} ${b.name}` ? -1 : 1));
   return {
-    schedule: enabled && (service.backup ?? ofCluster) ? { cron: schedule, time_zone } : undefined,
+    isEnabled: enabled,
+    schedule: enabled && (target ?? targets[0]) ? { cron: schedule, time_zone } : undefined,
     verify: verify === undefined ? undefined : { cron: verify, time_zone },
     targetName: target,
     target: targets.find(({ name }) => name === (target ?? name)),
@@ -46,10 +57,43 @@ export function backupSettingsOf(service: Pick<Service, 'backup'>, tables: Pick<
   };
 }
 
+/** Returns the tables that these records of a cluster give. */
+export function settingsTablesOf(all: readonly ParsedEntry[]): SettingsTables {
+  const [meta] = recordsOf(all, 'cluster');
+  return {
+    meta: meta && { record: meta },
+    backupTargets: new Map(recordsOf(all, 'backup-target').map((record) => [record.name, { record }])),
+  };
+}
+
+/**
+ * Returns whether the backups of a service contain one of its volumes. A bind mount may hold terabytes, so it is `undecided` until a list
+ * names it. A directory of the stack counts as a volume; with `must_exist` it is usually a single file, which no backup can contain.
+ */
+export function coverageOf(
+  source: string,
+  { backup, run, stack }: Pick<Service, 'backup' | 'run' | 'stack'>,
+  { meta }: Pick<SettingsTables, 'meta'>,
+): 'included' | 'excluded' | 'undecided' {
+  const name = source.replace(slotSuffix, '');
+  const { must_exist: mustExist, origin } = dataVolumes(run).find((one) => one.source === name) ?? {};
+  const isFullName = (entry: string): boolean => entry === source || entry === name;
+  const isOwnName = (entry: string): boolean => isFullName(entry) || `${stack}_${entry}` === name || `${stack}:${entry}` === origin;
+  for (const [settings, names] of [
+    [backup, isOwnName],
+    [meta?.record.backup, isFullName],
+  ] as const) {
+    if (settings?.include?.some(names)) return 'included';
+    if (settings?.exclude?.some(names)) return 'excluded';
+  }
+  return !source.startsWith('/') || (origin !== undefined && !mustExist) ? 'included' : 'undecided';
+}
+
 /** Whether the scheduled backups of a service copy its files while they change, unless the agent finds a database in them. */
-export function copiesChangingFiles(service: Service, meta: ClusterTables['meta']): boolean {
+export function copiesChangingFiles(service: Service, tables: SettingsTables): boolean {
   const { backup, kind, run } = service;
-  const { schedule, stops } = backupSettingsOf(service, { backupTargets: new Map(), meta });
+  const { schedule, stops } = backupSettingsOf(service, tables);
   const hasDump = backup?.dump ? backup.dump.length > 0 : kindOfImage(run) !== undefined;
-  return kind !== 'job' && dataVolumes(run).length > 0 && schedule !== undefined && !stops && !hasDump;
+  const hasData = dataVolumes(run).some(({ source }) => coverageOf(source, service, tables) === 'included');
+  return kind !== 'job' && hasData && schedule !== undefined && !stops && !hasDump;
 }

@@ -1,7 +1,7 @@
 // The data of a slot, and whether an agent can work on it now. Pure.
 // Guarantees: an order names only volumes that the slot's app uses, and only commands that its grant covers.
 import { backupCommandsOf } from '#model/backups.ts';
-import { dataVolumes, isGlobal, replicasOf, resolveRun, runOfSlot } from '#model/defaults.ts';
+import { dataVolumes, isGlobal, isMachineFile, replicasOf, resolveRun, runOfSlot } from '#model/defaults.ts';
 import type { Assignment, Service, Volume } from '#model/generated.ts';
 import { withVersionsOf } from '#model/secrets.ts';
 import { isImageVolume } from '#model/slot-volumes.ts';
@@ -9,9 +9,10 @@ import { workloadOfAssignment } from '#plan/access/grants.ts';
 import { hostAccessOf } from '#plan/access/host-access.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { grantWait, startWait } from '#plan/cluster/services/grants.ts';
+import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import { holdOn } from '#plan/volumes/holds.ts';
 import { appOf, kindOfImage, type OrderApp } from './dumps.ts';
-import type { EffectiveBackup } from './settings.ts';
+import { coverageOf, type EffectiveBackup, type SettingsTables } from './settings.ts';
 
 export interface Subject {
   service: Service;
@@ -36,9 +37,25 @@ export interface Approach {
 }
 
 /** The volumes of a record that a service still uses. Those of previous revisions may lack a grant. */
-export function sourcesOf({ slot, sources }: Volume, { run }: Pick<Service, 'run'>): string[] {
+export function usedSourcesOf({ slot, sources }: Volume, { run }: Pick<Service, 'run'>): string[] {
   const used = dataVolumes(runOfSlot(run, Number(slot))).map(({ source }) => source);
   return sources.filter((source) => used.includes(source) || isImageVolume(source, { run, slot: Number(slot) }));
+}
+
+/** Returns the names and paths of the data that a service writes. The volumes of its image count once the app has written to them. */
+export function dataOf(service: Service, { volumes }: Pick<ClusterTables, 'volumes'>): string[] {
+  const recorded = [...(volumes.get(service.name)?.values() ?? [])].flatMap(({ record }) => usedSourcesOf(record, service));
+  return [...new Set([...dataVolumes(service.run).map(({ source }) => source), ...recorded])].filter((source) => !isMachineFile(source));
+}
+
+/** Returns the volumes that a backup of the slot contains. `app`: the revision that runs. */
+export function sourcesOf(
+  tables: SettingsTables,
+  { service, volume }: Omit<Subject, 'settings'>,
+  app: Pick<Service, 'run'> = service,
+): string[] {
+  const running = { ...service, ...(app.run && { run: app.run }) };
+  return usedSourcesOf(volume, app).filter((source) => coverageOf(source, running, tables) === 'included');
 }
 
 export function assignmentOf(

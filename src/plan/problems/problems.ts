@@ -16,6 +16,7 @@ import {
   moveProblems,
   nodeProblems,
   statusProblems,
+  unsavedProblems,
 } from './workloads.ts';
 
 const checks: readonly ((facts: ProblemFacts) => ClusterProblem[])[] = [
@@ -29,6 +30,7 @@ const checks: readonly ((facts: ProblemFacts) => ClusterProblem[])[] = [
   jobProblems,
   moveProblems,
   dataProblems,
+  unsavedProblems,
   callProblems,
   hostProblems,
   localNameProblems,

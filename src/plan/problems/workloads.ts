@@ -7,6 +7,8 @@ import type { About } from '#model/reasons/advice.ts';
 import { editCommand, outputPlace } from '#model/reasons/commands.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { backupFindings } from '#plan/backups/findings.ts';
+import { settingsTablesOf } from '#plan/backups/settings.ts';
+import { unsavedData } from '#plan/backups/unsaved.ts';
 import { faultsOf } from '#plan/cluster/nodes/faults.ts';
 import { failedUpdateOf } from '#plan/cluster/services/requested-revision.ts';
 import { isOneOff } from '#plan/stacks/one-off.ts';
@@ -132,6 +134,27 @@ export function dataProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
       ...(backup.stack !== undefined && { stack: backup.stack }),
     })),
   );
+}
+
+const mostNamed = 5;
+
+/** Data without backups. A missing target is one problem of the cluster. */
+export function unsavedProblems({ all, stacks }: ProblemFacts): ClusterProblem[] {
+  if (all.some((one) => !one.ok && ['cluster', 'backup-target'].includes(one.invalid.kind))) return [];
+  const services = byId(all, 'service');
+  const found = [...unsavedData(recordsOf(all, 'service'), recordsOf(all, 'volume'), settingsTablesOf(all))];
+  const { ofCluster = [], own = [] } = Object.groupBy(found, ([, [first]]) =>
+    !stacks && first?.reason === 'no_backup_target' ? 'ofCluster' : 'own',
+  );
+  const names = ofCluster.map(([name]) => name).sort();
+  const text = `${names.slice(0, mostNamed).join(', ')}${names.length > mostNamed ? ` and ${names.length - mostNamed} more` : ''}`;
+  return [
+    ...(names.length > 0 ? [problemOf('cluster', explain('no_backup_target', { services: text }))] : []),
+    ...own.flatMap(([name, reasons]) => {
+      const stack = services.get(name)?.stack;
+      return reasons.map((one) => ({ ...problemOf(`backup/${name}`, one), ...(stack !== undefined && { stack }) }));
+    }),
+  ];
 }
 
 /** The `.local` names of routes that are not announced. */

@@ -6,6 +6,7 @@ import { parseTimestamp, timestamp } from '#model/time.ts';
 import { agesOf, backupFindings } from '#plan/backups/findings.ts';
 import { nextAttemptMs } from '#plan/backups/plan.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
+import { unsavedData } from '#plan/backups/unsaved.ts';
 import type { Why } from './parts.ts';
 
 const mostSlots = 8;
@@ -19,6 +20,14 @@ export function explainBackups(why: Why, name: string): void {
   const service = tables.services.get(name)?.record;
   const { schedule, target } = (service && records.length > 0 && backupSettingsOf(service, tables)) || {};
   if (schedule) answer.desired.push(`backups on the schedule ${schedule.cron}${target ? `, to ${target.name}` : ''}`);
+  const volumes = [...tables.volumes.values()].flatMap((row) => [...row.values()].map(({ record }) => record));
+  const unsaved =
+    unsavedData(
+      [...tables.services.values()].map(({ record }) => record),
+      volumes,
+      tables,
+    ).get(name) ?? [];
+  answer.actual.push(...unsaved.map(({ message }) => message));
   const ageOf = (at: string | undefined): string => (at === undefined ? 'none' : `${age(nowMs - (parseTimestamp(at) ?? nowMs))} old`);
   for (const [index, record] of records.entries()) {
     const { obstacle, running } = record;

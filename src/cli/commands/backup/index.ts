@@ -28,6 +28,14 @@ export function addBackupCommands(program: Command, action: Action, stdin: () =>
     .action(action((context, slots, snapshot) => run(context, { slots, snapshot, task: 'verify' })));
   addRestoreCommand(group, action);
   group
+    .command('include <name>')
+    .description('back up a bind mount or an excluded volume, or all those of a service')
+    .action(action((context, name) => include(context, name, true)));
+  group
+    .command('exclude <name>')
+    .description('acknowledge that a volume or bind mount, or all those of a service, need no backup')
+    .action(action((context, name) => include(context, name, false)));
+  group
     .command('list [service]')
     .description('list the slots that have backups, or the backups of one service')
     .action(action((context, slots) => list(context, slots)));
@@ -49,6 +57,14 @@ async function run(context: Context, input: BackupRun): Promise<number> {
   const requested = await context.ops.runBackup(input);
   printResult(context, requested, () => undefined);
   return showWait(context, context.ops.waitBackup(requested), forEverMs);
+}
+
+async function include(context: Context, name: string, isIncluded: boolean): Promise<number> {
+  printResult(context, await context.ops.includeInBackups({ name, isIncluded }), ({ sources }) => {
+    for (const source of sources)
+      context.terminal.out(`${visible(source)} is ${isIncluded ? 'included in' : 'excluded from'} future backups\n`);
+  });
+  return exitCodes.done;
 }
 
 async function list(context: Context, slots: string | undefined): Promise<number> {

@@ -393,6 +393,7 @@ The cluster ${clusterId} is restored, and frozen: apps on its nodes continue, an
   const link = await linkToPrint(terminal.interactive, () => runAsAdmin(host, ['dashboard']));
   const next = ` Next:
   photoncloud-ctl stack deploy NAME --wait   run the compose file of this directory
+  photoncloud-ctl backup target add --help   add an S3 bucket or SFTP server; backups of your data need one
   photoncloud-ctl node add root@HOST         add a machine${mesh ? '\n  photoncloud-ctl peer add laptop            let your device reach the dashboard and the routes' : ''}`;
   terminal.out(`\nThe cluster ${clusterId} is ready.${next}\nDashboard: ${link}\n`);
   return exitCodes.done;

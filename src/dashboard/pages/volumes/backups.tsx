@@ -30,7 +30,7 @@ export function Backups() {
             textOf={slotOf}
             empty={
               <Empty title="No backups yet">
-                <p>Add a target, and the field backup to a service.</p>
+                <p>With a target, every volume is backed up daily.</p>
                 <Command text={ctl('backup', 'target', 'add', '--help')} />
               </Empty>
             }

@@ -56,6 +56,18 @@ export const tour: Tour = async (ops, context) => {
     assert.equal((await settle(context, waiting)).result.outcome, outcome);
   }
 
+  const volumes = ['/srv/media', 'cache'].map((source, index) => ({ source, target: `/${index}` }));
+  const films = { name: 'films', ports: {}, protocol: 'tcp', run: { image: 'films:1', volumes }, backup: { exclude: ['cache'] } };
+  await putAs(context, keyOf('demo', 'service', 'films'), films);
+  await assert.rejects(ops.includeInBackups(context, { name: '/srv', isIncluded: true }), { code: 'not_found' });
+  await assert.rejects(ops.includeInBackups(context, { name: 'cache', isIncluded: true }), { code: 'conflict' });
+  assert.deepEqual(await ops.includeInBackups(context, { name: 'films', isIncluded: false }), { sources: ['/srv/media', 'cache'] });
+  await ops.includeInBackups(context, { name: '/srv/media/', isIncluded: true });
+  assert.deepEqual(JSON.parse((await context.store.get(keyOf('demo', 'cluster'))).kv?.value ?? '').backup, {
+    include: ['/srv/media'],
+    exclude: ['cache'],
+  });
+
   assert.deepEqual(
     (await ops.listBackupTargets(context)).map((one) => [one.name, one.is_default, one.backups]),
     [['far', true, 2]],

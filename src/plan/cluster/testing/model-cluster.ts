@@ -45,7 +45,10 @@ export class ModelCluster {
   massLossMs: number | undefined;
   /** In this calendar, the cron text of a schedule is its interval in seconds. */
   schedules: Schedules = {
-    nextRun: ({ cron }, afterMs) => (Math.floor(afterMs / (1000 * Number(cron))) + 1) * 1000 * Number(cron),
+    nextRun: ({ cron }, afterMs) => {
+      const everyMs = 1000 * (cron === '@daily' ? 86_400 : Number(cron));
+      return (Math.floor(afterMs / everyMs) + 1) * everyMs;
+    },
     problem: ({ cron }) => (Number(cron) > 0 ? undefined : { path: '$.schedule.cron', message: 'must be a number of seconds' }),
   };
   readonly absentSinceMs = new Map<string, number>();

@@ -7,6 +7,7 @@ import type { Move } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
+import { sourcesOf } from '#plan/backups/subject.ts';
 import { planAction, type PlanContext } from '#plan/cluster/context.ts';
 import { heldUntilMs, lostSinceOf, stoppedAfterS } from '#plan/cluster/nodes/disconnect.ts';
 import type { NodeView } from '#plan/cluster/nodes/node-health.ts';
@@ -57,7 +58,9 @@ function isOf({ slots }: Group, slot: Slot): boolean {
 /** A restored store does not know the backups that were made after its own. */
 function isSaved({ snapshot: { tables } }: PlanContext, slot: Slot): boolean {
   const service = tables.services.get(slot.service)?.record;
-  return !!backupOf(tables, slot)?.snapshots.length || (!!service && backupSettingsOf(service, tables).schedule !== undefined);
+  const volume = tables.volumes.get(slot.service)?.get(String(slot.slot))?.record;
+  if (backupOf(tables, slot)?.snapshots.length) return true;
+  return !!service && !!volume && !!backupSettingsOf(service, tables).schedule && sourcesOf(tables, { service, volume }).length > 0;
 }
 
 /** Returns why no restore starts. */

@@ -6,7 +6,7 @@ import type { Backup, Move, Service, Volume } from '#model/generated.ts';
 import { restoreCommand } from '#model/reasons/commands.ts';
 import { isImageVolume } from '#model/slot-volumes.ts';
 import { parseTimestamp } from '#model/time.ts';
-import { backupSettingsOf } from '#plan/backups/settings.ts';
+import { backupSettingsOf, coverageOf } from '#plan/backups/settings.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { requestedIn } from '#plan/cluster/services/requested-revision.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
@@ -110,13 +110,22 @@ function partsOf(tables: ClusterTables, request: RestoreRequest, records: readon
     const isOwn = id === request;
     const service = tables.services.get(id.service)?.record;
     const all = service ? sourcesToRestore(tables, service, id.slot, id.service === request.service ? request.revision : undefined) : [];
-    const sources = all.filter((source) => !parts.some((part) => part.sources.includes(source)));
+    const isSaved = (source: string): boolean =>
+      (!!service && coverageOf(source, service, tables) === 'included') || !!backupOf(tables, id)?.saved_sources?.includes(source);
+    // On the same node, data without backups stays as it is. On another one, the result must name it.
+    const sources = all.filter((source) => (records.length > 0 || isSaved(source)) && !parts.some((part) => part.sources.includes(source)));
+    if (isOwn && all.length > 0 && !all.some(isSaved))
+      return {
+        problem: `${all[0]} is not backed up`,
+        advice: `if an earlier backup has it, first run: photoncloud-ctl backup include ${id.service}`,
+      };
     if (isOwn && sources.length === 0) return { problem: 'it has no volume with data', advice: 'give the service the volumes that it had' };
     if (!service || sources.length === 0) continue;
     const snapshot = isOwn ? request.snapshot : undefined;
     const known = backupOf(tables, id)?.snapshots.find((one) => (snapshot ? snapshot.startsWith(one.id) : !isLater(one.at, request.at)));
     const settings = backupSettingsOf(service, tables);
-    const target = request.target ?? known?.target ?? (isOwn || settings.schedule ? settings.target?.name : undefined);
+    const target =
+      request.target ?? known?.target ?? (isOwn || (settings.schedule && sources.some(isSaved)) ? settings.target?.name : undefined);
     if (target === undefined)
       return {
         problem: isOwn ? 'it has no target for backups' : `${slotName(id)} runs with it, and has no backup of ${sources[0]}`,

@@ -167,7 +167,7 @@ test('if the machine is off, a backup that lacks a volume is restored, and the r
 
 /** It writes to a directory of its machine. */
 function withDirectory(): RestoringCluster {
-  const service = withData('db', recovering, ['/srv/db']);
+  const service = withData('db', { ...recovering, backup: { include: ['/srv/db'] } }, ['/srv/db']);
   const cluster = new RestoringCluster([withData('db', recovering)]);
   const { access, spec = '' } = workloadOfService(service, nothingReserved);
   cluster.put('grant', { service: 'db', access, spec_sha256: spec });

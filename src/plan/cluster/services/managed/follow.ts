@@ -1,19 +1,20 @@
 // `update.follow`: asks the registry on a schedule, and records a new revision if the tag has moved (requested-revision.ts).
 // Guarantees: no update of a service with data without a backup that has just succeeded, none beyond a grant, and none to an image that
 // has failed. A check that is due waits for the end of a rollout. An image that a person has undone stays undone until the tag moves again.
-import { dataVolumes } from '#model/defaults.ts';
 import { sha256Hex } from '#model/digest.ts';
 import type { ServiceRevision, ServiceStatus } from '#model/generated.ts';
 import { type Explained, explain } from '#model/reasons.ts';
+import { adviceOn } from '#model/reasons/advice.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 import { workloadOfService } from '#plan/access/grants.ts';
 import { requestBackup } from '#plan/backups/requests.ts';
+import { coverageOf } from '#plan/backups/settings.ts';
+import { dataOf } from '#plan/backups/subject.ts';
 import { planAction } from '#plan/cluster/context.ts';
 import { isAbandoned, nextNumber, recordedRevisions, revisionsOfSpec } from '#plan/cluster/services/requested-revision.ts';
 import { architecturesIn, questionOf } from '#plan/cluster/services/revision-image.ts';
 import type { ImageAnswer } from '#plan/cluster/state/snapshot.ts';
 import type { ReportedCondition, ServiceReport } from '#plan/cluster/status.ts';
-import { mayWrite } from '#plan/volumes/placement.ts';
 import type { ManagedService } from './managed-service.ts';
 
 /** After a longer pause, a restore of the backup would lose too much. */
@@ -98,8 +99,11 @@ function updateTo(managed: ManagedService, answer: Extract<ImageAnswer, { digest
   const { base, context, decision, entry, service } = managed;
   const { nowMs, tables } = context.snapshot;
   const { name } = service;
-  // The volumes of an image count only once the app has written to them.
-  const hasData = dataVolumes(service.run).length > 0 || (mayWrite(service.run) && (tables.volumes.get(name)?.size ?? 0) > 0);
+  const data = dataOf(service, tables).filter((source) => coverageOf(source, service, tables) !== 'excluded');
+  const source = data.find((one) => coverageOf(one, service, tables) === 'undecided');
+  if (source !== undefined)
+    return skip(`the backup before the update to ${digest} would lack ${source}`, adviceOn('bind_mount_no_backup', {}, { source }));
+  const hasData = data.length > 0;
   const backup = hasData ? requestBackup(context, name, `update-${revision}`, `its tag names ${digest}`) : undefined;
   const { ended_at: backupAt, results = [] } = backup ?? {};
   if (hasData) {

@@ -31,7 +31,7 @@ export class RestoringCluster extends ModelCluster {
     for (const { name: service } of services) {
       const { sources } = this.tables.volumes.get(service)?.get('0')?.record ?? {};
       const snapshots = [{ id: '4bba301e', target: 'far', at, readable_at: at }];
-      const record = { service, slot: '0', node_id: 'n0', repository: `test/_/${service}/0`, created_at: at, snapshots };
+      const record = { service, slot: '0', node_id: 'n0', repository: `test/_/${service}/0`, created_at: at, saved_at: at, snapshots };
       if (sources) this.put('backup', { ...record, sources }, service, '0');
     }
     this.settle();

@@ -1,0 +1,44 @@
+// Includes data in backups, or excludes it. The choice is in the cluster's record, so that it survives each deployment.
+import { PhotonError } from '#model/errors.ts';
+import type { Service } from '#model/generated.ts';
+import type { OpContext } from '#ops/context.ts';
+import { changeRecord } from '#ops/records/change.ts';
+import { checkExists } from '#ops/records/read.ts';
+import { readSnapshot } from '#ops/records/snapshot.ts';
+import { backupSettingsOf, coverageOf } from '#plan/backups/settings.ts';
+import { dataOf } from '#plan/backups/subject.ts';
+
+/**
+ * Includes or excludes the volume or bind mount of this name, or else all those of the service of this name. Throws `not_found`, and
+ * `conflict` if the settings of a service prevent the change from taking effect.
+ */
+export async function includeInBackups(context: OpContext, input: { name: string; isIncluded: boolean }): Promise<{ sources: string[] }> {
+  await checkExists(context);
+  const [name, { isIncluded }] = [input.name.replace(/(?<=.)\/+$/, ''), input];
+  const { tables } = (await readSnapshot(context)).snapshot;
+  const writersOf = (source: string): Service[] =>
+    [...tables.services.values()].flatMap(({ record }) => (dataOf(record, tables).includes(source) ? record : []));
+  const named = tables.services.get(name)?.record;
+  const sources = writersOf(name).length > 0 ? [name] : named ? dataOf(named, tables) : [];
+  if (sources.length === 0)
+    throw new PhotonError('not_found', `${name} is neither data that a service writes, nor a service with data`, {
+      next: 'Take the name from: photoncloud-ctl volume list',
+    });
+  await changeRecord(context, 'cluster', [], (meta) => {
+    const listOf = (entries: string[] | undefined, gets: boolean): string[] =>
+      [...(entries ?? []).filter((one) => !sources.includes(one)), ...(gets ? sources : [])].sort();
+    const { exclude, include } = meta.backup ?? {};
+    const record = { ...meta, backup: { ...meta.backup, include: listOf(include, isIncluded), exclude: listOf(exclude, !isIncluded) } };
+    for (const source of sources) {
+      const saves = (one: Service): boolean =>
+        one.kind !== 'job' && backupSettingsOf(one, tables).isEnabled && coverageOf(source, one, { meta: { record } }) === 'included';
+      const writers = writersOf(source);
+      if (writers.some(saves) !== isIncluded)
+        throw new PhotonError('conflict', `${source} would ${isIncluded ? 'still not' : 'still'} be backed up`, {
+          next: `Check backup.enabled, backup.include and backup.exclude of ${writers.map((one) => one.name).join(', ')}. A job has no backups`,
+        });
+    }
+    return record;
+  });
+  return { sources };
+}

@@ -1,0 +1,81 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { BackupSettings, ClusterMeta, Run, Service, Volume } from '#model/generated.ts';
+import { serviceOf } from '#plan/cluster/testing/model-cluster.ts';
+import type { SettingsTables } from './settings.ts';
+import { sourcesOf } from './subject.ts';
+import { unsavedData } from './unsaved.ts';
+
+const at = '2026-12-01T00:00:00Z';
+const volumes: NonNullable<Run['volumes']> = [
+  { source: 'shop_cache', target: '/cache' },
+  { source: '/opt/shop/data', target: '/data', origin: 'shop:./data' },
+  { source: '/srv/media', target: '/media' },
+  { source: '/srv/fonts', target: '/fonts', read_only: true },
+  { source: '/var/run/docker.sock', target: '/docker.sock' },
+];
+
+const appOf = (name: string, more: Partial<Service> = {}): Service =>
+  serviceOf(name, { stack: 'shop', run: { image: 'app:1', volumes }, ...more });
+const recordOf = (service: string, node = 'n1'): Volume => ({
+  service,
+  slot: '0',
+  node_id: node,
+  sources: volumes.map(({ source }) => source),
+  created_at: at,
+});
+
+function tablesOf(backup: BackupSettings = {}): SettingsTables {
+  const record: ClusterMeta = { cluster_id: 'test', environment: 'prod', created_at: at, backup };
+  return {
+    meta: { record },
+    backupTargets: new Map([['far', { record: { name: 'far', storage: { type: 'directory', location: '/far' }, created_at: at } }]]),
+  };
+}
+
+const reported = (...args: Parameters<typeof unsavedData>): string[] =>
+  [...unsavedData(...args)].flatMap(([name, all]) => all.map(({ details, reason }) => `${name} ${details?.['source'] ?? reason}`));
+
+/** What the backups of one service contain, and what is reported. */
+function outcome(backup?: BackupSettings, tables = tablesOf()): [string[], string[]] {
+  const [service, volume] = [appOf('web', backup && { backup }), recordOf('web')];
+  return [sourcesOf(tables, { service, volume }), reported([service], [volume], tables)];
+}
+
+test("by default, volumes and the stack's directories are backed up, and other writable bind mounts are reported", () => {
+  assert.deepEqual(outcome(), [['shop_cache', '/opt/shop/data'], ['web /srv/media']]);
+});
+
+test("a service's lists take the names of its compose file, and come before those of the cluster, which take only full names", () => {
+  assert.deepEqual(outcome({ exclude: ['cache', './data'], include: ['/srv/media'] }, tablesOf({ exclude: ['/srv/media'] })), [
+    ['/srv/media'],
+    [],
+  ]);
+  assert.deepEqual(outcome({ exclude: ['other'] }, tablesOf({ exclude: ['cache', './data', '/srv/media'] })), [
+    ['shop_cache', '/opt/shop/data'],
+    [],
+  ]);
+});
+
+test('without a target, data is reported until a user opts out', () => {
+  const problems = (backup?: BackupSettings, ofCluster?: BackupSettings) =>
+    outcome(backup, { ...tablesOf(ofCluster), backupTargets: new Map() })[1];
+  assert.deepEqual([problems(), problems({ exclude: ['cache'] })], [['web no_backup_target'], ['web no_backup_target']]);
+  assert.deepEqual(
+    [problems({ enabled: false }), problems(undefined, { enabled: false }), problems({ exclude: ['cache', './data', '/srv/media'] })],
+    [[], [], []],
+  );
+});
+
+test('data that another service backs up on the same node is not reported', () => {
+  const services = [appOf('web', { backup: { include: ['/srv/media'] } }), appOf('near'), appOf('far'), appOf('task', { kind: 'job' })];
+  assert.deepEqual(reported(services, [recordOf('web'), recordOf('near'), recordOf('far', 'n2')], tablesOf()), ['far /srv/media']);
+});
+
+test('the data that only a job writes is reported', () => {
+  assert.deepEqual(reported([appOf('task', { kind: 'job' })], [], tablesOf()), [
+    'task shop_cache',
+    'task /opt/shop/data',
+    'task /srv/media',
+  ]);
+});

@@ -15,6 +15,8 @@ import { addDatabaseImages } from './images.ts';
 
 let cluster: InstalledCluster;
 let on: DatabaseCommands;
+/** The id of a backup of version 15. */
+let backupOf15: string;
 
 before(async () => {
   cluster = await installCluster({ name: 'database-upgrades' });
@@ -28,14 +30,28 @@ before(async () => {
   const archive = spawn('tar', ['-cC', prefix, '--exclude=*.a', './bin', './lib', './share', ...libraries], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
-  await first.must('mkdir /srv/image; cat >/srv/image/17.tar', { input: archive.stdout });
+  await first.must('mkdir /srv/image; cat >/srv/image/18.tar', { input: archive.stdout });
+  const path = `${prefix}/bin:/usr/local/bin:/usr/bin:/usr/sbin:/bin`;
+  // From version 18 on, the official image has its volume above a data directory for each version.
   await first.write(
     '/srv/image/Dockerfile',
-    `FROM ${postgres(15)}\nADD 17.tar ${prefix}\nENV PATH=${prefix}/bin:/usr/local/bin:/usr/bin:/usr/sbin:/bin\n`,
+    `FROM ${postgres(15)} AS earlier
+ADD 18.tar ${prefix}
+ENV PATH=${path}
+FROM scratch
+COPY --from=earlier / /
+ENV PATH=${path} PG_MAJOR=18 PGDATA=/var/lib/postgresql/18/docker
+RUN rmdir /var/lib/postgresql/data; chown postgres /run/postgresql /var/lib/postgresql; chmod 1777 /var/lib/postgresql
+VOLUME /var/lib/postgresql
+EXPOSE 5432
+STOPSIGNAL SIGINT
+ENTRYPOINT ["docker-entrypoint.sh"]
+CMD ["postgres"]`,
   );
   // The image of "version 16" lacks an extension of the app.
-  await first.must(`docker build --quiet --tag ${postgres(17)} /srv/image
-    printf 'FROM ${postgres(17)}\\nRUN find ${prefix} -name citext.control -exec rm {} +\\n' | docker build --quiet --tag ${postgres(16)} -
+  await first.must(`docker build --quiet --tag ${postgres(18)} /srv/image
+    docker build --quiet --target earlier --tag localhost/earlier /srv/image
+    printf 'FROM localhost/earlier\\nRUN find ${prefix} -name citext.control -exec rm {} +\\n' | docker build --quiet --tag ${postgres(16)} -
     docker tag localhost/mariadb:10 localhost/mariadb:11; docker tag localhost/redis:7 localhost/redis:8`);
   await on.createApps();
   // An upgrade must also keep a login that a rotation has created.
@@ -44,6 +60,15 @@ before(async () => {
 
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
+
+test('once the cluster has a target, a server is backed up and verified without a command', async () => {
+  await cluster.first.must('mkdir /srv/backups');
+  await on.ctl('backup', 'target', 'add', 'disk', '/srv/backups');
+  backupOf15 = await waitFor(
+    'a verified backup',
+    async () => /^([0-9a-f]{8}) .* verified /m.exec(await on.ctl('backup', 'list', 'main'))?.[1],
+  );
+});
 
 test('if the load fails, the server returns to its version with every acknowledged row', async () => {
   const before = await readRecord(cluster, 'services/main');
@@ -62,14 +87,14 @@ test('an upgrade continues after its command is killed, loses no acknowledged ro
       ALTER TABLE orders ADD CHECK (attack())`),
   );
   await cluster.first.must(
-    `systemd-run --unit=upgrade --setenv=PHOTONCLOUD_CONFIG=/etc/photoncloud/config.toml photoncloud-ctl db upgrade main ${postgres(17)}`,
+    `systemd-run --unit=upgrade --setenv=PHOTONCLOUD_CONFIG=/etc/photoncloud/config.toml photoncloud-ctl db upgrade main ${postgres(18)}`,
   );
   await waitFor('the load to be requested', async () => [...(await readStore(cluster, 'jobs/main-load-')).records].length > 0);
   await cluster.first.must('systemctl kill --signal=KILL upgrade');
-  await waitFor('version 17 to answer', async () => (await on.inApp('writer', psql('SHOW server_version'))).startsWith('17.'));
+  await waitFor('version 18 to answer', async () => (await on.inApp('writer', psql('SHOW server_version'))).startsWith('18.'));
   await on.assertNoRowIsLost();
   assert.match(await on.ctl('db', 'list'), / upgrading /);
-  assert.match(await on.ctl('db', 'upgrade', 'main', postgres(17)), /the volume main-data keeps its previous data/);
+  assert.match(await on.ctl('db', 'upgrade', 'main', postgres(18)), /the volume main-data keeps its previous data/);
   assert.equal((await readRecord<Service>(cluster, 'services/main'))?.after, undefined);
   assert.equal(await cluster.first.must('cat $(docker volume inspect --format {{.Mountpoint}} main-data)/PG_VERSION'), '15\n');
   assert.equal(await on.inApp('shop-web', psql('SELECT text, rolsuper FROM orders, pg_roles WHERE rolname = current_user')), 'first|f');
@@ -114,10 +139,21 @@ test('MariaDB and Redis keep apps apart, and their data through a rotation and a
   assert.equal(await waitFor('Redis to answer', () => on.inApp('queue', redis('get key'))), 'value');
 });
 
-test('once the cluster has a target, the dump of a server is saved and verified', async () => {
-  await cluster.first.must('mkdir /srv/backups');
-  await on.ctl('backup', 'target', 'add', 'disk', '/srv/backups');
-  for (const server of ['cache', 'maria', 'main']) for (const task of ['run', 'verify']) await on.ctl('backup', task, server);
+test('after an upgrade, the dump of each server is saved and verified', async () => {
+  for (const server of ['cache', 'maria', 'main']) {
+    await on.ctl('backup', 'run', server);
+    await on.ctl('backup', 'verify', server);
+    assert.match(await on.ctl('backup', 'list', server), /CHECKED\n.* dump .* verified /);
+  }
+});
+
+test('PostgreSQL 18 restores its own backup, and one of version 15, into its data directory', async () => {
+  const sql = (text: string): Promise<string> => on.ctl('db', 'shell', 'main', '-d', 'app_shop_web', '--', '-Atc', text);
+  for (const id of [[], [backupOf15]]) {
+    await sql('DELETE FROM orders');
+    await on.ctl('backup', 'restore', 'main', ...id);
+    assert.match(await sql('SELECT text, version() FROM orders'), /^first\|PostgreSQL 18/);
+  }
 });
 
 test('a backup from before an upgrade is restored into the new volume', async () => {

@@ -218,7 +218,7 @@ test('with a newer format, even in a meta record that is invalid here, an agent 
     bed.store.onWritten = (client) => void writers.push(client);
     await bed.delete(keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0'));
     await untouched(bed, 'a newer format');
-    assert.match(run.agent.unready() ?? '', /the cluster has format 99, but this program supports only format 1.*Upgrade this program/);
+    assert.match(run.agent.unready() ?? '', /the cluster has format 99, but this program supports only format 2.*Upgrade this program/);
     assert.deepEqual(
       writers.filter((client) => client.startsWith('node-1')),
       [],

@@ -291,7 +291,7 @@ test('with a newer format, a controller releases the lead and writes nothing unt
     await bed.count('web', 1);
     await bed.meta({ uid: 'aaaaaaaa', format: 99, ...more });
     await bed.clock.until(async () => !(await bed.operator.get(leaderKey(clusterId))).kv, 10_000, 'the lead to be free');
-    assert.match(controller.unready() ?? '', /the cluster has format 99, but this program supports only format 1.*Upgrade this program/);
+    assert.match(controller.unready() ?? '', /the cluster has format 99, but this program supports only format 2.*Upgrade this program/);
     await bed.service('web', { replicas: 2 });
     const { revision } = bed.server;
     await bed.clock.advance(600_000);

@@ -155,7 +155,7 @@ test('with a newer format, a sidecar keeps the instances that it knows until the
   await instance('web-2', '10.0.0.2', 'ready');
   await clock.advance(600_000);
   assert.equal(known(), 1);
-  assert.match(discovery.problems().join(), /the cluster has format 99, but this program supports only format 1.*Upgrade this program/);
+  assert.match(discovery.problems().join(), /the cluster has format 99, but this program supports only format 2.*Upgrade this program/);
   await put(keyOf(clusterId, 'cluster'), meta);
   await clock.until(() => known() === 2, 10_000, 'the sidecar to follow the store again');
   assert.deepEqual(discovery.problems(), []);

@@ -11,7 +11,7 @@ import { runHere } from './testing/run.ts';
 
 const metaKey = keyOf('demo', 'cluster');
 const web = { name: 'web', protocol: 'http', ports: { http: 80 }, run: { image: 'x' } };
-const tooNew = /the cluster has format 99, but this program supports only format 1/;
+const tooNew = /the cluster has format 99, but this program supports only format 2/;
 
 /** An empty store, and ctl for the cluster `demo` in it. */
 async function emptyStore(t: TestContext) {
@@ -48,16 +48,16 @@ async function withCluster(t: TestContext): ReturnType<typeof emptyStore> {
 test('init records the format, and apply, edit and put neither remove nor raise it', async (t) => {
   const { ctl, meta } = await withCluster(t);
   const document = { kind: 'ClusterMeta', cluster_id: 'demo', environment: 'dev' };
-  assert.equal((await meta())['format'], 1);
+  assert.equal((await meta())['format'], 2);
   assert.equal((await ctl(['apply', '-f', '-'], document)).code, 0);
-  assert.match((await ctl(['apply', '-f', '-'], { ...document, format: 2 })).text, /\$\.format is ignored: only an upgrade changes it/);
-  const refusal = /\$\.format changes only with an upgrade; expected format: 1/;
-  for (const script of ['/format/s/1/2/', '/format/d'])
+  assert.match((await ctl(['apply', '-f', '-'], { ...document, format: 3 })).text, /\$\.format is ignored: only an upgrade changes it/);
+  const refusal = /\$\.format changes only with an upgrade; expected format: 2/;
+  for (const script of ['/format/s/2/3/', '/format/d'])
     assert.match((await ctl(['edit', 'cluster'], undefined, { EDITOR: `sed -i '${script}'` })).text, refusal);
-  assert.match((await ctl(['put', 'cluster', '--force'], { ...(await meta()), format: 2 })).text, refusal);
+  assert.match((await ctl(['put', 'cluster', '--force'], { ...(await meta()), format: 3 })).text, refusal);
   assert.equal((await ctl(['edit', 'cluster'], undefined, { EDITOR: "sed -i '/^environment/s/dev/stg/'" })).code, 0);
   const { environment, format } = await meta();
-  assert.deepEqual([environment, format], ['stg', 1]);
+  assert.deepEqual([environment, format], ['stg', 2]);
 });
 
 for (const [name, more] of Object.entries({ valid: {}, invalid: { environment: 'invented later' } }))
@@ -100,7 +100,7 @@ test('an export or a cluster of a newer format is neither imported, copied nor o
   assert.equal((await source.ctl(['store', 'export', ofNewer])).code, 0, 'a backup is always possible');
   assert.match((await target.ctl(['store', 'import', ofNewer])).text, tooNew);
   for (const head of [file, join(directory, '%export')])
-    writeFileSync(head, readFileSync(head, 'utf8').replace(/("photoncloud_export": ?)1/, '$199'));
+    writeFileSync(head, readFileSync(head, 'utf8').replace(/("photoncloud_export": ?)2/, '$199'));
   for (const path of [file, directory])
     assert.match((await target.ctl(['store', 'import', path])).text, /the export has format 99, but .* Upgrade this program/);
   assert.equal(await target.revision(), empty);

@@ -3,7 +3,7 @@ import { type ErrorCode, PhotonError } from './errors.ts';
 import { isObject } from './json.ts';
 
 /** The newest format that this version understands. */
-export const formatVersion = 1;
+export const formatVersion = 2;
 
 /** The format that the text of a meta record names; undefined if none. Reads only that field: a newer record may be invalid here. */
 export function formatIn(metaText: string): number | undefined {

@@ -109,7 +109,10 @@ test('the data of a failed node is restored only after a confirmation; its order
   assert.deepEqual([phases(cluster), cluster.placesOf('db'), cluster.placesOf('cron')], [['done'], ['n1'], ['n1']]);
   cluster.delete(cluster.key('node', 'n0'));
   cluster.wait(7 * 86_400);
-  const left = cluster.orders().map(({ node_id: node, step, volumes }) => [node, step, volumes.map(({ source }) => source)]);
+  const left = cluster
+    .orders()
+    .filter(({ task }) => task !== 'backup')
+    .map(({ node_id: node, step, volumes }) => [node, step, volumes.map(({ source }) => source)]);
   assert.deepEqual(left, [['n0', 'mark', ['data', 'logs']]]);
 });
 

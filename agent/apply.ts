@@ -33,6 +33,7 @@ import { adminSocket, type MeshStore, sidecarProcess } from './sidecar/sidecar.t
 import type { TrustBundle } from './identity/trust-bundle.ts';
 import { internalVersion } from '#plan/node/route-secrets.ts';
 import { checkedCertificate, issueRouteCertificate } from './caddy/route-certificates.ts';
+import { requireCopies } from './state/copy-ids.ts';
 
 export interface ApplyContext {
   interfaces: AgentInterfaces;
@@ -141,7 +142,8 @@ function unitHandlers(context: ApplyContext): Pick<Handlers<NodeAction>, UnitAct
       await secretFiles.signalled(`${service}/${instance}`);
     },
     remove_secrets: ({ name }) => secretFiles.remove(name),
-    create_unit: async ({ driver, spec, service, instance }) => {
+    create_unit: async ({ copies, driver, spec, service, instance }) => {
+      await requireCopies(interfaces.findCopy, context.config.node.node_id, copies);
       try {
         created.set(`${service}/${instance}`, await engine(driver).create(spec));
       } catch (thrown) {
@@ -150,10 +152,11 @@ function unitHandlers(context: ApplyContext): Pick<Handlers<NodeAction>, UnitAct
         throw thrown;
       }
     },
-    start_unit: async ({ driver, unit, service, instance, restart }) => {
+    start_unit: async ({ copies, driver, unit, service, instance, restart }) => {
       const name = `${service}/${instance}`;
       const id = unit ?? created.get(name);
       if (id === undefined) throw new PhotonError('internal', `could not start ${name}: no container or process was created for it`);
+      await requireCopies(interfaces.findCopy, context.config.node.node_id, copies);
       await engine(driver).start(id);
       if (restart) restarts.set(name, (restarts.get(name) ?? 0) + 1);
     },

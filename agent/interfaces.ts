@@ -28,6 +28,7 @@ import type { OrderHandlers, OrderTools } from './orders/handler.ts';
 import type { LocalNetwork } from './local-names/responder.ts';
 import type { Part } from './part.ts';
 import type { ConditionView } from '#plan/shared/conditions.ts';
+import type { FindCopy } from '#agent/state/copy-ids.ts';
 
 /** Facts about the machine. */
 export interface MachineFacts {
@@ -121,6 +122,8 @@ export interface AgentInterfaces {
   unusableDisks?: () => Promise<UnusableDisk[]>;
   /** Learns which volumes are in use. */
   volumes?: Part;
+  /** Without it, the agent neither identifies nor checks copies of volumes. */
+  findCopy?: FindCopy;
   /** The handlers of orders; without them, each order fails. */
   openHandlers?: (tools: OrderTools) => OrderHandlers;
   /** Absent without a controller, which writes each push to the audit. */

@@ -66,6 +66,7 @@ import { restoreWireguard, Wireguard } from './wireguard/wireguard.ts';
 import { findCutOff, readWireguardState } from '#platform/system/wireguard.ts';
 import { wireguardUnit } from '#model/installation.ts';
 import { defaultDataDir } from '#model/node-files.ts';
+import { copyFinder } from './drivers/find-copy.ts';
 
 const stopGraceMs = 15_000;
 /** Environment variables that the agent passes to the sidecar and Caddy. */
@@ -128,6 +129,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     version,
     policy,
     engines,
+    findCopy: copyFinder(storeOf(engines, 'volumes'), facts.machineId),
     openHandlers: (tools) => openHandlers(forOrders, tools),
     processes: starter,
     prober: createProber(),

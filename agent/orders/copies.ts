@@ -13,6 +13,7 @@ import { outdatedName } from '#model/slot-volumes.ts';
 import { accessBeyond } from '#plan/access/host-access.ts';
 import { beyondCeiling } from '#plan/access/node-policy.ts';
 import type { Clock, VolumeDirectories } from '#platform/ports.ts';
+import { replaceIfMissing } from '#agent/drivers/find-copy.ts';
 import type { OrderRun, OrderTools } from './handler.ts';
 import { processUsing } from './users.ts';
 
@@ -53,7 +54,7 @@ export class Copies {
     const real = await this.#named(source).directoryOf(source);
     if (real === undefined) throw unusable(source, 'it is no directory on the machine of the agent');
     // An interrupted `setAside` has renamed it.
-    await mkdir(real, { recursive: true, mode: 0o755 });
+    await replaceIfMissing(real);
     const handle = await open(real, constants.O_DIRECTORY | constants.O_NOFOLLOW);
     try {
       return await use({ real, held: `/proc/${process.pid}/fd/${handle.fd}` });

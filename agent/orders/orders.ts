@@ -14,12 +14,15 @@ import type { Mirror } from '#store/mirror.ts';
 import { isSameApp } from '#plan/backups/dumps.ts';
 import type { Part, PassResult } from '#agent/part.ts';
 import { OwnReport, type OwnReportOptions } from '#agent/state/own-report.ts';
+import { type FindCopy, requireCopies } from '#agent/state/copy-ids.ts';
+import type { CopyIds } from '#plan/shared/copy-ids.ts';
 import type { OrderHandlers, OrderTools, Progress } from './handler.ts';
 
 export interface OrdersOptions extends OwnReportOptions, Pick<OrderTools, 'marks' | 'pullImage'> {
   clock: Clock;
   log: Log;
   mirror: () => Mirror;
+  findCopy?: FindCopy;
   openHandlers?: (tools: OrderTools) => OrderHandlers;
   /** Asks for a pass. */
   onChange: () => void;
@@ -195,6 +198,7 @@ export class Orders implements Part {
       try {
         const handler = this.#handlers[order.task];
         if (!handler) throw new PhotonError('unsupported', `the agent of ${order.node_id} has no task ${order.task}`);
+        await requireCopies(this.#options.findCopy, order.node_id, copiesReadBy(order), ifMissing);
         signal.throwIfAborted();
         return note('done', (await handler.run({ order, signal, report: (next) => note('running', next) })) ?? {});
       } catch (thrown) {
@@ -213,6 +217,14 @@ export class Orders implements Part {
       await this.#options.clock.sleep(pauseMs, signal);
     }
   }
+}
+
+const ifMissing = 'If a service uses it, see photoncloud-ctl why SERVICE. If none needs it: photoncloud-ctl volume delete NAME';
+
+/** Returns the copies that the step reads. A backup or a move of another copy would take the place of the data. */
+function copiesReadBy({ step, volumes }: VolumeOrder): CopyIds {
+  if (mustSucceed.has(step) || step === 'delete') return {};
+  return Object.fromEntries(volumes.flatMap(({ copy, source }) => (copy === undefined ? [] : [[source, copy]])));
 }
 
 function isFinal(status: OrderStatus | undefined): boolean {

@@ -22,6 +22,7 @@ import { watchPools } from './pool-watch.ts';
 import { Reporter } from './report.ts';
 import type { Session } from './session.ts';
 import { WrittenVolumes } from './written-volumes.ts';
+import { StartedCopies } from './copy-ids.ts';
 
 interface NodeReportsOptions {
   context: ApplyContext;
@@ -52,6 +53,7 @@ export class NodeReports implements Part {
   readonly #addressCheck: AddressCheck;
   #warnings: { value: EngineWarnings | undefined; atMs: number } | undefined;
   readonly #written: WrittenVolumes | undefined;
+  readonly #copies: StartedCopies | undefined;
   readonly #closing = new AbortController();
   #platform: { value: Platform; atMs: number } | undefined;
   #pools: Pool[] | undefined;
@@ -66,6 +68,7 @@ export class NodeReports implements Part {
     this.#addressCheck = new AddressCheck({ ...interfaces, storeEndpoints, mayMove: config.node.follow_address === true });
     const store = storeOf(interfaces.engines, 'volumes');
     this.#written = store && new WrittenVolumes({ ...interfaces, store, onFound: onDue });
+    this.#copies = interfaces.findCopy && new StartedCopies({ find: interfaces.findCopy, log: interfaces.log, onFound: onDue });
     this.reporter = new Reporter({
       ...interfaces,
       clusterId: config.cluster.cluster_id,
@@ -115,6 +118,7 @@ export class NodeReports implements Part {
       snapshot,
       plan,
       work: this.#written?.follow(work) ?? work,
+      copies: this.#copies?.follow(work),
       ...(this.#written && { written: this.#written.found }),
       node,
       facts: {

@@ -25,6 +25,7 @@ import {
 } from '#plan/node/report.ts';
 import type { NodePlan, NodeSnapshot } from '#plan/node/snapshot.ts';
 import { commit, type Outcome, type Write } from '#store/commit.ts';
+import type { CopyIds } from '#plan/shared/copy-ids.ts';
 import type { Session } from './session.ts';
 
 export interface ReportView {
@@ -36,6 +37,8 @@ export interface ReportView {
   facts: NodeFacts;
   /** The volumes of images that have data, by the name of their instance. */
   written?: ReadonlyMap<string, readonly string[]>;
+  /** The copies on which apps have started, by the name of their instance. */
+  copies?: ReadonlyMap<string, CopyIds> | undefined;
   heartbeatS: number;
   session: Session;
 }
@@ -299,6 +302,7 @@ export class Reporter {
       ...(memory.listening && hasMeshPorts(view.snapshot.mesh.served, assignment) && { listening: memory.listening }),
       hasImageVolumes: unit.known && (unit.value?.imageVolumes ?? []).some((volume) => isImageVolume(volume, assignment)),
       secretVersions: secretVersionsOf(view.snapshot, work),
+      copies: view.copies?.get(name),
       writtenVolumes: view.written?.get(name),
       ...(memory.taskEnd && { taskEnd: memory.taskEnd }),
       ...(unit.known && unit.value && image?.includes('@sha256:') && { imageDigest: image }),

@@ -1,10 +1,12 @@
 // The data in the volumes of the simulated nodes: apps write to it, and the handlers of orders copy it. Marks and orders are the agent's own.
-// Laws: no acknowledged write is lost by a move, and no two instances ever write to different copies of one volume.
+// Laws: no app runs without its acknowledged writes unless an operator says so, no backup is made of a missing copy, and no two instances ever write to different copies of one volume.
 import type { OrderHandlers, OrderRun, OrderTools } from '#agent/orders/handler.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { VolumeOrder } from '#model/generated.ts';
+import type { Volume, VolumeOrder } from '#model/generated.ts';
 import { timestamp } from '#model/time.ts';
 import type { Clock } from '#platform/ports.ts';
+import type { FindCopy } from '#agent/state/copy-ids.ts';
+import { anyCopy } from '#plan/shared/copy-ids.ts';
 
 /** What the data needs of a node. */
 export interface DataNode {
@@ -14,6 +16,7 @@ export interface DataNode {
   writers(): { instance: string; volumes: string[] }[];
   /** Removes a volume from the engine, which reports it otherwise. */
   removeVolume(name: string): void;
+  hasVolume(name: string): boolean;
 }
 
 interface Copy {
@@ -22,6 +25,8 @@ interface Copy {
   writes: Set<number>;
   /** An app has written to it, or it has passed the comparison. */
   mayBeCurrent: boolean;
+  /** What the agent has written beside it. */
+  id?: string | undefined;
 }
 
 const writeEveryMs = 700;
@@ -34,6 +39,12 @@ export class SimulatedData {
   readonly full = new Set<string>();
   /** A deliberate fault: the last pass copies nothing. */
   skipsLastPass = false;
+  /** A deliberate fault: agents find each copy that they expect. */
+  findsAnyCopy = false;
+  /** Returns whether the cluster has an instance as ready. */
+  isReady = (_instance: string): boolean => false;
+  /** The slots and volumes on which an app has been ready. */
+  readonly #served = new Set<string>();
   readonly #nodes: readonly DataNode[];
   /** Node → volume. */
   readonly #disks = new Map<string, Map<string, Copy>>();
@@ -59,11 +70,30 @@ export class SimulatedData {
     });
   }
 
-  /** The disk of a node is replaced. That loses data, but no move does. */
-  wipe(nodeId: string): void {
-    for (const { mayBeCurrent, writes } of this.#disk(nodeId).values())
-      if (mayBeCurrent) for (const [name, all] of this.#acknowledged) if (!all.isDisjointFrom(writes)) this.#acknowledged.delete(name);
-    this.#disks.delete(nodeId);
+  /** A node loses these volumes, or all. The writes of an app that was never ready were acknowledged to no caller. */
+  wipe(nodeId: string, volumes = [...this.#disk(nodeId).keys()]): void {
+    for (const volume of volumes) {
+      const { mayBeCurrent, writes } = this.#copy(nodeId, volume);
+      for (const [name, all] of this.#acknowledged)
+        if (mayBeCurrent && !this.#served.has(name) && !all.isDisjointFrom(writes)) this.#acknowledged.delete(name);
+      this.#disk(nodeId).delete(volume);
+      this.#nodes.find(({ id }) => id === nodeId)?.removeVolume(volume);
+    }
+  }
+
+  /** An operator lets a slot start without its writes to a volume. */
+  giveUp(volume: string, { service, slot }: Pick<Volume, 'service' | 'slot'>): void {
+    for (const known of [this.#acknowledged, this.#served]) known.delete(`${volume} of ${service}-${slot}`);
+  }
+
+  finder(node: DataNode): FindCopy {
+    return async (source, identifies) => {
+      if (this.findsAnyCopy || source.startsWith('/')) return { id: anyCopy };
+      if (!this.#disk(node.id).has(source) && !node.hasVolume(source)) return undefined;
+      const copy = this.#copy(node.id, source);
+      if (identifies) copy.id ??= String(++this.#count);
+      return { id: copy.id ?? 'new' };
+    };
   }
 
   /** The marks that the end of each order removes. */
@@ -88,13 +118,15 @@ export class SimulatedData {
     const writers = this.#nodes.flatMap((node) =>
       node.writers().flatMap(({ instance, volumes }) =>
         volumes.map((volume) => ({
+          instance,
           title: `${instance} on ${node.id}`,
           name: `${volume} of ${instance.replace(/-[0-9a-f]{6}$/, '')}`,
           copy: this.#copy(node.id, volume),
         })),
       ),
     );
-    for (const { copy, name, title } of writers) {
+    for (const { copy, instance, name, title } of writers) {
+      if (this.isReady(instance)) this.#served.add(name);
       const twin = writers.find((other) => other.copy !== copy && (other.name === name || other.copy.origin === copy.origin));
       if (twin) this.violations.add(`${title} and ${twin.title} write to different copies of ${name}`);
       const acknowledged = this.#acknowledged.get(name) ?? new Set<number>();
@@ -155,6 +187,12 @@ export class SimulatedData {
   #backupHandlers(clock: Clock, nodeId: string, { marks, usersOf }: OrderTools): OrderHandlers {
     const savedFor = ({ repository }: VolumeOrder) => this.#backups.get(repository?.path ?? '') ?? [];
     const backup = async ({ order, signal }: OrderRun) => {
+      const {
+        app,
+        volumes: [{ source } = { source: '' }],
+      } = order;
+      const name = `${source} of ${app?.service}-${app?.slot}`;
+      if (this.#served.has(name) && !this.#disk(nodeId).has(source)) this.violations.add(`${nodeId} backs up an empty ${name}`);
       const saved = {
         id: (++this.#count).toString(16).padStart(8, '0'),
         copy: structuredClone(this.#copy(nodeId, order.volumes[0]?.source ?? '')),
@@ -175,7 +213,7 @@ export class SimulatedData {
       if (step === 'commit' && read) {
         await marks.set({ source, state: 'incoming', order: id });
         while (usersOf(source)?.length !== 0) await clock.sleep(200, signal);
-        this.#disk(nodeId).set(source, { ...read, mayBeCurrent: true });
+        this.#disk(nodeId).set(source, { ...read, id: undefined, mayBeCurrent: true });
         // A restore discards the writes after its backup, and no others.
         this.#acknowledged.set(`${source} of ${app?.service}-${app?.slot}`, new Set(read.writes));
       }
@@ -196,7 +234,7 @@ export class SimulatedData {
     if (this.full.has(to)) throw new PhotonError('disk_full', `the disk of ${to} is full`);
     for (const [source, copy] of sent) {
       if (!this.#tools.get(to)?.marks.has({ source, state: 'incoming', order: id })) throw new PhotonError('conflict', `${to} refuses`);
-      if (step !== 'final' || !this.skipsLastPass) this.#disk(to).set(source, { ...copy, mayBeCurrent: step === 'final' });
+      if (step !== 'final' || !this.skipsLastPass) this.#disk(to).set(source, { ...copy, id: undefined, mayBeCurrent: step === 'final' });
     }
   }
 }

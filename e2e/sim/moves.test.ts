@@ -31,7 +31,7 @@ test('a switch without a stop of the old instance breaks the law of one copy', a
   const run = runWith(async ({ history, machines, operator, world }, home, other) => {
     const key = keyOf(clusterId, 'volume', 'db', '0');
     machines.cut(world.node(home), 'silent', 600_000);
-    await operator.write(key, { ...history.record('volume', key), node_id: other });
+    await operator.write(key, { ...history.record('volume', key), node_id: other, copies: undefined });
   });
   await assert.rejects(run, /write to different copies of db-data/);
 });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { hasEnded } from '#plan/volumes/moves/move.ts';
-import { homeOfNotes, isolate, restoreOperations } from './operations/restores.ts';
+import { homeOfNotes, isolate, pruneVolumes, restoreOperations } from './operations/restores.ts';
 import { Draw, type Scene } from './operations/scene.ts';
 import { simulate } from './simulation.ts';
 
@@ -51,4 +51,27 @@ test('with restores and lost machines among all faults, restores and recoveries 
   const isComplete = (): boolean => ends.isSupersetOf(new Set(['operator done', 'recover done']));
   for (let seed = 1; seed <= 8 && !isComplete(); seed++) await simulate({ seed, steps: 60, law });
   assert.ok(isComplete(), [...ends].join());
+});
+
+/** All nodes lose their volumes, once. Returns the services that have waited for their data. */
+async function withDeletedVolumes(findsAnyCopy: boolean): Promise<string[]> {
+  const waited = new Set<string>();
+  let isDone = false;
+  const law = (scene: Scene): string[] => {
+    scene.world.data.findsAnyCopy = findsAnyCopy;
+    if (!isDone) for (const node of scene.world.nodes) pruneVolumes(scene, node);
+    isDone = true;
+    for (const { record } of scene.history.records('instance')) if (record.reason_code === 'copy_missing') waited.add(record.service);
+    return [];
+  };
+  await simulate({ seed: 1, steps: 8, only: [], law });
+  return [...waited].sort();
+}
+
+test('services whose volumes are deleted wait, and run again after a restore or an empty start', async () => {
+  assert.deepEqual(await withDeletedVolumes(false), ['db', 'notes']);
+});
+
+test('an agent that takes a new volume for the deleted one breaks the law of acknowledged writes', async () => {
+  await assert.rejects(withDeletedVolumes(true), /lacks acknowledged writes/);
 });

@@ -13,6 +13,7 @@ import { Machines } from './machines.ts';
 import { edgePort, legacyPort, Operator } from './operator.ts';
 import { missing } from './converged.ts';
 import { World } from './world.ts';
+import { answerMissing } from './operations/restores.ts';
 
 export interface SimulationOptions {
   seed: number;
@@ -94,6 +95,8 @@ class Simulation {
     const world = new World(options.seed);
     const history = new History(world.clock);
     world.authority.isAssigned = (service, nodeId) => history.isAssigned(service, nodeId);
+    world.data.isReady = (id) =>
+      history.instancesOf(id.replace(/-\d+-\w+$/, '')).some(({ record }) => record.instance_id === id && record.state === 'ready');
     this.#scene = { world, history, operator: new Operator(world, history), machines: new Machines(world) };
     this.#laws = new Laws(world, history, new Set([edgePort, legacyPort]));
     this.#lifecycle = new LifecycleLaws(this.#scene);
@@ -185,6 +188,7 @@ class Simulation {
       if (since !== undefined && now - since >= stayMs) return since - startMs;
       if (now - startMs >= convergeWithinMs) this.#failOn(differences.length > 0 ? differences : ['the cluster does not stay converged']);
       await this.#retryRollouts();
+      await answerMissing(this.#scene);
       await this.#advance(5000);
     }
   }

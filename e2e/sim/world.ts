@@ -69,6 +69,10 @@ export class SimulatedNode implements DataNode {
     }));
   }
 
+  hasVolume(name: string): boolean {
+    return this.host.docker.volumes.has(name);
+  }
+
   removeVolume(name: string): void {
     this.host.docker.volumes.delete(name);
   }
@@ -197,6 +201,7 @@ export class World {
         apiPort: 9102,
         localNetwork: this.lan.port(node.ip, life),
         reboot: async () => node.onReboot(),
+        findCopy: this.data.finder(node),
         openHandlers: (tools) => this.data.handlers(clock, node.id, tools),
       },
       config,

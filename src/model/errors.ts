@@ -30,6 +30,7 @@ const catalogue = {
   unit_broken: 'retryable',
   disk_full: 'retryable',
   mount_missing: 'retryable',
+  copy_missing: 'retryable',
   process_failed: 'retryable',
   policy_refused: 'terminal',
   filter_failed: 'retryable',
@@ -63,6 +64,8 @@ export interface ErrorFacts {
   /** Requires a login, or another one. */
   registry?: string;
   path?: string;
+  /** Names or paths of the copies that the node lacks. */
+  volumes?: string[];
   /** A program that does not exist on the node, or in the image. */
   command?: string;
   /** The rule of the node's policy that refuses an instance, and what it refuses. */

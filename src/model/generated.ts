@@ -22,6 +22,13 @@ export type NodeId = string;
  */
 export type RevisionId = string;
 /**
+ * Identity of a copy of a volume, as its agent finds it on the disk. `any`: the copy exists, and its identity is unknown. `unchecked`: it is in memory, or the agent does not see it.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "copy_id".
+ */
+export type CopyId = string;
+/**
  * An IPv4 or IPv6 address, without port or zone.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -660,6 +667,7 @@ export interface Assignment {
    * State that the controller wants.
    */
   desired: 'running' | 'draining' | 'stopped';
+  copies?: Copies;
   /**
    * When the controller restored its instance's record after a manual deletion; another instance replaces it as `update` allows.
    */
@@ -771,6 +779,12 @@ export interface Assignment {
    */
   stop_after_s?: number;
   job?: JobTask;
+}
+/**
+ * The copies without which the agent does not start the app, by name or path.
+ */
+export interface Copies {
+  [k: string]: CopyId;
 }
 /**
  * What to run, and how.
@@ -2844,6 +2858,7 @@ export interface InstanceReport {
   listening_ports?: ListeningPorts;
   secret_versions?: SecretVersions;
   has_image_volumes?: HasImageVolumes;
+  copies?: Copies1;
   written_volumes?: WrittenVolumes;
   /**
    * Last exit code of its app, if it has ended.
@@ -2853,6 +2868,15 @@ export interface InstanceReport {
    * When its app last ended.
    */
   ended_at?: string;
+}
+/**
+ * The identity of each copy on which the app has started, by name or path. Observed by the agent.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "copies".
+ */
+export interface Copies1 {
+  [k: string]: CopyId;
 }
 /**
  * The latest certificate of a service on one node: key `mtls/issued/{service}/{node_id}`.
@@ -4451,6 +4475,7 @@ export interface ServiceInstance {
   listening_ports?: ListeningPorts;
   secret_versions?: SecretVersions;
   has_image_volumes?: HasImageVolumes;
+  copies?: Copies1;
   written_volumes?: WrittenVolumes;
   /**
    * Nothing of it listens at `port` or `mesh_port`, so it gets no calls, even if its service has a port by now.
@@ -5380,6 +5405,10 @@ export interface VolumeOrder {
      */
     pool?: string;
     /**
+     * Identity of a copy of a volume, as its agent finds it on the disk. `any`: the copy exists, and its identity is unknown. `unchecked`: it is in memory, or the agent does not see it.
+     */
+    copy?: string;
+    /**
      * For `restore` of a directory to another machine: it must be empty there, or a marked copy.
      */
     must_be_empty?: boolean;
@@ -5548,6 +5577,7 @@ export interface Volume {
    * @maxItems 32
    */
   sources: string[];
+  copies?: Copies2;
   /**
    * The source of each volume with an `origin`, by origin. It outlives the stack.
    */
@@ -5579,6 +5609,12 @@ export interface Volume {
    * RFC 3339 date and time with zone.
    */
   created_at: string;
+}
+/**
+ * The identity of each copy on which the app has started, by name or path. Observed by the agent.
+ */
+export interface Copies2 {
+  [k: string]: CopyId;
 }
 /**
  * A machine that asks to join without a token: key `waiting/{machine_id}`. Exists until an operator decides, or the machine stops asking.

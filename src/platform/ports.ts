@@ -191,6 +191,8 @@ export interface VolumeStore {
    * `conflict` if a unit uses it.
    */
   remove(name: string): Promise<boolean>;
+  /** Returns the identity of a volume's copy; undefined if there is none. With `identifies`, a new copy gets one. Throws `mount_missing`. */
+  identityOf?(name: string, identifies: boolean): Promise<string | undefined>;
   /** The disks for volumes. Absent if the engine has none. Never rejects. */
   pools?(): Promise<NonNullable<Node['pools']>>;
 }

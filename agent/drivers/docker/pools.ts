@@ -49,10 +49,7 @@ export class Pools {
   /** Throws `mount_missing` and `process_failed`. */
   async create(volume: string, pool: string): Promise<Place> {
     const place = this.#placeOf(volume, pool);
-    await checkPool(pool, poolPathOf(place));
-    // The users of the machine must reach neither the data nor setuid files of apps.
-    await inDirectory(join(place.directory, '../..'), true, (held) => chmod(held, 0o700));
-    await inDirectory(place.directory, true, () => Promise.resolve());
+    await createPlace(place);
     return place;
   }
 
@@ -63,6 +60,14 @@ export class Pools {
       next: "Add it to [pools] in the agent's configuration, or correct the pool of the volume",
     });
   }
+}
+
+/** Creates the directory of a volume. Throws `mount_missing`. */
+export async function createPlace(place: Place): Promise<void> {
+  await checkPool(place.pool, poolPathOf(place));
+  // The users of the machine must reach neither the data nor setuid files of apps.
+  await inDirectory(join(place.directory, '../..'), true, (held) => chmod(held, 0o700));
+  await inDirectory(place.directory, true, () => Promise.resolve());
 }
 
 /** Returns its directory. Throws `mount_missing`, also if `needed` is missing. */

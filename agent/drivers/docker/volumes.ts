@@ -1,6 +1,7 @@
 // Named volumes of the Docker engine.
 // Guarantees: a container gets another program's volume only as an external one. Deletes only volumes that this node's agent has created,
 // and none that a container uses, running or not. A volume in a pool is one that Docker binds to its directory there.
+import { existsSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -12,9 +13,11 @@ import type { EngineVolume, UnitSpec, VolumeStore } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { checkMounted } from '#agent/drivers/host-paths.ts';
 import { defaultPool, type Pool } from '#plan/volumes/pools.ts';
+import { identityBeside, replaceIfMissing } from '#agent/drivers/find-copy.ts';
+import { anyCopy } from '#plan/shared/copy-ids.ts';
 import { boundTo, labelsOf, volumeLabelsOf } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';
-import { checkPlace, checkPool, type Place, poolPathOf, Pools, removePlace } from './pools.ts';
+import { checkPlace, checkPool, createPlace, type Place, poolPathOf, Pools, removePlace } from './pools.ts';
 
 const poolLabel = 'photoncloud.pool';
 
@@ -61,7 +64,20 @@ export class DockerVolumes implements VolumeStore {
   /** Gives Docker a volume again whose files are still in a pool, as after `docker volume rm` or a new installation. */
   async adopt(name: string): Promise<void> {
     const place = await this.#pools.find(name);
-    if (place && !(await this.#inspect(name))) await this.#register(name, place);
+    const found = await this.#inspect(name);
+    if (place && !found) await this.#register(name, place);
+    const known = found && this.#isOwn(found) ? placeOf(found) : undefined;
+    // After the disk of a pool was replaced, a restore or an empty start needs the directory.
+    if (known) await checkPool(known.pool, poolPathOf(known)).then(() => replaceIfMissing(known.directory, () => createPlace(known)));
+  }
+
+  async identityOf(name: string, identifies: boolean): Promise<string | undefined> {
+    const found = await this.#inspect(name);
+    const place = found ? placeOf(found) : await this.#pools.find(name);
+    if (place) return checkPool(place.pool, poolPathOf(place)).then(() => identityBeside(place.directory, identifies));
+    if (!found) return undefined;
+    const isVisible = isPlain(found) && (await this.#options.host()) === hostname() && existsSync(join(found.Mountpoint, '../..'));
+    return isVisible ? identityBeside(found.Mountpoint, identifies) : anyCopy;
   }
 
   async #register(name: string, place: Place | undefined): Promise<void> {

@@ -7,6 +7,9 @@ import { hasEnded, movesOf } from '#plan/volumes/moves/move.ts';
 import { requestRestore } from '#plan/volumes/moves/restore-request.ts';
 import { cronSchedules } from '#platform/time/cron.ts';
 import { clusterId, type SimulatedNode } from '#e2e/sim/world.ts';
+import { copiesOf } from '#plan/shared/copy-ids.ts';
+import { missingCopies, withoutCopies } from '#plan/volumes/copies.ts';
+import { ownUnits } from '#e2e/sim/machines.ts';
 import { disturb } from './moves.ts';
 import type { Operation, Scene } from './scene.ts';
 
@@ -41,6 +44,32 @@ export function isolate({ machines, world }: Scene, { machine }: SimulatedNode, 
   }
 }
 
+/** Deletes the volumes of a node with their containers, as `docker rm --force` and `docker volume prune` do. */
+export function pruneVolumes({ world }: Scene, node: SimulatedNode): void {
+  for (const { labels } of ownUnits(node)) if (['db', service].includes(labels.service)) node.host.docker.removeByHand(labels.instance);
+  world.data.wipe(node.id);
+}
+
+/** Does what `why` advises for each instance that lacks its data: a restore if there is a backup, otherwise `volume start-empty`. */
+export async function answerMissing(scene: Scene): Promise<string | undefined> {
+  const { history, operator, world } = scene;
+  if ([...history.records('move')].some(({ record }) => !hasEnded(record))) return undefined;
+  const waiting = [...history.records('instance')].map(({ record }) => record).filter((one) => missingCopies(one).length > 0);
+  for (const instance of waiting) {
+    const isSaved =
+      instance.service === service &&
+      instance.slot === 0 &&
+      history.record('backup', keyOf(clusterId, 'backup', service, '0'))?.snapshots.length;
+    if (isSaved) await requestOfNotes(scene, undefined);
+    for (const { key, record } of isSaved ? [] : [...history.records('volume')]) {
+      const lost = missingCopies(instance).filter((volume) => record.node_id === instance.node_id && copiesOf(record).has(volume));
+      for (const volume of lost) world.data.giveUp(volume, record);
+      if (lost.length > 0) await operator.write(key, withoutCopies(record, lost));
+    }
+  }
+  return waiting.map(({ instance_id: id }) => id).join(', ') || undefined;
+}
+
 export const restoreOperations: readonly Operation[] = [
   {
     name: 'restore',
@@ -65,6 +94,16 @@ export const restoreOperations: readonly Operation[] = [
       return `${home.machine} ${isOff ? 'has no power' : 'is isolated'} for ${forS} s`;
     },
   },
+  {
+    name: 'volumes deleted',
+    weight: 3,
+    run: (scene, draw) => {
+      const id = draw.of([...scene.history.records('volume')].map(({ record }) => record.node_id).sort());
+      if (id !== undefined) pruneVolumes(scene, scene.world.node(id));
+      return id;
+    },
+  },
+  { name: 'missing data answered', weight: 6, run: answerMissing },
   {
     name: 'backup',
     weight: 2,

@@ -1,4 +1,4 @@
-// volume list|show|bind|release|delete: shows where data is and what uses it, lets instances start without it, or deletes it.
+// volume list|show|bind|release|start-empty|delete: shows where data is and what uses it, lets instances start without it, or deletes it.
 import type { Command } from '@commander-js/extra-typings';
 import { changingFilesNote } from '#model/backup-words.ts';
 import { bytesText } from '#model/bytes.ts';
@@ -48,6 +48,17 @@ export function addVolumeCommands(program: Command, action: Action): void {
         const released = await context.ops.releaseVolumes({ slots });
         printDeleted(context, released);
         return exitCodeOf(released);
+      }),
+    );
+  volume
+    .command('start-empty <slots>')
+    .description('let SERVICE or SERVICE/SLOT start although its node lacks its data; deletes no file')
+    .action(
+      action(async (context, slots) => {
+        printResult(context, await context.ops.startEmpty({ slots }), ({ node_id: node, volumes }) =>
+          context.terminal.out(`${slots} may start on ${node} without the data of ${visible(volumes.join(', '))}\n`),
+        );
+        return exitCodes.done;
       }),
     );
   volume

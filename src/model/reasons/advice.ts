@@ -6,7 +6,7 @@ import { wireguardPort } from '#model/wireguard.ts';
 import type { eventReasons } from './event.ts';
 import type { failureReasons } from './failure.ts';
 import type { placementReasons } from './placement.ts';
-import { deleteCommand, restoreCommand, editCommand, secretCommand, uncordonCommand } from './commands.ts';
+import { deleteCommand, editCommand, releaseVolumeCommand, restoreCommand, secretCommand, uncordonCommand } from './commands.ts';
 
 /** What advice names: the surroundings of the reason. */
 export interface About {
@@ -153,6 +153,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   restoring: (_, { volume }) => `nothing: it continues by itself. To cancel it: photoncloud-ctl volume move ${volume} --cancel`,
   restore_failed: 'fix that, and run the restore command again; the data in use has not changed',
   restore_done: 'nothing',
+  data_on_deleted_node: (_, { slots, volume }) =>
+    `let the machine join again; or make sure that it is off, and restore a backup: ${restoreCommand(volume)} --machine-is-off; or start empty: ${releaseVolumeCommand(...slots)}`,
   data_on_failed_node: (_, { volume }) =>
     `repair the node; or make sure that its machine is off, and restore the data elsewhere: ${restoreCommand(volume)} --machine-is-off`,
   pinned: ({ instance }) => `repair the node, or have the instance replaced elsewhere: ${deleteCommand(instance)}`,
@@ -325,6 +327,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   output_pending: 'nothing: the agent continues by itself',
   rebooting: ({ node }) => `wait for the machine; if it is up, see photoncloud-ctl why node/${node}`,
   copy_marked: 'wait for the move or the restore; if there is none, see which node has the current copy: photoncloud-ctl volume list',
+  copy_missing: ({ service }) =>
+    `mount the disk that has the data; or restore a backup: ${restoreCommand(service)}; or start without the data: photoncloud-ctl volume start-empty ${service}`,
   mount_missing: 'mount it on the node; the agent then starts the app',
   store_outage: 'restore the store for its node: the agent then starts the instance again',
   unhealthy: ({ output }) => `read ${output}`,

@@ -11,6 +11,7 @@ const failure = row(
     image: 'text?',
     registry: 'text?',
     path: 'text?',
+    volumes: 'texts?',
     command: 'text?',
     advice: 'text?',
   },

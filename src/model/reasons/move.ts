@@ -75,6 +75,11 @@ export const moveReasons = {
       return `${volume} is ${how} on ${to}${volumes ? ` as ${volumes.join(', ')}` : ''}, from the backup${at ? ` of ${at}` : ''}${kept}`;
     },
   ),
+  /** `slots`: all whose records bind the instance to the node. */
+  data_on_deleted_node: row(
+    { volume: 'text', node: 'text', slots: 'texts' },
+    ({ node, volume }) => `the data of ${volume} is on node ${node}, which is deleted`,
+  ),
   /** `problem`: why `recover` starts no restore. */
   data_on_failed_node: row(
     { volume: 'text', node: 'text', backup_at: 'text?', problem: 'text?' },

@@ -95,6 +95,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     secret_versions: 'agent',
     has_image_volumes: 'agent',
     written_volumes: 'agent',
+    copies: 'agent',
     image_digest: 'agent',
     has_no_port: 'controller',
     local_ports: 'controller',

@@ -18,7 +18,7 @@ export async function refuseNodeInUse(context: OpContext, id: string, found: Fou
   const left = leftOnNodes(tables, new Set([id])).get(id)?.length ?? 0;
   const data = dataOn(tables, id);
   if (left === 0 && data.length > 0)
-    throw new PhotonError('unsupported', `the node has the data of ${data.join(', ')}, and the service would start without it`, {
+    throw new PhotonError('unsupported', `the node has the data of ${data.join(', ')}, and the service would wait for it`, {
       where: nameOf('node', [id]),
       next: `Release the data: ${releaseVolumeCommand(...data)}; or use --force`,
     });
@@ -26,7 +26,7 @@ export async function refuseNodeInUse(context: OpContext, id: string, found: Fou
   const node = entryOf(found)?.record as Node | undefined;
   const next =
     node?.state === 'failed'
-      ? `The node has failed, and they wait for it. If the machine is lost for good, first restore what has backups, as photoncloud-ctl status says. Then replace them elsewhere, without the data on its disk: photoncloud-ctl node delete ${id} --force`
+      ? `The node has failed, and they wait for it. If the machine is lost for good, first restore what has backups, as photoncloud-ctl status says. Then delete it; services with data on its disk keep waiting: photoncloud-ctl node delete ${id} --force`
       : `Drain it first: photoncloud-ctl node drain ${id} --wait; or use --force`;
   throw new PhotonError('unsupported', `the node has ${count(left, 'instance')}`, { where: nameOf('node', [id]), next });
 }

@@ -196,6 +196,7 @@ export const operationRules = {
 
   // Volumes
   bindVolume: { role: 'operator', forStacks: true, changes: true },
+  startEmpty: { role: 'operator', changes: true },
   releaseVolumes: { role: 'operator', forStacks: true, changes: true },
   deleteVolume: { role: 'operator', forStacks: true, changes: true },
   moveVolume: { role: 'operator', changes: true },

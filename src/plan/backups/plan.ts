@@ -10,6 +10,7 @@ import { parseTimestamp, timestamp } from '#model/time.ts';
 import { planAction, type PlanContext, remove } from '#plan/cluster/context.ts';
 import type { Schedule } from '#plan/cluster/state/snapshot.ts';
 import { backupBeforeUpdate } from '#plan/cluster/services/requested-revision.ts';
+import { expectedOn } from '#plan/volumes/copies.ts';
 import { advanceAttempt } from './attempt.ts';
 import { minRetentionDaysOf, type Snapshot, surplusSnapshots } from './keep.ts';
 import { repositoryOf, repositoryPathOf } from './repository.ts';
@@ -217,12 +218,13 @@ function planStart(
   const task = snapshot ? 'verify' : 'backup';
   const id = `${task}-${sha256Hex(`${nonce} ${key} ${expect}`).slice(0, 12)}`;
   const own = record.snapshots.filter((one) => one.target === target.name);
+  const volumes = sourcesOf(tables, subject, app).map((source) => ({ source, service }));
   const order: VolumeOrder = {
     node_id: node,
     order_id: id,
     owner: `backup/${service}/${slot}`,
     task,
-    volumes: sourcesOf(tables, subject, app).map((source) => ({ source, service })),
+    volumes: task === 'backup' ? expectedOn(tables, node, volumes) : volumes,
     repository: repositoryOf(record, target),
     app,
     ...(snapshot

@@ -158,6 +158,12 @@ function about(at: Position): { key: string; service: string; instance: string; 
   return { key: instanceKey(at.work.name), service, instance: instance_id, driver: at.driver };
 }
 
+/** The handler checks the copies itself: an observation would be outdated after an image pull. */
+function aboutStart(at: Position): ReturnType<typeof about> & Pick<Assignment, 'copies'> {
+  const { copies } = at.work.assignment;
+  return { ...about(at), ...(copies && { copies }) };
+}
+
 function stepsTowardsRunning(at: Position): Steps {
   const { snapshot, work, unit, blocked } = at;
   if (snapshot.trustLevel === 'waiting') return blocked(reasonOf('waiting'));
@@ -199,14 +205,16 @@ function stepsTowardsRunning(at: Position): Steps {
       if (unconfined) return blocked(unconfined);
       const reason =
         work.memory.halted === undefined ? (why ?? 'it has exited') : 'the store is reachable again and still has its assignment';
-      return { actions: [{ ...about(at), kind: 'start_unit', unit: unit.id, restart: true, reason }], blocked: [] };
+      return { actions: [{ ...aboutStart(at), kind: 'start_unit', unit: unit.id, restart: true, reason }], blocked: [] };
     }
   }
 }
 
 function firstStart(at: Position, unit: Unit, reason: string): Steps {
   const gate = startGate(at);
-  return gate ? at.blocked(gate) : { actions: [{ ...about(at), kind: 'start_unit', unit: unit.id, restart: false, reason }], blocked: [] };
+  return gate
+    ? at.blocked(gate)
+    : { actions: [{ ...aboutStart(at), kind: 'start_unit', unit: unit.id, restart: false, reason }], blocked: [] };
 }
 
 /** A previous sidecar may keep its ports for a moment. */
@@ -281,10 +289,10 @@ function stepsTowardsUnit(at: Position): Steps {
   }
   // Its service keeps a bridge, so that no rule takes it for an app on the machine's network.
   const spec = unitSpecOf(snapshot, work, run.network === 'none' || run.join?.network ? undefined : network);
-  actions.push({ ...about(at), kind: 'create_unit', spec, reason: 'assigned to this node' });
+  actions.push({ ...aboutStart(at), kind: 'create_unit', spec, reason: 'assigned to this node' });
   const gate = startGate(at);
   // The next plan starts a task: the store may have been lost during the image pull, and the task may run elsewhere by then.
-  if (!gate && !assignment.job) actions.push({ ...about(at), kind: 'start_unit', restart: false, reason: 'assigned to this node' });
+  if (!gate && !assignment.job) actions.push({ ...aboutStart(at), kind: 'start_unit', restart: false, reason: 'assigned to this node' });
   return { actions, blocked: gate ? blocked(gate).blocked : [] };
 }
 

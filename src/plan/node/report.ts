@@ -26,6 +26,7 @@ import { mostSources } from '#model/slot-volumes.ts';
 import { sameJson } from '#model/json.ts';
 import { closedStreams, servedStreams } from './streams.ts';
 import { isSlow, observedPart, withListeningPorts } from '#plan/shared/observed-instance.ts';
+import type { CopyIds } from '#plan/shared/copy-ids.ts';
 import { type AddressView, movedAddress } from './machine-address.ts';
 import { phaseOf } from './instance.ts';
 import { hookProblem } from './health/pre-stop.ts';
@@ -218,6 +219,7 @@ export interface InstanceFacts {
   /** Whether its container has volumes of its image, and those with data. */
   hasImageVolumes?: boolean;
   writtenVolumes?: readonly string[] | undefined;
+  copies?: CopyIds | undefined;
 }
 
 /** The record with what the agent observes now. */
@@ -228,6 +230,7 @@ export function instanceAfter(record: ServiceInstance, verdict: Verdict, unit: U
   if (unit) next.container_id = unit.id;
   if (unit?.startedAt !== undefined) next.started = true;
   if (facts.secretVersions) next.secret_versions = facts.secretVersions;
+  if (facts.copies) next.copies = facts.copies;
   if (facts.hasImageVolumes) next.has_image_volumes = true;
   if (facts.writtenVolumes?.length) next.written_volumes = facts.writtenVolumes.slice(0, mostSources);
   if (facts.imageDigest !== undefined) next.image_digest = facts.imageDigest;

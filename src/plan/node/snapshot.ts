@@ -22,6 +22,7 @@ import type { UnusedImage } from './images/view.ts';
 import type { PacketFilterSnapshot } from './packet-filter/view.ts';
 import type { Action, Plan } from '#plan/shared/plan.ts';
 import type { DiskSpace } from '#plan/usage/usage.ts';
+import type { CopyIds } from '#plan/shared/copy-ids.ts';
 
 /** Present, absent or unknown: the state of an unreachable program is unknown, not absent. */
 export type Observed<T> = { known: true; value: T } | { known: false; reason: string; advice?: string };
@@ -432,9 +433,9 @@ export type NodeAction =
   | (InstanceAct<'signal_unit'> & { unit: string; signals: string[] })
   /** `name`: `service/instance`. */
   | (Action<'remove_secrets'> & { name: string })
-  | (InstanceAct<'create_unit'> & { spec: UnitSpec })
+  | (InstanceAct<'create_unit'> & { spec: UnitSpec; copies?: CopyIds })
   /** Without `unit`: the unit of the preceding `create_unit`. */
-  | (InstanceAct<'start_unit'> & { unit?: string; restart: boolean })
+  | (InstanceAct<'start_unit'> & { unit?: string; restart: boolean; copies?: CopyIds })
   /** Only starts the call. `hooks` of later snapshots has the result. */
   | (InstanceAct<'pre_stop'> & { unit: string; target: HookTarget })
   | (InstanceAct<'stop_unit'> & { unit: string; signal: string | undefined; timeoutS: number })

@@ -53,7 +53,9 @@ export function findProblems(facts: ProblemFacts): ClusterProblem[] {
     if (found.has(key) || (stacks && (stack === undefined || !stacks.includes(stack)))) continue;
     const status = statuses.get(name);
     const isDown = status !== undefined && status.desired > 0 && status.ready + (status.completed ?? 0) === 0;
-    const severity = !status || problem.severity === 'notice' ? problem.severity : isDown ? 'critical' : 'warning';
+    // Other replicas have other data.
+    const lacksData = reason === 'copy_missing' || reason === 'data_on_deleted_node';
+    const severity = !status || problem.severity === 'notice' ? problem.severity : isDown || lacksData ? 'critical' : 'warning';
     found.set(key, { ...problem, ...(stack !== undefined && { stack }), severity });
   }
   return [...found.values()].sort(bySeverity);

@@ -34,12 +34,13 @@ export function observedPart(record: ServiceInstance | InstanceReport): Observed
     listening_ports,
     secret_versions,
     has_image_volumes,
+    copies,
     written_volumes,
     exit_code,
     ended_at,
   } = record;
   const all = { reason, reason_code, reason_details, started, restarts, image_digest, container_id, listening_ports, exit_code, ended_at };
-  const mounted = { secret_versions, has_image_volumes, written_volumes };
+  const mounted = { secret_versions, has_image_volumes, written_volumes, copies };
   return { state, ...Object.fromEntries(Object.entries({ ...all, ...mounted }).filter(([, value]) => value !== undefined)) };
 }
 

@@ -1,8 +1,8 @@
 // Volumes: a slot whose instance has writable local volumes returns to the node with the data, or waits for that node. A slot without data
 // starts where the services are with which it shares a volume (shared-volumes.ts).
 // Guarantees: the transaction that creates the first instance with data also writes the volume record; for volumes of an
-// image, the one that copies the report of their data. The record outlives instances and services. If the operator deletes the record or
-// the node, the slot starts on another node without the data.
+// image, the one that copies the report of their data. The record outlives instances and services. If the operator releases the slot, or
+// deletes the node before an app has run there, the slot starts on another node without the data.
 import { dataVolumes, shareableVolumes, runOfSlot } from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
 import type { Assignment, ServiceInstance, Volume } from '#model/generated.ts';
@@ -17,6 +17,7 @@ import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import { recordedDisks } from './pools.ts';
 import type { Previous, SharedHome, Subject } from './shared.ts';
 import { whyDataMayExist } from './unrecorded.ts';
+import { outlivesNode, withReportedCopies, withSeenCopies } from './copies.ts';
 
 /** Whether an instance may write data that stays on its node. */
 export function mayWrite(run: Subject['run']): boolean {
@@ -114,11 +115,12 @@ export function whyNoNodeForData(home: SharedHome | { node: string } | undefined
   return explain('invalid_record', { key: home.unreadable, problem });
 }
 
-/** The node with the data of a slot; undefined if there is none, or if the operator deleted the node. */
+/** The node with the data of a slot; undefined if there is none, or if the node was deleted before an app ran there. */
 function homeOf(context: PlanContext, service: string, slot: number): string | undefined {
   const { tables } = context.snapshot;
-  const node = tables.volumes.get(service)?.get(String(slot))?.record.node_id ?? unrecordedHome(tables, service, slot);
-  return node === undefined || isDeleted(context, node) ? undefined : node;
+  const record = tables.volumes.get(service)?.get(String(slot))?.record;
+  const node = record?.node_id ?? unrecordedHome(tables, service, slot);
+  return node === undefined || (isDeleted(context, node) && !outlivesNode(tables, record)) ? undefined : node;
 }
 
 /** The node of an instance with data whose record is missing or broken. */
@@ -134,7 +136,7 @@ export function dataOn({ volumes }: Pick<ClusterTables, 'volumes'>, nodeId: stri
   return found.map(({ record }) => `${record.service}/${record.slot}`).sort();
 }
 
-/** Whether a node was deleted and its agent has stopped: the data on its disk is lost. */
+/** Whether a node was deleted and its agent has stopped. */
 function isDeleted({ nodes }: PlanContext, id: string): boolean {
   const { entry, health } = nodes.get(id);
   return !entry && health === 'failed';
@@ -171,40 +173,55 @@ export function volumeWrites(context: PlanContext, assignment: Assignment): Reco
   return [before ? replace(before, record) : { key, record, expect: 0 }];
 }
 
-/**
- * The write that records the data which an instance reports in the volumes of its image. It belongs in the transaction that copies the report.
- * Only the first such report of a slot's newest instance binds the slot: a node neither undoes a release, nor takes a slot back.
- */
-export function reportedDataWrites(
-  tables: ClusterTables,
-  { assignment, before, after }: { assignment: Assignment; before: Entry<ServiceInstance>; after: ServiceInstance },
-  nowMs: number,
-): RecordWrite[] {
-  const { job, node_id: node, service, slot } = assignment;
-  const written = (after.written_volumes ?? []).filter((name) => isImageVolume(name, assignment));
-  if (job || slot === undefined || written.length === 0) return [];
+/** An instance before and after its report. */
+interface Reported {
+  assignment: Entry<Assignment>;
+  before: Entry<ServiceInstance>;
+  after: ServiceInstance;
+}
+
+/** Returns the writes that record the data and the copies which an instance reports. They belong in the transaction that copies the report. */
+export function reportedDataWrites(tables: ClusterTables, reported: Reported, nowMs: number): RecordWrite[] {
+  const { after, assignment } = reported;
+  const { job, node_id: node, service, slot } = assignment.record;
+  if (job || slot === undefined || (!after.copies && !after.written_volumes)) return [];
   const key = keyOf(tables.clusterId, 'volume', service, String(slot));
   const found = tables.volumes.get(service)?.get(String(slot));
-  if (found) {
-    const added = written.filter((name) => !found.record.sources.includes(name));
-    const sources = [...found.record.sources, ...added].slice(0, mostSources);
-    return found.record.node_id === node && sources.length > found.record.sources.length
-      ? [replace(found, { ...found.record, sources })]
-      : [];
-  }
+  const own = tables.invalid.has(key) ? undefined : withImageVolumes(tables, reported, found?.record, nowMs);
+  const record = own?.node_id === node ? withReportedCopies(tables, own, assignment.record, after) : undefined;
+  const seen = withSeenCopies(assignment.record, after);
+  return [
+    ...(record && !sameJson(record, found?.record) ? [{ key, record, expect: found?.modRevision ?? 0 }] : []),
+    ...(sameJson(seen, assignment.record) ? [] : [replace(assignment, seen)]),
+  ];
+}
+
+/**
+ * Returns the record of a slot with the volumes of its image that have data. Only the first such report of a slot's newest instance binds
+ * the slot: a node neither undoes a release, nor takes a slot back.
+ */
+function withImageVolumes(
+  tables: ClusterTables,
+  { after, assignment, before }: Reported,
+  found: Volume | undefined,
+  nowMs: number,
+): Volume | undefined {
+  const { node_id: node, service, slot } = assignment.record;
+  const written = (after.written_volumes ?? []).filter((name) => isImageVolume(name, assignment.record));
+  if (found) return { ...found, sources: [...new Set([...found.sources, ...written])].slice(0, mostSources) };
+  if (written.length === 0 || before.record.written_volumes) return undefined;
   const others = [...(tables.instances.get(service)?.values() ?? [])].filter(
     ({ record }) => record.slot === slot && record.node_id !== node,
   );
-  if (before.record.written_volumes || tables.invalid.has(key) || others.some((one) => one.createRevision > before.createRevision))
-    return [];
-  return [{ key, record: { service, slot: String(slot), node_id: node, sources: written, created_at: timestamp(nowMs) }, expect: 0 }];
+  if (others.some((one) => one.createRevision > before.createRevision)) return undefined;
+  return { service, slot: String(slot), node_id: node, sources: written, created_at: timestamp(nowMs) };
 }
 
-/** Deletes the volume records of deleted nodes. */
+/** Deletes the volume records of deleted nodes, unless an app has run on their data. */
 export function forgetVolumes(context: PlanContext): void {
   const lost = [...context.snapshot.tables.volumes.values()]
     .flatMap((row) => [...row.values()])
-    .filter(({ record }) => isDeleted(context, record.node_id));
+    .filter(({ record }) => isDeleted(context, record.node_id) && !outlivesNode(context.snapshot.tables, record));
   if (lost.length === 0) return;
   // If the next instance is placed on another node, its own action replaces the record.
   const written = new Set(context.actions.flatMap(({ writes }) => writes.map(({ key }) => key)));

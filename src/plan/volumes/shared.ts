@@ -9,6 +9,7 @@ import type { Explained } from '#model/reasons.ts';
 import { isPlaceable, type NodeViews } from '#plan/cluster/nodes/node-health.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import { normalizePath } from '#model/path.ts';
+import { outlivesNode } from './copies.ts';
 
 /** A slot whose volumes are looked for. */
 export interface Subject {
@@ -73,7 +74,8 @@ export class SharedVolumes {
     for (const row of tables.volumes.values())
       for (const { record } of row.values()) {
         const { created_at: since, node_id: node, service, slot, sources } = record;
-        if (!this.#isLost(node)) for (const source of sources) this.#of(source).data.push({ service, slot: Number(slot), node, since });
+        if (!this.#isLost(node) || outlivesNode(tables, record))
+          for (const source of sources) this.#of(source).data.push({ service, slot: Number(slot), node, since });
       }
     for (const row of tables.assignments.values())
       for (const { record } of row.values()) if (record.desired === 'running') this.add(record, true);

@@ -19,6 +19,7 @@ const failures: readonly ErrorCode[] = [
   'engine_failed',
   'disk_full',
   'mount_missing',
+  'copy_missing',
 ];
 
 /** Adds the agent's next step for an instance that is not ready. Returns the time of a restart if the event of the crash contains it. */

@@ -39,7 +39,7 @@ export function blockWaiting(why: Why, what: string, blocked: ServiceStatus['blo
 
 /** For data on a lost node: how to return to the copy that a move has left. */
 function revertAdvice({ context, tables }: Why, service: string, { reason, slot }: ServiceStatus['blocked'][number]): string | undefined {
-  if (slot === undefined || !['local_volume', 'no_node', 'data_on_failed_node'].includes(reason)) return undefined;
+  if (slot === undefined || !['local_volume', 'no_node', 'data_on_failed_node', 'data_on_deleted_node'].includes(reason)) return undefined;
   const home = tables.volumes.get(service)?.get(String(slot))?.record.node_id;
   if (home === undefined || tables.liveness.has(home)) return undefined;
   const commands = nodesWithOldCopy(context, { service, slot }).map((node) => revertCommand(`${service}/${slot}`, node));

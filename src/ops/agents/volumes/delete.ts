@@ -13,6 +13,7 @@ import type { OpContext } from '#ops/context.ts';
 import { nameOf } from '#ops/records/kinds.ts';
 import { bytesText } from '#model/bytes.ts';
 import { checkExists } from '#ops/records/read.ts';
+import { withoutCopies } from '#plan/volumes/copies.ts';
 import { readVolumes, rowsNamed, type Volumes } from './read.ts';
 
 /** Selects the volume, and confirms its deletion. */
@@ -126,7 +127,7 @@ async function forget(context: OpContext, { tables }: Volumes, { node_id: node, 
   const concerned = entries.filter(({ record }) => record.node_id === node && record.sources.includes(volume));
   for (const { key, modRevision, record } of concerned) {
     const sources = record.sources.filter((source) => source !== volume);
-    const next: Volume = { ...record, sources };
+    const next: Volume = { ...withoutCopies(record, [volume]), sources };
     const write = { key, expect: modRevision, ...(sources.length > 0 && { value: encodeRecord(next) }) };
     await commitAudited(context, { writes: [write] }, [changeOf(context, write, encodeRecord(record))]);
   }

@@ -34,6 +34,25 @@ export const tour: Tour = async (ops, context) => {
   await assert.rejects(ops.cancelMove(context, { name: 'data' }), /the data is on node n2 already/);
   assert.equal((await settle(context, collect(ops.waitMove(context, { move: id })))).result.outcome, 'done');
 
+  await assert.rejects(ops.startEmpty(context, { slots: 'db' }), /no instance of db reports missing data/);
+  const [ids, copies] = [
+    { service: 'mail', instance_id: 'mail-0', node_id: 'n3', slot: 0 },
+    { mails: 'a', keys: 'b' },
+  ];
+  const reason = { reason_code: 'copy_missing', reason_details: { problem: 'missing', volumes: ['mails', 'foreign'] } };
+  await putAs(context, keyOf('demo', 'volume', 'mail', '0'), {
+    ...record,
+    service: 'mail',
+    node_id: 'n3',
+    sources: ['mails', 'keys'],
+    copies,
+  });
+  await putAs(context, keyOf('demo', 'instance', 'mail', 'mail-0'), { ...ids, ip: '10.0.0.3', port: 25, state: 'unhealthy', ...reason });
+  const assignment = { ...ids, managed: false, desired: 'running', health: { type: 'none' }, mesh: { mode: 'none' }, copies };
+  await putAs(context, keyOf('demo', 'assignment', 'n3', 'mail', 'mail-0'), assignment);
+  assert.deepEqual(await ops.startEmpty(context, { slots: 'mail' }), { node_id: 'n3', volumes: ['mails'] });
+  assert.match((await context.store.get(keyOf('demo', 'volume', 'mail', '0'))).kv?.value ?? '', /"copies":\s*\{\s*"keys":\s*"b"\s*\}/);
+
   const back = { name: 'data', to: 'n2', machineIsOff: true };
   await assert.rejects(ops.moveVolume(context, back), /n1, which has newer data, still reports/);
   await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'liveness', 'n1') }]);

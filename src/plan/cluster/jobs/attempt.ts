@@ -102,6 +102,7 @@ const startFailures = [
   'port_taken',
   'unit_broken',
   'mount_missing',
+  'copy_missing',
   'driver_off',
   'policy_refused',
   'grant_missing',

@@ -26,6 +26,7 @@ import { startWait } from '#plan/cluster/services/grants.ts';
 import { type InstanceView, newInstanceId } from '#plan/cluster/services/instances.ts';
 import { imageOfRevision } from '#plan/cluster/services/revision-image.ts';
 import { sameJson } from '#model/json.ts';
+import { expectingCopies } from '#plan/volumes/copies.ts';
 import { type JobPass, type Step, type Task, waitFor, wake } from './step.ts';
 
 /** Starts due tasks as long as there is room. */
@@ -100,7 +101,7 @@ function startTask(step: Step, task: Task, from: InstanceSpec): boolean {
   const attempts = task.attempts + 1;
   const id = newInstanceId(context, service.name, task.index, `${run.run_id}/${attempts}`);
   const instance = instanceOf(step, { ...task, attempts, instance_id: id }, use, ports);
-  const assignment = assignmentOf(use, from, instance);
+  const assignment = expectingCopies(context.snapshot.tables, assignmentOf(use, from, instance));
   if (assignment.run?.volumes?.length) context.sharedVolumes().add(assignment);
   step.writes.push(
     { key: context.key('instance', service.name, id), record: withLocalPorts(instance, assignment), expect: 0 },
@@ -174,7 +175,10 @@ export function restoreTask(step: Step, task: Task, view: InstanceView | undefin
   const spec = startWait(context, from) ? { ...from.spec, run: endingRun(from.spec.run) } : from.spec;
   // Its sidecar would open the ports of `upstreams` for an app that may never have run.
   const { upstreams: _upstreams, ...ending } = service;
-  const assignment: Assignment = { ...assignmentOf(use, { ...from, service: ending, spec }, instance), desired: 'draining' };
+  const assignment: Assignment = {
+    ...assignmentOf(use, { ...from, service: ending, spec }, instance),
+    desired: 'draining',
+  };
   const record = withLocalPorts(instance, assignment);
   const { instance_id: id } = instance;
   if (!view) step.writes.push({ key: context.key('instance', service.name, id), record, expect: 0 });

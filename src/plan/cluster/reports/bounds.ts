@@ -14,6 +14,7 @@ const mostBytes = {
   marked: 16_384,
   conditions: 16_384,
   details: 8192,
+  copies: 8192,
   order: 16_384,
 };
 
@@ -45,8 +46,13 @@ export function boundedNodeReport({
 
 /** Also leaves out unknown fields, which can take twenty times their size in memory. */
 export function boundedInstanceReport(report: InstanceReport): InstanceReport {
-  const { reason_details: details, ...rest } = observedPart(report);
-  return { ...rest, ...(details && sizeOf(details) <= mostBytes.details && { reason_details: details }), reported_at: report.reported_at };
+  const { copies, reason_details: details, ...rest } = observedPart(report);
+  return {
+    ...rest,
+    ...(details && sizeOf(details) <= mostBytes.details && { reason_details: details }),
+    ...(copies && sizeOf(copies) <= mostBytes.copies && { copies }),
+    reported_at: report.reported_at,
+  };
 }
 
 /** Undefined if the report is too large. */

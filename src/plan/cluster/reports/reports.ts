@@ -75,7 +75,7 @@ function copyInstance(
 ): ClusterAction[] {
   const { instanceId, record: report, service } = place;
   const entry = tables.instances.get(service)?.get(instanceId);
-  const assignment = tables.assignments.get(service)?.get(keyOf(tables.clusterId, 'assignment', nodeId, service, instanceId))?.record;
+  const assignment = tables.assignments.get(service)?.get(keyOf(tables.clusterId, 'assignment', nodeId, service, instanceId));
   if (!report || !assignment || entry?.record.node_id !== nodeId) return [];
   const { key, modRevision, record } = entry;
   if (record.state === 'gone') return [];

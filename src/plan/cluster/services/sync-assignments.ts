@@ -22,6 +22,7 @@ import { planAction, type PlanContext, replace } from '#plan/cluster/context.ts'
 import { sameJson } from '#model/json.ts';
 import { workloadOfAssignment } from '#plan/access/grants.ts';
 import { needsSidecars } from '#plan/security/local-calls.ts';
+import { expectingCopies } from '#plan/volumes/copies.ts';
 import { grantWait } from './grants.ts';
 import type { InstanceView, ServiceParts } from './instances.ts';
 import type { RolloutDecision } from './rollout.ts';
@@ -191,7 +192,7 @@ function assignAgain(context: PlanContext, view: InstanceView, decision: Rollout
   const use = context.fleet().use(view.node.id);
   if (!spec || !use) return;
   const from: InstanceSpec = { service, revision: record.revision, spec, imageDigest: known?.image_digest };
-  const assignment = managedAssignment(use, from, record);
+  const assignment = expectingCopies(context.snapshot.tables, managedAssignment(use, from, record));
   const key = context.key('assignment', record.node_id, record.service, record.instance_id);
   planAction(context, 'assignment_write', key, 'the assignment of this instance is missing', [
     { key, record: assignment, expect: 0 },

@@ -14,6 +14,7 @@ import { partsOf } from '#plan/cluster/services/instances.ts';
 import type { ClusterAction, RecordWrite } from '#plan/cluster/state/actions.ts';
 import { holdOn, runningUsers } from '#plan/volumes/holds.ts';
 import { desiredDisks } from '#plan/volumes/pools.ts';
+import { withNewCopies } from '#plan/volumes/copies.ts';
 import { type Group, groupOf, obstacleOf } from './group.ts';
 import { concerns, explainMove, hasEnded, isBeforeSwitch, ordersOf, problemOf, slotName, viewMove } from './move.ts';
 import { reserve, targetCheck } from './target.ts';
@@ -164,7 +165,7 @@ export function switchOver(
   const { context, move } = step;
   const { nowMs, tables } = context.snapshot;
   const switched = records.map((entry) => {
-    const { disks: _disks, ...record } = entry.record;
+    const { disks: _disks, ...record } = withNewCopies(entry.record, Object.keys(entry.record.copies ?? {}));
     const disks = desiredDisks(tables, entry.record);
     return replace(entry, { ...record, node_id: move.to, previous_node_id: node, ...(disks && { disks }) });
   });

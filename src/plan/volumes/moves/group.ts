@@ -129,7 +129,7 @@ export function obstacleOf(tables: ClusterTables, group: Group, withPaths = fals
     return { problem: `${foreign[0]} belongs to the machine`, advice: 'to move it too, run the command again with --with-paths' };
   if (records.length > mostVolumes || volumes.length > mostVolumes)
     return { problem: `more than ${mostVolumes} volumes or slots would move together`, advice: 'share fewer volumes' };
-  if (tables.nodes.get(node)?.record.api_port === undefined)
+  if (tables.nodes.has(node) && tables.nodes.get(node)?.record.api_port === undefined)
     return {
       problem: `the agent of node ${node} has no API, through which it would send the data`,
       advice: 'set agent_api.enabled in its configuration',

@@ -1,11 +1,12 @@
 // Plans all moves of a cluster: advances them, starts those of drains, and cleans up after them. Pure.
 // Guarantees: an order is deleted only after its agent has committed or aborted it, however long its node is lost. An outdated copy is
-// deleted only at the time that an operator has set, and not while the node with the current copy is lost.
+// deleted only at the time that an operator has set, and not while the node with the current copy is lost or lacks it.
 import type { Entry } from '#model/entry.ts';
 import type { Move, VolumeOrder } from '#model/generated.ts';
 import { statusOfStep } from '#model/orders.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 import { planAction, type PlanContext, remove, replace } from '#plan/cluster/context.ts';
+import { missingCopies } from '#plan/volumes/copies.ts';
 import { advanceMove } from './advance.ts';
 import { drainData } from './drains.ts';
 import { explainMove, hasEnded, isBeforeSwitch, movesOf, ownerOf } from './move.ts';
@@ -64,6 +65,7 @@ function cleanUp(context: PlanContext, entry: Entry<Move>): void {
     const retryAt = endedMs + 1000 * afterS;
     if (nowMs < retryAt) return void context.blocked.push({ key, ...explainMove(tables, move), retryAt });
     if (context.nodes.get(home).health !== 'alive' || [from, move.to].some((node) => tables.orders.get(node)?.has(id))) return;
+    if ([...(tables.instances.get(service)?.values() ?? [])].some(({ record }) => missingCopies(record).length > 0)) return;
     const order: VolumeOrder = {
       node_id: from,
       order_id: `${id}-old`,

@@ -20,6 +20,7 @@ import type { RecordWrite } from '#plan/cluster/state/actions.ts';
 import { runningUsers } from '#plan/volumes/holds.ts';
 import { mostSources } from '#model/slot-volumes.ts';
 import { desiredDisks } from '#plan/volumes/pools.ts';
+import { withNewCopies } from '#plan/volumes/copies.ts';
 import { awaitStart, end, orderWrite, type Step, write } from './advance.ts';
 import type { Group } from './group.ts';
 import { concerns, orderIdOf, ordersOf, ownerOf, problemOf, slotName } from './move.ts';
@@ -167,8 +168,8 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
     const [{ service, slot }] = parts as [RestorePart];
     const sources = [...new Set(parts.flatMap((part) => part.sources))].slice(0, mostSources);
     const before = tables.volumes.get(service)?.get(String(slot));
-    if (sources.length === 0 || (before?.record.node_id === to && sources.every((one) => before.record.sources.includes(one)))) continue;
-    const record = recordAfter(step, { service, slot, sources });
+    if (sources.length === 0) continue;
+    const record = withNewCopies(recordAfter(step, { service, slot, sources }), sources);
     writes.push({ key: context.key('volume', service, String(slot)), record, expect: before?.modRevision ?? 0 });
   }
   if (from !== undefined && from !== to) {

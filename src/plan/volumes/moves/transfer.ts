@@ -4,6 +4,7 @@ import { type OrderVolume, statusOfStep } from '#model/orders.ts';
 import { normalizePath } from '#model/path.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import { desiredDisks } from '#plan/volumes/pools.ts';
+import { expectedOn } from '#plan/volumes/copies.ts';
 import type { Group } from './group.ts';
 import { ordersOf, ownerOf } from './move.ts';
 import { nextRevisionOf } from './target.ts';
@@ -19,7 +20,10 @@ export function transferOrders(tables: ClusterTables, move: Move, group: Group):
   };
   const limit = move.options?.max_bytes_per_s;
   const sender: VolumeOrder = {
-    ...(send ?? { task: 'send', volumes: volumesOf(tables, group).map(({ pool: _pool, ...volume }) => volume) }),
+    ...(send ?? {
+      task: 'send',
+      volumes: expectedOn(tables, group.node, volumesOf(tables, group)).map(({ pool: _pool, ...volume }) => volume),
+    }),
     ...between(group.node, move.to),
     step: move.phase === 'preparing' ? 'prepare' : move.phase === 'finishing' ? 'final' : 'copy',
     ...(limit !== undefined && { max_bytes_per_s: limit }),

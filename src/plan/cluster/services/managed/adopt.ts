@@ -12,6 +12,7 @@ import type { BlockedSlot } from '#plan/cluster/status.ts';
 import { sameJson } from '#model/json.ts';
 import { appAddressOf, type InstanceSpec, managedAssignment, takeExtraPorts, withLocalPorts } from '#plan/cluster/services/assignments.ts';
 import type { InstanceView, ServiceParts } from '#plan/cluster/services/instances.ts';
+import { expectingCopies } from '#plan/volumes/copies.ts';
 
 /** The decision about one manual instance. */
 export interface Adoption {
@@ -92,7 +93,7 @@ function adopt(
     ...(meshPort !== undefined && { mesh_port: meshPort }),
     ...(record.extra_ports ? {} : takeExtraPorts(use, target.service, extraPortsOf(target.spec))),
   };
-  const assignment = managedAssignment(use, target, instance);
+  const assignment = expectingCopies(context.snapshot.tables, managedAssignment(use, target, instance));
   const key = context.key('assignment', instance.node_id, instance.service, instance.instance_id);
   const writes: RecordWrite[] = [replace(entry, withLocalPorts(instance, assignment)), ...volumeWrites(context, assignment)];
   if (!before) writes.push({ key, record: assignment, expect: 0 });

@@ -16,6 +16,7 @@ import type { BlockedSlot } from '#plan/cluster/status.ts';
 import type { PolicyRefusal } from '#plan/access/node-policy.ts';
 import { appAddressOf, specOf } from '#plan/cluster/services/assignments.ts';
 import { hasReason, type InstanceView } from '#plan/cluster/services/instances.ts';
+import { awaitsAbandonedCopy } from '#plan/volumes/copies.ts';
 import { architecturesOf, isBound, type ManagedService, rebalanceOf } from './managed-service.ts';
 import { evictionOf } from './eviction.ts';
 
@@ -107,6 +108,8 @@ function specFor({ context, decision, service }: ManagedService, revision: strin
 function classifyPlace(managed: ManagedService, view: InstanceView, node: Node): Classified {
   const { id } = view.node;
   if (usesTakenPort(managed.context, view)) return { state: 'unstartable', cause: 'another process uses its port' };
+  if (awaitsAbandonedCopy(managed.context.snapshot.tables, view.record, view.assignment?.record))
+    return { state: 'unstartable', cause: 'it waits for data that no record expects' };
   if (managed.slotNodes) {
     const own = managed.slotNodes.get(view.record.slot ?? -1) ?? id;
     return own === id ? current : { state: 'misplaced', cause: `its slot belongs to node ${own}` };

@@ -22,6 +22,7 @@ import { managedAssignment, type OwnPorts, takePorts, withLocalPorts } from '#pl
 import type { Budget } from './budget.ts';
 import { deletionOf } from '#plan/cluster/services/ending.ts';
 import { exists, type InstanceView, newInstanceId } from '#plan/cluster/services/instances.ts';
+import { expectingCopies } from '#plan/volumes/copies.ts';
 import { architecturesOf, drainedByMs, isBound, type ManagedService, requestFor } from './managed-service.ts';
 
 /** One pass over a managed service. */
@@ -279,6 +280,10 @@ function whyNotThere(managed: ManagedService, request: PlacementRequest, tie: Ti
   const isFailed = tie !== undefined && managed.context.nodes.get(tie.node).health === 'failed';
   const lost = isFailed ? managed.context.moves.waits.get(tie.volume ?? '') : undefined;
   if (lost) return lost;
+  if (isFailed && tie.volume !== undefined && !managed.context.nodes.get(tie.node).entry) {
+    const slots = [...new Set([tie.volume, ...managed.context.sharedVolumes().dataAt(request, tie.node)])];
+    return explain('data_on_deleted_node', { volume: tie.volume, node: tie.node, slots });
+  }
   if (!tie) return undefined;
   const faulty = isFaulty(managed.context.nodes.get(tie.node), request.driver) ? tie.node : undefined;
   return explain('no_node', { ...tie, lacks: [lackOf(managed, tie.node, request)], faulty });
@@ -329,7 +334,7 @@ function create(managed: ManagedService, slot: number, { ports, use }: Place, { 
     desired: 'running',
     ...(pinned && { pinned: true }),
   };
-  const assignment = managedAssignment(use, target, instance);
+  const assignment = expectingCopies(context.snapshot.tables, managedAssignment(use, target, instance));
   if (assignment.run?.volumes?.length || context.joinedWith(service.name).length > 0) context.sharedVolumes().add(assignment);
   context.disks.add(use.view.id, disksOf(assignment.run, slot));
   const key = context.key('instance', service.name, instance.instance_id);

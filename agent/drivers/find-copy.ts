@@ -1,0 +1,90 @@
+// Reads the identity of a copy from the disk (ADR 27).
+// Guarantees: writes nothing into a volume, and nothing at all for a path of the machine. No identity changes with a boot.
+import { randomBytes } from 'node:crypto';
+import { mkdir, open, readFile, rm, stat, statfs, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import type { FindCopy } from '#agent/state/copy-ids.ts';
+import { sha256Hex } from '#model/digest.ts';
+import type { PhotonError } from '#model/errors.ts';
+import { anyCopy, type FoundCopy, uncheckedCopy } from '#plan/shared/copy-ids.ts';
+import type { VolumeStore } from '#platform/ports.ts';
+import { runTool } from '#platform/system/exec.ts';
+import { type OpenPath, withHostPath } from './host-paths.ts';
+
+/** The file systems that keep the time at which a directory was created. On others, such as FUSE, it may differ after each mount. */
+const withBirthTimes = Object.values({
+  ext4: 0xef53,
+  xfs: 0x58465342,
+  btrfs: 0x9123683e,
+  zfs: 0x2fc12fc1,
+  f2fs: 0xf2f52010,
+  overlay: 0x794c7630,
+});
+const tmpfs = 0x01021994;
+
+const isAbsent = (error: unknown): boolean => (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT';
+
+export function copyFinder(named: VolumeStore | undefined, machineId: string): FindCopy {
+  return async (source, identifies) => {
+    if (source.startsWith('/'))
+      return withHostPath({ kind: 'read', path: source, field: 'volumes' }, undefined, (found) => describe(found, machineId)).catch(
+        (error: PhotonError) => {
+          if (error.code === 'mount_missing') throw error;
+          // The driver explains a path that can't be opened, and may have more rights than the agent.
+          return isAbsent(error.cause) ? undefined : { id: anyCopy };
+        },
+      );
+    const id = await named?.identityOf?.(source, identifies);
+    return id === undefined ? undefined : { id };
+  };
+}
+
+async function describe({ held, stats }: OpenPath, machineId: string): Promise<FoundCopy> {
+  const { type } = await statfs(held);
+  if (type === tmpfs) return { id: uncheckedCopy };
+  // Editors replace a file.
+  if (!stats.isDirectory()) return { id: anyCopy };
+  const birth = withBirthTimes.includes(type) ? stats.birthtimeMs : 0;
+  const search = ['-mindepth', '1', '-name', '.*', '-prune', '-o', '-type', 'f', '-size', '+0', '-print', '-quit'];
+  const { out, status } = await runTool('find', [`${held}/`, ...search]);
+  return { id: `${sha256Hex(machineId).slice(0, 8)}.${sha256Hex(`${type} ${birth}`).slice(0, 12)}`, hasFiles: out !== '' || status !== 0 };
+}
+
+/** Beside the directory of a named volume: no container sees it, and it is deleted and copied with the volume. */
+function fileOf(directory: string): string {
+  return join(directory, '../photoncloud-copy');
+}
+
+/** Returns the identity of the named volume with this directory, as `VolumeStore.identityOf` does. */
+export async function identityBeside(directory: string, identifies: boolean): Promise<string | undefined> {
+  const failure = await stat(directory).then(
+    () => undefined,
+    (error: unknown) => error,
+  );
+  if (failure) return isAbsent(failure) ? undefined : anyCopy;
+  try {
+    if (identifies) await writeIdentity(fileOf(directory));
+    return /^[0-9a-f]{16}$/.exec(await readFile(fileOf(directory), 'utf8'))?.[0] ?? anyCopy;
+  } catch (error) {
+    return isAbsent(error) && !identifies ? 'new' : anyCopy;
+  }
+}
+
+/** After a power cut, the disk must have each identity that the agent has reported. */
+async function writeIdentity(file: string): Promise<void> {
+  await writeFile(file, randomBytes(8).toString('hex'), { flag: 'wx' }).catch(() => undefined);
+  for (const path of [file, dirname(file)]) {
+    const handle = await open(path);
+    await handle.sync().finally(() => handle.close());
+  }
+}
+
+/** Creates the directory of a named volume if it is missing, without the identity of the previous one. */
+export async function replaceIfMissing(
+  directory: string,
+  create: () => Promise<unknown> = () => mkdir(directory, { recursive: true, mode: 0o755 }),
+): Promise<void> {
+  if (!(await stat(directory).then(() => false, isAbsent))) return;
+  await rm(fileOf(directory), { force: true });
+  await create();
+}

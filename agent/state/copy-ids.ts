@@ -1,0 +1,73 @@
+// Checks that this node has the copies that an app or an order needs, and identifies the copies on which apps have started (ADR 27).
+// Guarantees: each report of a started app names its copies, as `any` until their identities are read. No pass waits for a disk.
+import { isMachineFile, runOfSlot } from '#model/defaults.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { LocalInstance } from '#plan/node/local-instances.ts';
+import { anyCopy, copiesOf, type CopyIds, type FoundCopy, isIdentified, isSameCopy, uncheckedCopy } from '#plan/shared/copy-ids.ts';
+import { harmlessFiles } from '#plan/access/host-access.ts';
+import { volumesWithData } from '#plan/volumes/unrecorded.ts';
+import type { Log } from '#platform/ports.ts';
+
+/** Returns what the node has under a name or at a path. With `identifies`, a copy without an identity gets one. Throws if that is unknown. */
+export type FindCopy = (source: string, identifies: boolean) => Promise<FoundCopy | undefined>;
+
+/** Throws `copy_missing` unless the node has all these copies, and the errors of `find`. */
+export async function requireCopies(find: FindCopy | undefined, node: string, copies: CopyIds = {}, next?: string): Promise<void> {
+  const volumes: string[] = [];
+  for (const [source, id] of Object.entries(copies)) if (find && !isSameCopy(id, await find(source, false))) volumes.push(source);
+  if (volumes.length === 0) return;
+  const problem = `the data of ${volumes.join(', ')} is missing on node ${node}: it was deleted, or its disk is replaced or not mounted`;
+  throw new PhotonError('copy_missing', problem, { facts: { volumes }, ...(next !== undefined && { next }) });
+}
+
+interface StartedCopiesOptions {
+  find: FindCopy;
+  log: Log;
+  /** Starts a pass. */
+  onFound: () => void;
+}
+
+export class StartedCopies {
+  readonly #options: StartedCopiesOptions;
+  /** By instance and volume. An entry is absent after a failure, so that the next pass retries. */
+  #read = new Map<string, Map<string, string>>();
+
+  constructor(options: StartedCopiesOptions) {
+    this.#options = options;
+  }
+
+  /** Returns the copies of each instance whose app has started, by its name. */
+  follow(work: readonly LocalInstance[]): Map<string, CopyIds> {
+    const [before, copies] = [this.#read, new Map<string, CopyIds>()];
+    this.#read = new Map();
+    for (const { assignment, name, unit: observed } of work) {
+      const unit = observed.known ? observed.value : undefined;
+      if (assignment.job || unit?.startedAt === undefined) continue;
+      const mounted = volumesWithData(runOfSlot(assignment.run, assignment.slot)).map(({ source }) => source);
+      const sources = [...mounted, ...(unit.imageVolumes ?? [])].filter((one) => !isMachineFile(one) && !harmlessFiles.includes(one));
+      if (sources.length === 0) continue;
+      const [assigned, read] = [copiesOf(assignment), before.get(name) ?? new Map<string, string>()];
+      this.#read.set(name, read);
+      for (const source of sources) {
+        const id = assigned.get(source);
+        if (isIdentified(id)) read.set(source, id);
+        else if (!read.has(source)) void this.#identify(read, source, unit.state === 'running');
+      }
+      copies.set(name, Object.fromEntries(read));
+    }
+    return copies;
+  }
+
+  async #identify(read: Map<string, string>, source: string, isRunning: boolean): Promise<void> {
+    const { find, log, onFound } = this.#options;
+    read.set(source, anyCopy);
+    try {
+      // An agent in a container does not see the paths that the engine mounts.
+      read.set(source, (await find(source, true))?.id ?? (isRunning ? uncheckedCopy : anyCopy));
+      onFound();
+    } catch (err) {
+      read.delete(source);
+      log.warn({ err, volume: source }, 'could not identify the copy of a volume; the agent retries');
+    }
+  }
+}

@@ -1,0 +1,110 @@
+// Which copies of volumes a node must have: records them, and passes them to assignments and orders (ADR 27). Pure.
+// Guarantees: no report changes or removes a recorded identity, or records one for another node. Only a move, a restore or an operator does.
+import { isMachineFile } from '#model/defaults.ts';
+import type { Assignment, ServiceInstance, Volume } from '#model/generated.ts';
+import type { OrderVolume } from '#model/orders.ts';
+import { normalizePath } from '#model/path.ts';
+import { readReason } from '#model/reasons.ts';
+import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import { anyCopy, copiesOf, isIdentified } from '#plan/shared/copy-ids.ts';
+import { usesCopy } from '#plan/shared/mounts.ts';
+
+type Tables = Pick<ClusterTables, 'volumes'>;
+
+/** Returns the copies that the records expect on a node, by name or path. */
+function copiesOn({ volumes }: Tables, node: string): Map<string, string> {
+  const entries = [...volumes.values()].flatMap((row) => [...row.values()].filter(({ record }) => record.node_id === node));
+  const copies = new Map<string, string>();
+  for (const { record } of entries.sort((a, b) => (a.key < b.key ? -1 : 1)))
+    for (const [source, id] of copiesOf(record))
+      if (record.sources.includes(source) && !isIdentified(copies.get(source))) copies.set(source, id);
+  return copies;
+}
+
+function withCopies<R extends Assignment | Volume>(record: R, copies: readonly (readonly [string, string])[]): R {
+  const { copies: _copies, ...rest } = record;
+  return { ...rest, ...(copies.length > 0 && { copies: Object.fromEntries(copies) }) } as R;
+}
+
+/** Returns a new assignment with the copies that its app needs, including those that other services have written. */
+export function expectingCopies(tables: Tables, assignment: Assignment): Assignment {
+  const { node_id: node, run } = assignment;
+  if (!run?.volumes?.length && run?.image_volumes === undefined) return assignment;
+  return withCopies(
+    assignment,
+    [...copiesOn(tables, node)].filter(([source]) => usesCopy(assignment, source)),
+  );
+}
+
+/** Returns the volumes of an order, each with the copy that the node must have. */
+export function expectedOn(tables: Tables, node: string, volumes: readonly OrderVolume[]): OrderVolume[] {
+  const plain = (source: string): string => (source.startsWith('/') ? normalizePath(source) : source);
+  const copies = new Map([...copiesOn(tables, node)].map(([source, id]) => [plain(source), id]));
+  return volumes.map((volume) => {
+    const copy = copies.get(plain(volume.source));
+    return copy === undefined ? volume : { ...volume, copy };
+  });
+}
+
+/** Returns the record after these volumes got new copies. The next app that starts on them reports their identities. */
+export function withNewCopies(record: Volume, sources: readonly string[]): Volume {
+  const added = sources.filter((source) => !isMachineFile(source)).map((source) => [source, anyCopy] as const);
+  return withCopies(
+    record,
+    [...copiesOf(record), ...added].filter(([source]) => record.sources.includes(source)),
+  );
+}
+
+/** Returns the record that no longer expects these volumes on its node. */
+export function withoutCopies(record: Volume, sources: readonly string[]): Volume {
+  return withCopies(
+    record,
+    [...copiesOf(record)].filter(([source]) => !sources.includes(source)),
+  );
+}
+
+/** Returns the assignment with the reported identities that it lacks, so that they hold for each restart, even without the store. */
+export function withSeenCopies(assignment: Assignment, instance: ServiceInstance): Assignment {
+  const known = copiesOf(assignment);
+  const seen = [...copiesOf(instance)].filter(([source]) => !isIdentified(known.get(source)) && usesCopy(assignment, source));
+  // A node could otherwise add names with each report.
+  return withCopies(assignment, [...new Map([...known, ...seen])].slice(0, Math.max(known.size, mostSeen)));
+}
+
+const mostSeen = 64;
+
+/** Returns the record of a slot with the identities that it lacks, from the report of its instance. */
+export function withReportedCopies(tables: Tables, record: Volume, assignment: Assignment, instance: ServiceInstance): Volume {
+  const [own, assigned] = [copiesOf(record), copiesOf(assignment)];
+  const open = [...copiesOf(instance)].filter(([source]) => record.sources.includes(source) && !isIdentified(own.get(source)));
+  if (open.length === 0) return record;
+  const shared = copiesOn(tables, record.node_id);
+  const { sources: before = [] } = tables.volumes.get(record.service)?.get(record.slot)?.record ?? {};
+  for (const [source, id] of open) {
+    const recorded = shared.get(source);
+    // Otherwise an operator has given up the copy on which this instance started.
+    const isCurrent = !before.includes(source) || assigned.get(source) === undefined || assigned.get(source) === recorded;
+    if (isIdentified(recorded)) own.set(source, recorded);
+    else if (isCurrent) own.set(source, id);
+  }
+  return withCopies(record, [...own]);
+}
+
+/** Returns the volumes for which an instance waits, because its node lacks their copies. */
+export function missingCopies({ reason_code: code, reason_details: details }: ServiceInstance): readonly string[] {
+  const reason = code === 'copy_missing' ? readReason(code, details) : undefined;
+  return reason?.code === 'copy_missing' ? (reason.details.volumes ?? []) : [];
+}
+
+/** Returns whether an instance waits for a copy that the records no longer expect. */
+export function awaitsAbandonedCopy(tables: Tables, instance: ServiceInstance, assignment: Assignment | undefined): boolean {
+  return missingCopies(instance).some((source) => {
+    const awaited = copiesOf(assignment).get(source);
+    return awaited !== undefined && awaited !== copiesOn(tables, instance.node_id).get(source);
+  });
+}
+
+/** Returns whether a record still binds its slot after its node was deleted: an app has run on its data. */
+export function outlivesNode({ services }: Pick<ClusterTables, 'services'>, record: Volume | undefined): boolean {
+  return record?.copies !== undefined && services.get(record.service)?.record.mode !== 'global';
+}

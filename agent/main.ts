@@ -18,6 +18,7 @@ import type { Log } from '#platform/ports.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
 import type { VolumeReport } from '#api/protocol.ts';
 import { askAddresses, askBackupKeys, askLogin, createSigner, reportPush, reportVolume, type SignerOptions } from '#api/signer-client.ts';
+import { reachRepository } from '#api/repository-client.ts';
 import { known } from '#ops/doctor/known.ts';
 import { createAgent } from './agent.ts';
 import { caddyAdminAddress, createCaddyAdmin } from './caddy/caddy.ts';
@@ -163,6 +164,8 @@ function handlerPartsOf(config: AgentConfig, drivers: readonly Driver[], asking:
     memory: openMemoryFiles(config.data_dir),
     oneShots: drivers.find((one) => one.oneShots)?.oneShots,
     askKeys: (orderId: string) => (asking ? askBackupKeys(asking, orderId) : Promise.reject(noController)),
+    reachRepository: (orderId: string, signal: AbortSignal) =>
+      asking ? reachRepository(asking, orderId, signal) : () => Promise.reject(noController),
   };
 }
 

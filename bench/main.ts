@@ -9,6 +9,7 @@ import { identity } from './certificates/identity.ts';
 import { install } from './install.ts';
 import { localCalls } from './calls/local.ts';
 import { memory } from './memory.ts';
+import { backup } from './backup.ts';
 import { move } from './move.ts';
 import { parsing } from './parsing.ts';
 import { planning } from './planning.ts';
@@ -37,6 +38,7 @@ const sections: Record<string, () => Promise<Figure[]>> = {
   failover,
   rolling,
   move,
+  backup,
   revocation,
   'local-calls': localCalls,
   'remote-calls': remoteCalls,

@@ -136,7 +136,12 @@ export class ClusterView {
     this.#massLossMs = this.#clock.monotonic();
   }
 
-  snapshot(revision: number, images?: ClusterMemory['images'], silentForMs?: ClusterMemory['silentForMs']): ClusterSnapshot {
+  snapshot(
+    revision: number,
+    images?: ClusterMemory['images'],
+    silentForMs?: ClusterMemory['silentForMs'],
+    pruned?: ClusterMemory['pruned'],
+  ): ClusterSnapshot {
     const missed = [...this.#missed.values()];
     for (const change of missed) this.#takeOver(change);
     this.#forgetPorts();
@@ -157,6 +162,7 @@ export class ClusterView {
         clockOffMs: new Map([...this.#clocks].flatMap(([id, { offMs }]) => (offMs === undefined ? [] : [[id, offMs]]))),
         recall: this.#recall,
         ...(images && { images }),
+        ...(pruned && { pruned }),
         ...(silentForMs && { silentForMs }),
         ...(this.#massLossMs !== undefined && { massLossMs: this.#massLossMs }),
       },

@@ -40,6 +40,8 @@ import { NodeShares, type NodeUsers } from './maintenance/node-shares.ts';
 import { ImageDigests } from './image-digests.ts';
 import { MachineProbes } from './machine-probes.ts';
 import { HistoryWriter } from './maintenance/store-history.ts';
+import { Prunes } from './repositories/prunes.ts';
+import type { Repositories } from './repositories/repositories.ts';
 import { StoreIdentity } from './store/known-store.ts';
 import { ClusterView } from './cluster-view.ts';
 
@@ -53,6 +55,8 @@ export interface ControllerPorts {
   registries?: Registries;
   /** Has the logins for registries. */
   vault?: Pick<Vault, 'value'> | undefined;
+  /** Without them, old backups at S3 and SFTP targets stay. */
+  repositories?: Pick<Repositories, 'prune'> | undefined;
   /** Without it, no address that needs a connection is verified. */
   network?: NodeNetwork;
   /** Records revoked certificates and moved nodes. */
@@ -140,6 +144,7 @@ class ClusterController implements Controller {
   readonly #shares: NodeShares;
   readonly #images: ImageDigests | undefined;
   readonly #probes: MachineProbes;
+  readonly #prunes: Prunes;
   readonly #planCache = new PlanCache();
   /** The state of `nameChanges` that needs no more writes; a full pass checks again, as time frees addresses. */
   #settledNames: number | undefined;
@@ -182,6 +187,7 @@ class ClusterController implements Controller {
     this.#images =
       ports.registries && new ImageDigests({ ...ports, registries: ports.registries, onAnswer: () => this.#runner.mark('images') });
     this.#probes = new MachineProbes(ports, () => this.#runner.mark('machines'));
+    this.#prunes = new Prunes(ports.repositories, () => this.#runner.mark('prunes'));
     // Watches a single prefix, so that a transaction over several kinds of record arrives as one change.
     this.#mirror = openMirror(store, [clusterPrefix(config.clusterId)], { clock, random, log });
     this.#copying = {
@@ -236,6 +242,7 @@ class ClusterController implements Controller {
         this.#ownerless = new Map();
         this.#images?.ask(new Map());
         this.#probes.ask(new Map());
+        this.#prunes.ask(new Map());
         this.#events.forget();
       },
     });
@@ -297,6 +304,7 @@ class ClusterController implements Controller {
     this.#compaction.stop();
     await this.#runner.stop();
     this.#probes.ask(new Map());
+    this.#prunes.ask(new Map());
     await this.#shares.idle();
     this.#eventBound.stop();
     await this.#events.close();
@@ -367,10 +375,11 @@ class ClusterController implements Controller {
     const { clock } = this.#ports;
     const startedMs = clock.monotonic();
     const isCopied = await copyReports(this.#copying, leadership.fence, full);
-    const snapshot = this.#view.snapshot(this.#mirror.revision, this.#images?.answers, this.#probes.silentForMs);
+    const snapshot = this.#view.snapshot(this.#mirror.revision, this.#images?.answers, this.#probes.silentForMs, this.#prunes.results);
     const plan = planCluster(snapshot, this.#planCache);
     this.#images?.ask(plan.images);
     this.#probes.ask(plan.probes);
+    this.#prunes.ask(plan.prunes);
     plan.actions.push(...planCallTargets(snapshot.tables), ...this.#shares.plan());
     if (full) {
       const { actions, since } = planCertificates(snapshot, this.#ownerless);

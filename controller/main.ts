@@ -72,9 +72,9 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const api = authorities && (await startApi(settings, { ...ofApi, authorities }, metrics.onCertificate));
   const identityFile = stateFile('controller')?.concat('.json');
   const network = networkOf(settings, { store, endpoints });
-  const ports = { store, clock: systemClock, random: systemRandom, log, files: diskFiles, network, audit, users };
+  const ports = { store, clock: systemClock, random: systemRandom, log, files: diskFiles, network, audit, users, vault: api?.vault };
   const controller = await createController(
-    { ...ports, vault: api?.vault, registries: new RegistryClient(), watchdog: createWatchdog(systemClock, log) },
+    { ...ports, repositories: api?.repositories, registries: new RegistryClient(), watchdog: createWatchdog(systemClock, log) },
     {
       clusterId: cluster.cluster_id,
       name: `${hostname()}:${process.pid}`,
@@ -95,7 +95,7 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   });
   const backups = api && backUpDaily(settings, { api, authorities, controller, log, store });
   const ofAlerts = { lead: () => controller.lead(), inspect: () => inspector.state(), send: sendAlert };
-  const alerts = new Alerts({ ...ports, ...ofAlerts, clusterId: cluster.cluster_id, vault: api?.vault });
+  const alerts = new Alerts({ ...ports, ...ofAlerts, clusterId: cluster.cluster_id });
   continueAfterExceptions(log);
   log.info({ endpoints: endpoints(), leaf_days: settings.api?.leaf_days, signs: api !== undefined }, 'started; reading the store');
   if (!signal.aborted) await new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));

@@ -14,6 +14,7 @@ import type { Log, Store } from '#platform/ports.ts';
 import { Slices } from '#platform/time/time-slices.ts';
 import type { Act, AuditChain } from '#store/audit/chain.ts';
 import type { KeyApi } from '#controller/keys/key-api.ts';
+import type { Repositories } from '#controller/repositories/repositories.ts';
 import type { Joining } from './join.ts';
 import {
   type Answer,
@@ -53,6 +54,7 @@ interface RoutesOptions extends MachineOptions, MachineCallersOptions {
   joining: Joining;
   secrets: SecretsApi;
   keys: KeyApi;
+  repositories: Repositories;
 }
 
 type NodeHandler = (caller: NodeCaller, body: unknown, log: Log) => Answer | Promise<Answer>;
@@ -116,6 +118,7 @@ export class MachineRoutes {
     const forSecrets = <R extends object>(path: string, read: (body: unknown) => R, give: (node: string, asked: R) => Promise<object>) =>
       forNodes(path, (caller, body, log) => this.#secrets(caller, read(body), log, give));
     app.get(paths.cluster, { onRequest }, async () => this.#facts());
+    app.get(paths.repository, { onRequest }, (request, reply) => this.#repository(admitted.get(request) as NodeCaller, request, reply));
     forNodes(paths.certificates, (caller, body, log) => this.#certificate(caller, body, log));
     forNodes(paths.refusals, (caller, body) => this.#refused(caller, body));
     forNodes(paths.debug, (caller, body) => this.#debugged(caller, body));
@@ -201,8 +204,24 @@ export class MachineRoutes {
       const isDenied = error.code === 'api_denied';
       if (isDenied) refusals.note({ actor, action: 'secret_refused', subject: `node/${nodeId}`, reason: 'not assigned' });
       log.warn({ node_id: nodeId, ...asked, err: error }, 'could not give a node the secrets of an instance, a route or an order');
-      return { status: isDenied ? 403 : 503, body: { code: error.code, message: error.describe(), next: error.next } };
+      return {
+        status: isDenied ? 403 : error.code === 'unsupported' ? 424 : 503,
+        body: { code: error.code, message: error.describe(), next: error.next },
+      };
     }
+  }
+
+  async #repository(caller: NodeCaller, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
+    const socket = request.socket as TLSSocket;
+    if (!(request.raw as { upgrade?: boolean }).upgrade) throw new PhotonError('invalid_argument', 'the request must ask for an upgrade');
+    const asked = bodies.readBackupKeysRequest({ ...(request.query as object) });
+    const answer = await this.#secrets(caller, asked, this.callers.logOf(request), async () => {
+      const serve = await this.#options.repositories.admit(() => this.callers.callerOf(socket).nodeId, asked.order_id);
+      reply.hijack().raw.detachSocket(socket);
+      if (!socket.destroyed) serve(socket);
+      return {};
+    });
+    return reply.sent ? reply : send(reply, answer);
   }
 
   /** The node is the actor: it states who the person is, and could state anything. */

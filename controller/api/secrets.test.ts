@@ -243,7 +243,7 @@ test('a node gets the password of a repository only for its own order, and that 
   const ask = (node: string, order = node) => fetchAs(node, { order_id: order }, paths.backupKeys);
   const password = String((await as('operator', (secrets) => secrets.read(passwordSecret('demo/shop/one/0')))).value);
   assert.deepEqual((await ask('one')).fields, {
-    keys: { private_key: 'key', password },
+    keys: { password },
     secrets: [{ name: 'dump', version, value: btoa('login') }],
   });
   const other = await ask('two');

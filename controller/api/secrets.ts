@@ -15,7 +15,7 @@ import {
 } from '#api/protocol.ts';
 import { parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { Assignment } from '#model/generated.ts';
+import type { Assignment, BackupRepository, VolumeOrder } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { imagesOfOrder } from '#model/orders.ts';
 import { internalCa, secretTitle } from '#model/secrets.ts';
@@ -30,7 +30,6 @@ import { blocksOf, deployerRate } from '#plan/secrets/space.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { Clock, ClusterLogin, Log, Store } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
-import { openRepository } from '#store/secrets/backups.ts';
 import { openLogin } from '#store/secrets/logins.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import type { Refusals } from './handshake-refusals.ts';
@@ -72,15 +71,21 @@ export class SecretsApi {
 
   /** As `ofInstance`. */
   async ofOrder(nodeId: string, { order_id: id }: BackupKeysRequest): Promise<BackupKeysAnswer> {
-    const { clusterId, store, vault } = this.#options;
+    const { app = {}, repository } = await this.orderOf(nodeId, id);
+    return { keys: { password: await this.#options.vault.repositoryPassword(repository.path) }, ...(await this.#ofApp(app)) };
+  }
+
+  /** Reads an order of the node that names a repository. Throws `api_denied`. */
+  async orderOf(nodeId: string, id: string): Promise<VolumeOrder & { repository: BackupRepository }> {
+    const { clusterId, store } = this.#options;
     const [node, { kv }] = await Promise.all([
       store.get(keyOf(clusterId, 'node', nodeId)),
       store.get(keyOf(clusterId, 'volume-order', nodeId, id)),
     ]);
     const parsed = node.kv && kv && parseEntry(clusterId, kv);
-    const { app = {}, repository } = parsed?.ok && parsed.kind === 'volume-order' ? parsed.entry.record : {};
-    if (!repository) throw denied(`the node ${nodeId} has no order ${id} with a repository`);
-    return { keys: await openRepository(vault, repository), ...(await this.#ofApp(app)) };
+    const order = parsed?.ok && parsed.kind === 'volume-order' ? parsed.entry.record : undefined;
+    if (!order?.repository) throw denied(`the node ${nodeId} has no order ${id} with a repository`);
+    return { ...order, repository: order.repository };
   }
 
   async #ofApp(app: Pick<Assignment, 'run' | 'stack'>): Promise<InstanceSecretsAnswer> {

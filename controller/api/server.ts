@@ -22,6 +22,7 @@ import { SecretsApi } from './secrets.ts';
 import { KeyApi } from '#controller/keys/key-api.ts';
 import { Keyring } from '#controller/keys/keyring.ts';
 import { EtcdTlsCheck } from '#controller/store/check-etcd-tls.ts';
+import { missingPrograms, Repositories } from '#controller/repositories/repositories.ts';
 import { startSweeping } from '#controller/maintenance/expired-tokens.ts';
 
 const retryMs = 1000;
@@ -41,6 +42,7 @@ export interface Api {
   address: { host: string; port: number };
   /** For the logins of registries. */
   vault: Vault;
+  repositories: Repositories;
   /** Those for people, each as `METHOD PATH`. */
   routes: readonly string[];
   /** Reports in this controller's record whether it trusts the store. */
@@ -66,7 +68,8 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const vault = new Vault({ ...options, keys: keyring });
   const secrets = new SecretsApi({ ...options, refusals, vault });
   const joining = new Joining({ ...options, known }, signing);
-  const machines = new MachineRoutes({ ...options, known, refusals, signing, secrets, keys, joining });
+  const repositories = new Repositories({ clock, secrets, vault });
+  const machines = new MachineRoutes({ ...options, known, refusals, signing, secrets, keys, joining, repositories });
   const parts = { know, relay, secrets, keys, refusals, vault, credentials: new Credentials(options), machineRoutes: machines.plugin };
   const people = await createPeopleApi({ ...options, ...parts });
   const listener: Listener = await openListener({
@@ -91,6 +94,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     masterKeyIds: () => keyring.reported(),
     storeTrust: () => etcdTlsCheck.current(),
     distrust: () => distrust,
+    missingPrograms,
   });
   const watch = authorities.onChange(() => presence.tell());
   keyring.start(() => presence.tell());
@@ -98,6 +102,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   return {
     address: listener.address,
     vault,
+    repositories,
     routes: people.routes,
     noteTrust: (refusal) => {
       distrust = refusal && explainDistrust(refusal);
@@ -105,13 +110,11 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     },
     noteBackup: (status) => presence.noteBackup(status),
     close: async () => {
-      watch.cancel();
-      sweep.cancel();
-      await keyring.close();
-      await etcdTlsCheck.close();
-      await presence.close();
+      for (const task of [watch, sweep]) task.cancel();
+      for (const part of [keyring, etcdTlsCheck, presence]) await part.close();
       people.close();
       await listener.close();
+      repositories.close();
       await relay.close();
       await machines.idle();
       await signing.close();

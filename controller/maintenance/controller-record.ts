@@ -23,6 +23,7 @@ export interface PresenceOptions {
   /** Which CAs the store accepts and uses. */
   storeTrust: () => Controller['store'];
   distrust: () => Controller['distrust'];
+  missingPrograms: () => Promise<string[]>;
 }
 
 export interface Presence {
@@ -44,6 +45,7 @@ export function announce(options: PresenceOptions): Presence {
   let closed = false;
   let backup: Controller['backup'];
   const write = async (): Promise<void> => {
+    const missing = await options.missingPrograms();
     const lease = holder.current();
     const trust = options.storeTrust();
     const distrust = options.distrust();
@@ -57,6 +59,7 @@ export function announce(options: PresenceOptions): Presence {
       ...(trust && { store: trust }),
       ...(distrust && { distrust }),
       ...(backup && { backup }),
+      ...(missing.length > 0 && { missing_programs: missing }),
       version,
     };
     const value = encodeRecord(record);

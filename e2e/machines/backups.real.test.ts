@@ -69,7 +69,7 @@ test('over SFTP, hooks run with the network, volumes and secrets of the app, and
   // The last readable backup stays too.
   for (const task of ['run', 'run', 'verify', 'run']) await on.ctl(['backup', task, 'hooks']);
   assert.equal(await on.inside('hooks', 'cat /data/log'), 'ok\n16\nafter\n'.repeat(3));
-  assert.equal(await cluster.first.must('ls /home/far/all/*/_/hooks/0/snapshots | wc -l'), '2\n');
+  await waitFor('the prune', async () => (await cluster.first.must('ls /home/far/all/*/_/hooks/0/snapshots | wc -l')) === '2\n');
   await on.ctl(['backup', 'restore', 'hooks', '--as', 'hooks-copy']);
   assert.equal(await cluster.first.read('/var/lib/docker/volumes/hooks-copy/_data/log'), `${'ok\n16\nafter\n'.repeat(2)}ok\n16\n`);
 });

@@ -56,7 +56,7 @@ export function unreachable(api: string, error: unknown): PhotonError {
 }
 
 /** Without a JSON object, only the status counts. */
-function fieldsOf(text: string): Record<string, unknown> {
+export function fieldsOf(text: string): Record<string, unknown> {
   try {
     const value: unknown = JSON.parse(text);
     return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {};

@@ -14,12 +14,12 @@
 //   POST /v1/registry-login LoginRequest; with a node's certificate → 200 ClusterLogin
 //   POST /v1/route-secrets  RouteSecretRequest; with a node's certificate → 200 RouteSecretAnswer
 //   POST /v1/backup-keys    BackupKeysRequest; with a node's certificate → 200 BackupKeysAnswer
+//   GET  /v1/repository     BackupKeysRequest as the query; with a node's certificate → 101, then `repositoryProtocol`
 //   POST /v1/secrets        SecretsRequest or PublicKeyRequest; with a person's certificate → 200 SecretsAnswer
 //   POST /v1/master-key     KeyRequest (src/plan/secrets/master-keys.ts); with a person's certificate → 200 KeyAnswer
 //   POST /v1/peer-key       {id}; with a controller's certificate → 200 {key}, in hex
 // An error is {code, message, request_id}. 400 and 413 explain the fault; 401 and 403 do not, except `identity_revoked`, for a node with a
 // revoked certificate.
-import type { TargetKeys } from '#model/backups.ts';
 import type { Peer } from '#model/generated.ts';
 
 export const paths = {
@@ -38,6 +38,7 @@ export const paths = {
   login: '/v1/registry-login',
   routeSecrets: '/v1/route-secrets',
   backupKeys: '/v1/backup-keys',
+  repository: '/v1/repository',
   secrets: '/v1/secrets',
   masterKey: '/v1/master-key',
   keyOfPeer: '/v1/peer-key',
@@ -165,6 +166,9 @@ export interface InstanceSecretsAnswer {
   secrets: { name: string; version: string; value: string }[];
 }
 
+/** restic's REST protocol, and one more path. It needs an upgrade, because other requests must arrive within seconds. */
+export const repositoryProtocol = { name: 'restic', open: '/open' } as const;
+
 /** An order of the calling node that names a repository. */
 export interface BackupKeysRequest {
   order_id: string;
@@ -172,7 +176,7 @@ export interface BackupKeysRequest {
 
 /** `secrets`: those of the order's app. */
 export interface BackupKeysAnswer extends InstanceSecretsAnswer {
-  keys: TargetKeys & { password: string };
+  keys: { password: string };
 }
 
 /** Each peer is `NODE`, or `NODE/SERVICE/INSTANCE` for the mesh port of an instance there too. */

@@ -176,7 +176,7 @@ export function askStoreEndpoints(options: SignerOptions): Promise<string[]> {
   });
 }
 
-function apisOf({ api }: Pick<SignerOptions, 'api'>): readonly string[] {
+export function apisOf({ api }: Pick<SignerOptions, 'api'>): readonly string[] {
   return typeof api === 'function' ? api() : [api].flat();
 }
 
@@ -216,7 +216,7 @@ function controllersIn({ fields: { controllers } }: ApiAnswer): string[] {
 }
 
 /** Names every controller with its error, so that an operator sees which one is missing. */
-function combinedError(problems: readonly PhotonError[]): PhotonError {
+export function combinedError(problems: readonly PhotonError[]): PhotonError {
   const [first, ...more] = problems;
   if (!first) return new PhotonError('api_unreachable', 'no controller is configured');
   if (more.length === 0) return first;

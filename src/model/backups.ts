@@ -1,5 +1,5 @@
 // Names in backups: the secrets of targets and repositories, and the commands that a grant covers.
-import type { BackupCommands, BackupSettings } from './generated.ts';
+import type { Backup, BackupCommands, BackupRepository, BackupSettings } from './generated.ts';
 import { clusterScope, type SecretId } from './secrets.ts';
 
 /** What a target needs for a login: for S3 the first two, for SFTP the last. */
@@ -8,6 +8,17 @@ export interface TargetKeys {
   secret_access_key?: string;
   private_key?: string;
 }
+
+/** The deletion of old backups by the controller. */
+export interface Prune extends NonNullable<Backup['prune']> {
+  repository: BackupRepository;
+}
+
+/** `staying`: the ids of all backups that the repository has afterwards. */
+export type PruneResult = { staying: readonly string[] } | { problem: string };
+
+/** The tag of a snapshot that only uploads data before a stop. */
+export const unfinishedTag = 'unfinished';
 
 const [ofTarget, ofRepository] = ['backup-target:', 'backup-password:'];
 

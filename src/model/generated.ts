@@ -1639,7 +1639,7 @@ export interface BackupTarget {
  */
 export interface BackupStorage {
   /**
-   * How nodes reach it.
+   * Controllers reach `s3` and `sftp`, nodes a `directory`.
    */
   type: 's3' | 'sftp' | 'directory';
   /**
@@ -1651,7 +1651,7 @@ export interface BackupStorage {
    */
   region?: string;
   /**
-   * For SFTP: the only key that nodes accept from the server, as `TYPE BASE64`.
+   * For SFTP: the key that identifies the server, as `TYPE BASE64`.
    */
   host_key?: string;
 }
@@ -1717,6 +1717,10 @@ export interface Backup {
      * When a verification last restored all its files.
      */
     readable_at?: string;
+    /**
+     * When a node first listed it, if the controller did not record its creation. Its time is then unconfirmed.
+     */
+    found_at?: string;
   }[];
   /**
    * When the last successful backup started.
@@ -1810,6 +1814,26 @@ export interface Backup {
      * Failed attempts in a row.
      */
     failures?: number;
+  };
+  /**
+   * The controller deletes old backups at an S3 or SFTP target. The next attempt waits for that.
+   */
+  prune?: {
+    target: DnsLabel;
+    /**
+     * The short id of a snapshot of restic.
+     */
+    saved: string;
+    /**
+     * The backups to delete.
+     *
+     * @maxItems 1000
+     */
+    forget: SnapshotId[];
+    /**
+     * When the new backup was saved.
+     */
+    since: string;
   };
 }
 /**
@@ -2350,6 +2374,14 @@ export interface Controller {
    * Version of the controller.
    */
   version: string;
+  /**
+   * Programs that S3 and SFTP targets need, and that its machine lacks.
+   *
+   * @maxItems 8
+   *
+   * Items: Name of a program.
+   */
+  missing_programs?: string[];
 }
 /**
  * Details of a reason, by name: programs read these instead of the message.
@@ -5483,7 +5515,7 @@ export interface VolumeOrder {
    */
   content?: 'files' | 'dump';
   /**
-   * For `backup`: the snapshots to delete after a success.
+   * For `backup`: the snapshots to delete after a success. The agent does that only in a directory.
    *
    * @maxItems 1000
    */

@@ -273,7 +273,9 @@ async function resultOf({ run, session }: Attempt) {
 async function finish(at: Attempt): Promise<Progress> {
   const { all, own, progress } = await resultOf(at);
   const { forget = [], volumes } = at.run.order;
-  const old = all.filter((one) => one !== own && (forget.includes(one.id) || !isFinished(one))).map(({ id }) => id);
+  const old = (at.session.isAppendOnly ? [] : all)
+    .filter((one) => one !== own && (forget.includes(one.id) || !isFinished(one)))
+    .map(({ id }) => id);
   const directories = await directoriesAmong(volumes);
   const files = volumes.filter((one) => !directories.includes(one));
   const problems = [...at.warnings, ...files.map(({ source }) => `${source} is a single file, and was not saved`)];

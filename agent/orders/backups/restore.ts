@@ -35,7 +35,7 @@ function pathsIn({ paths, tags: own }: Snapshot, volumes: readonly OrderVolume[]
 
 export async function verify(context: BackupContext, run: OrderRun): Promise<Progress> {
   const session = await Session.open(context, run, 'read');
-  await session.restic.unlock();
+  if (!session.isAppendOnly) await session.restic.unlock();
   await session.restic.check();
   const snapshot = await chosen(session, run);
   const pathOf = pathsIn(snapshot, run.order.volumes);
@@ -131,7 +131,7 @@ async function checkMovable({ source }: OrderVolume, { held, real }: OpenCopy): 
 async function chosen({ app, restic }: Session, { order: { at, snapshot: id } }: OrderRun): Promise<Snapshot> {
   // People see times in whole seconds.
   const beforeMs = at === undefined ? Number.POSITIVE_INFINITY : (parseTimestamp(at) ?? 0) + 1000;
-  const found = (await restic.snapshots()).filter(isFinished).find((one) => (id === undefined ? one.atMs < beforeMs : one.id === id));
+  const found = (await restic.snapshots(id)).filter(isFinished).find((one) => (id === undefined ? one.atMs < beforeMs : one.id === id));
   if (found) return found;
   const which = id ?? (at && `of ${at} or earlier`) ?? 'yet';
   throw new PhotonError('not_found', `${app.service}/${app.slot} has no backup ${which}`, { next: 'See: photoncloud-ctl backup list' });

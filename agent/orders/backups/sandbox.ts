@@ -52,8 +52,8 @@ export async function runOnEach(
   });
 }
 
-/** Without these, root can still read and write all files that it sees, and can't leave them. ssh needs setgid. No mknod: a node can forge a snapshot. */
-const capabilities = '-all,+chown,+dac_override,+fowner,+fsetid,+setfcap,+setgid';
+/** Without these, root can still read and write all files that it sees, and can't leave them. No mknod: a node can forge a snapshot. */
+const capabilities = '-all,+chown,+dac_override,+fowner,+fsetid,+setfcap';
 
 /** Apps may keep data there, which root could read. */
 const localDirectories = ['/opt', '/usr/local'];

@@ -9,6 +9,8 @@ import { refused } from '#agent/policy.ts';
 import { isVisible } from '#agent/processes/confinement.ts';
 import { InstanceFiles } from '#agent/secrets/instance-files.ts';
 import { ordersDirectory } from '#agent/secrets/memory.ts';
+import { openThroughController } from '#api/repository-client.ts';
+import { unfinishedTag } from '#model/backups.ts';
 import { resolveRun } from '#model/defaults.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { BackupRepository, SavedSnapshot } from '#model/generated.ts';
@@ -18,8 +20,10 @@ import { timestamp } from '#model/time.ts';
 import { accessBeyond, hostAccessOf } from '#plan/access/host-access.ts';
 import { policyRefusal } from '#plan/access/node-policy.ts';
 import type { DatabaseKind, OrderApp } from '#plan/backups/dumps.ts';
+import { isRemote } from '#plan/backups/repository.ts';
 import { appSpecOf, type Described } from '#plan/node/one-shots.ts';
 import { directoryOf, secretFilesOf, variablesOf } from '#plan/secrets/contents.ts';
+import type { RestServer } from '#platform/net/rest-relay.ts';
 import type { Clock, MemoryFiles, OpenVolume, UnitSpec, VolumeDirectories } from '#platform/ports.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { type FileOptions, Restic, type ResticKeys, type Snapshot } from '#platform/system/restic.ts';
@@ -32,8 +36,10 @@ export interface BackupParts {
   memory: MemoryFiles;
   named: VolumeDirectories | undefined;
   oneShots: OneShots | undefined;
-  /** The keys of the order's repository, and the secrets of its app. */
+  /** The password of the order's repository, and the secrets of its app. */
   askKeys: (orderId: string) => Promise<OrderKeys>;
+  /** Leads to the order's repository at an S3 or SFTP target. */
+  reachRepository: (orderId: string, signal: AbortSignal) => RestServer;
 }
 
 interface OrderKeys {
@@ -50,8 +56,7 @@ export interface BackupContext extends BackupParts, OrderTools {
 export const dumpPath = '/dump';
 
 export const tags = {
-  /** It only uploads data before a stop. */
-  unfinished: 'unfinished',
+  unfinished: unfinishedTag,
   /** No app wrote meanwhile. */
   stopped: 'stopped',
   /** It has a copy of each database of SQLite, and no live files of a database server. */
@@ -83,6 +88,8 @@ const shortestSecret = 4;
 export class Session {
   readonly restic: Restic;
   readonly app: OrderApp;
+  /** The controller removes old backups and locks then. */
+  readonly isAppendOnly: boolean;
   readonly #context: BackupContext;
   readonly #run: OrderRun;
   readonly #repository: BackupRepository;
@@ -97,15 +104,19 @@ export class Session {
     if (!app || !repository) throw new PhotonError('invalid_record', `an order of the task ${task} needs an app and a repository`);
     // Only a backup has one: a verification must read the repository itself.
     const cache = purpose === 'write' ? `${context.config.data_dir}/restic-cache` : undefined;
-    const session = new Session(context, run, { app, repository, keys: await context.askKeys(id), cache });
+    const server = isRemote(repository) ? context.reachRepository(id, run.signal) : undefined;
+    const session = new Session(context, run, { app, repository, keys: await context.askKeys(id), cache, server });
     // The app is stopped, and the previous step has opened it.
-    if (run.order.step !== 'final') await session.#withTarget(async () => session.restic.open(purpose), purpose === 'read');
+    if (run.order.step === 'final') return session;
+    if (server) await openThroughController(server);
+    else await session.#withTarget(async () => session.restic.open(purpose), purpose === 'read');
     return session;
   }
 
-  private constructor(context: BackupContext, run: OrderRun, { app, cache, keys, repository }: Opened) {
-    this.restic = new Restic(repository, keys.keys, { signal: run.signal, clock: context.clock, ...(cache && { cache }) });
+  private constructor(context: BackupContext, run: OrderRun, { app, cache, keys, repository, server }: Opened) {
+    this.restic = new Restic(repository, keys.keys, { signal: run.signal, clock: context.clock, server, ...(cache && { cache }) });
     this.app = app;
+    this.isAppendOnly = server !== undefined;
     this.#context = context;
     this.#run = run;
     this.#repository = repository;
@@ -230,4 +241,5 @@ interface Opened {
   repository: BackupRepository;
   keys: OrderKeys;
   cache: string | undefined;
+  server: RestServer | undefined;
 }

@@ -236,6 +236,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   engine_unreachable: checkEngine,
   engine_lost: checkEngine,
   engine_failed: "read the engine's log on the node; the agent retries",
+  backups_unprotected: 'back up to S3 or SFTP instead: photoncloud-ctl backup target add',
+  backup_programs_missing: 'run on its machine: apt install rclone restic. This check follows within five minutes',
   live_restore_off: 'run photoncloud-ctl install on the node, or set "live-restore": true in its daemon.json',
   limits_off: enableControllers,
   limits_ignored: `${enableControllers}; or choose other nodes with placement`,

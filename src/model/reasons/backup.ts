@@ -16,6 +16,14 @@ export const backupReasons = {
   ),
   bind_mount_no_backup: row({ source: 'text' }, ({ source }) => `the bind mount ${source} is not backed up`),
   job_volume_no_backup: row({ source: 'text' }, ({ source }) => `${source} is not backed up: only a job writes to it`),
+  backups_unprotected: row(
+    { target: 'text' },
+    ({ target }) => `the target ${target} is a directory, which is no protection: root on a node can delete its backups`,
+  ),
+  backup_programs_missing: row(
+    { controller: 'text', programs: 'texts' },
+    ({ controller, programs }) => `the controller ${controller} lacks ${programs.join(' and ')}, which S3 and SFTP targets need`,
+  ),
   data_backup_failed: failed('back up'),
   data_verify_failed: failed('verify the backup of'),
   data_backup_warning: row({ slot: 'text', problem: 'text' }, ({ problem, slot }) => `saved a backup of ${slot}, but ${problem}`),

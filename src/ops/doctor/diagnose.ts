@@ -81,6 +81,7 @@ async function gatherStore(context: OpContext, nodeId: string | undefined): Prom
   const masterKeys = known(() => recordOf(context, 'master-keys'));
   const all = <K extends Kind>(kind: K, ...ids: string[]): Promise<Known<RecordByKind[K][]>> =>
     known(() => recordsOf(context, kind, ids, broken));
+  const backupTargets = all('backup-target');
   const [meta, format, authorities, revoked, allNodes, controllers, alive, issued, nodeCertificates, everywhere] = await Promise.all([
     known(() => recordOf(context, 'cluster')),
     known(async () => formatOf(await readOne(context, 'cluster', []))),
@@ -109,6 +110,7 @@ async function gatherStore(context: OpContext, nodeId: string | undefined): Prom
     access: await access,
     people: await people,
     masterKeys: await masterKeys,
+    backupTargets: await backupTargets,
   };
 }
 

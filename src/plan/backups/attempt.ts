@@ -9,6 +9,7 @@ import { planAction, type PlanContext, remove, replace } from '#plan/cluster/con
 import type { RecordWrite } from '#plan/cluster/state/actions.ts';
 import { holdOfBackup, holdOn, runningUsers } from '#plan/volumes/holds.ts';
 import type { Snapshot } from './keep.ts';
+import { isRemote } from './repository.ts';
 import { type RequestResult, resultWrites } from './requests.ts';
 import { assignmentOf, isMoving } from './subject.ts';
 
@@ -75,8 +76,12 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
     });
   const snapshot = running.snapshot ?? status.snapshot?.id;
   if (snapshot === undefined) return fail(attempt, 'the agent reported no backup');
+  const { forget = [], repository } = order.record;
+  const isKnown = entry.record.snapshots.some(({ id, target }) => id === snapshot && target === repository?.target);
+  if (isKnown && running.snapshot === undefined) return fail(attempt, 'the agent reported an earlier backup as the new one');
   const saved = { saved_at: running.started_at, saved_sources: order.record.volumes.map(({ source }) => source) };
   const record = { ...entry.record, ...saved, snapshots: snapshotsAfter(attempt, order.record, status) };
+  if (repository && isRemote(repository)) record.prune = { target: repository.target, saved: snapshot, forget, since: now };
   if (record.verify) {
     // The check of a new backup does not wait for the pause after an earlier failure.
     const { failures: _failures, ...verify } = record.verify;
@@ -95,18 +100,27 @@ function withCheck({ entry: { record }, order }: Attempt, check: Pick<Snapshot, 
   return { ...record, snapshots: record.snapshots.map((one) => (one.id === order?.record.snapshot ? mark(one) : one)) };
 }
 
-/** The repository knows better than the record, which may be from a restored store. */
+/**
+ * The record may be from a restored store, so the agent lists the repository. At a remote target that list removes nothing, and what it adds
+ * is only found: a node can forge snapshots and their times.
+ */
 function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder, status: OrderStatus): Snapshot[] {
   const [target, { nowMs }] = [order.repository?.target ?? '', context.snapshot];
   const { snapshot: saved, snapshots: listed, total_bytes: bytes } = status;
+  const isTrusted = !order.repository || !isRemote(order.repository);
   const isForgotten = (id: string): boolean => order.step !== 'final' && status.problem === undefined && !!order.forget?.includes(id);
   const isMissing = (id: string): boolean => !!listed && listed.length < most.reported && !listed.some((one) => one.id === id);
-  const known = entry.record.snapshots.filter((one) => one.target !== target || !(isForgotten(one.id) || isMissing(one.id)));
-  for (const { at, content, id } of [...(saved ? [saved] : []), ...(listed ?? [])]) {
-    if (known.some((one) => one.id === id && one.target === target)) continue;
-    const own = id === saved?.id && { ...(bytes !== undefined && { bytes }), ...(running.revision && { revision: running.revision }) };
-    // A time in the future would stay the newest one.
-    known.unshift({ id, target, at: timestamp(Math.min(parseTimestamp(at) ?? 0, nowMs)), content, ...own });
+  const known = entry.record.snapshots.filter((one) => !isTrusted || one.target !== target || !(isForgotten(one.id) || isMissing(one.id)));
+  const startedMs = parseTimestamp(running.started_at) ?? nowMs;
+  if (saved && running.snapshot === undefined) {
+    const at = timestamp(Math.min(Math.max(parseTimestamp(saved.at) ?? 0, startedMs), nowMs));
+    known.unshift({ ...saved, target, at, ...(bytes !== undefined && { bytes }), ...(running.revision && { revision: running.revision }) });
+  }
+  for (const other of listed ?? []) {
+    // They must not push recorded backups out of the record.
+    if (known.length >= most.recorded - most.reported || known.some((one) => one.id === other.id && one.target === target)) continue;
+    const at = timestamp(Math.min(parseTimestamp(other.at) ?? 0, startedMs));
+    known.push({ ...other, target, at, ...(!isTrusted && { found_at: timestamp(nowMs) }) });
   }
   return known.sort((a, b) => (parseTimestamp(b.at) ?? 0) - (parseTimestamp(a.at) ?? 0)).slice(0, most.recorded);
 }

@@ -44,7 +44,7 @@ export function backupFindings(record: Backup, nowMs: number): ExplainedReason[]
     const { ended_at: since, problem } = record[task] ?? {};
     if (due === undefined) return [];
     if (problem !== undefined) return [{ ...explain(`data_${task}_failed`, { slot, problem }), since }];
-    if (record.running?.task === task || nowMs - (parseTimestamp(due) ?? nowMs) <= graceMs) return [];
+    if (record.running?.task === task || record.prune || nowMs - (parseTimestamp(due) ?? nowMs) <= graceMs) return [];
     return [{ ...explain(`data_${task}_overdue`, { slot, due, problem: record.obstacle }), since: due }];
   });
   const { ended_at: since, warning: problem } = (record.due_at !== undefined && record.backup) || {};

@@ -6,6 +6,7 @@ import { parseTimestamp, timestamp } from '#model/time.ts';
 
 export type Snapshot = Backup['snapshots'][number];
 type Keep = NonNullable<BackupSettings['keep']>;
+type Retention = { keep: Keep; minDays: number };
 
 const [hourMs, dayMs] = [3_600_000, 86_400_000];
 
@@ -22,12 +23,16 @@ const periodOf: Record<keyof Keep, (atMs: number, index: number) => number | str
 export const minRetentionDaysOf = ({ min_retention_days: days = 7 }: BackupTarget): number => days;
 
 /** The backups to delete after one more has been saved now. `snapshots`: of one target, newest first. `needed`: the time that a restore must reach. */
-export function surplusSnapshots(
-  snapshots: readonly Snapshot[],
-  { keep, minDays }: { keep: Keep; minDays: number },
-  nowMs: number,
-  needed?: string,
-): Snapshot[] {
+export function surplusSnapshots(snapshots: readonly Snapshot[], retention: Retention, nowMs: number, needed?: string): Snapshot[] {
+  const recorded = snapshots.filter((one) => one.found_at === undefined);
+  const surplus = surplusByTime(recorded, retention, nowMs, needed);
+  // The time of a found backup may be forged. So it displaces no recorded one, and stays until it is certainly older than all of them.
+  const oldest = recorded.findLast((one) => !surplus.includes(one))?.at ?? '';
+  const found = surplusByTime(snapshots, retention, nowMs, needed).filter((one) => one.found_at !== undefined && one.found_at < oldest);
+  return [...surplus, ...found];
+}
+
+function surplusByTime(snapshots: readonly Snapshot[], { keep, minDays }: Retention, nowMs: number, needed?: string): Snapshot[] {
   const times = [nowMs, ...snapshots.map(({ at }) => parseTimestamp(at) ?? 0)];
   const kept = new Set(
     (['readable_at', 'verified_at'] as const).map((check) => 1 + snapshots.findIndex((one) => one[check] !== undefined)),

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { PruneResult } from '#model/backups.ts';
 import { parseEntry } from '#model/entry.ts';
 import type { Backup, BackupRequest, BackupTarget, Service, VolumeOrder } from '#model/generated.ts';
 import type { OrderStatus } from '#model/orders.ts';
@@ -451,6 +452,77 @@ test('the record follows the repository, and an order names what keep no longer 
     cluster.record().snapshots.map(({ id }) => id),
     ['00000002', '00000001'],
   );
+});
+
+/** Its target is a bucket, and has the first backup. */
+class RemoteCluster extends Cluster {
+  deleted: string[] = [];
+
+  constructor() {
+    super({ backup: { schedule: String(24 * hourS), keep: { last: 1 }, target: 's3' } });
+    this.addTarget('s3', { storage: { type: 's3', location: 'https://s3.example.com/backups' }, min_retention_days: 3 });
+    this.run();
+    this.save();
+  }
+
+  ids(): string[] {
+    return this.record().snapshots.map(({ id }) => id);
+  }
+
+  /** Ends the backup, its prune and its verification. */
+  save(status: Partial<OrderStatus> = {}, result?: PruneResult): void {
+    this.report(status);
+    assert.deepEqual(this.tasks(), [], 'no order runs during a prune');
+    const [id, { forget }] = [...this.plan().prunes][0] ?? assert.fail('no prune');
+    this.deleted.push(...forget);
+    this.pruned.set(id, result ?? { staying: this.ids().filter((one) => !forget.includes(one)) });
+    this.run();
+    this.finish();
+  }
+}
+
+test("a node's forged times and lists neither delete nor hide the backups of the minimum retention", () => {
+  const cluster = new RemoteCluster();
+  for (const days of [10, 10]) {
+    cluster.run(days * 24 * hourS);
+    cluster.save();
+  }
+  let count = 0;
+  const forge = (hours: number) => ({
+    id: String(++count).padStart(8, 'f'),
+    at: timestamp(cluster.nowMs - hours * 3_600_000),
+    content: 'files' as const,
+  });
+  for (const hours of [-1000, 24, 48, 72, 96]) {
+    cluster.request(`attack${hours}`);
+    cluster.save({ snapshot: forge(hours), snapshots: Array.from({ length: 99 }, (_, at) => forge(3 * at)) });
+  }
+  const good = (ids: string[]) => ids.filter((id) => id.startsWith('0')).map(Number);
+  assert.deepEqual([good(cluster.deleted), good(cluster.ids())], [[], [3, 2, 1]]);
+  cluster.request('again');
+  cluster.report({ snapshot: { ...forge(0), id: '00000001' } });
+  assert.deepEqual([cluster.problems(), cluster.plan().prunes.size], [['data_backup_failed'], 0]);
+});
+
+test('a backup that the controller did not record stays until all recorded ones are newer than its discovery', () => {
+  const cluster = new RemoteCluster();
+  const isListed = [1, 2, 3, 4].map((day) => {
+    cluster.run(24 * hourS);
+    cluster.save(day === 1 ? { snapshots: [{ id: 'aaaaaaaa', at: timestamp(0), content: 'files' }] } : {});
+    return cluster.ids().includes('aaaaaaaa');
+  });
+  assert.deepEqual(isListed, [true, true, true, false]);
+});
+
+test('a prune that fails, hangs or does not find the new backup is a problem', () => {
+  for (const result of [{ problem: 'it is damaged' }, { staying: ['00000001'] }, undefined]) {
+    const cluster = new RemoteCluster();
+    cluster.request('a');
+    if (result) cluster.save({}, result);
+    else cluster.report();
+    cluster.run(7 * hourS);
+    assert.deepEqual([cluster.problems(), cluster.ids().length], [['data_backup_warning'], result?.staying ? 1 : 2]);
+  }
 });
 
 test('keep retains the newest backup of each period, and the last verified one', () => {

@@ -13,6 +13,7 @@ import { backupBeforeUpdate } from '#plan/cluster/services/requested-revision.ts
 import { expectedOn } from '#plan/volumes/copies.ts';
 import { advanceAttempt } from './attempt.ts';
 import { minRetentionDaysOf, type Snapshot, surplusSnapshots } from './keep.ts';
+import { planPrunes } from './prune.ts';
 import { repositoryOf, repositoryPathOf } from './repository.ts';
 import { endRequests, openRequests, resultWrites } from './requests.ts';
 import { backupSettingsOf } from './settings.ts';
@@ -41,6 +42,7 @@ export function planBackups(context: PlanContext): void {
       busy.add(laneOf(record));
       advanceAttempt(context, entry, record.running);
     } else if (
+      !record.prune &&
       !subjects.has(entry.key) &&
       !context.invalid.services.has(record.service) &&
       !tables.invalid.has(context.key('volume', record.service, record.slot))
@@ -52,6 +54,7 @@ export function planBackups(context: PlanContext): void {
     context,
     [...subjects.values()].map(({ volume }) => volume),
   );
+  planPrunes(context, entriesOf(tables.backups).sort(byKey));
   deleteStrayOrders(context);
 }
 
@@ -96,7 +99,7 @@ function planSlot(context: PlanContext, key: string, subject: Subject, busy: Set
   const { nowMs, tables } = context.snapshot;
   const entry = tables.backups.get(subject.service.name)?.get(subject.volume.slot);
   const requests = openRequests(tables, subject.volume);
-  if (entry?.record.running || (!entry && !subject.settings.schedule && requests.length === 0)) return;
+  if (entry?.record.running || entry?.record.prune || (!entry && !subject.settings.schedule && requests.length === 0)) return;
   const record = plannedRecord(context, subject, entry?.record);
   const times = (['backup', 'verify'] as const).flatMap((task) => {
     const atMs = nextAttemptMs(record, task);

@@ -21,6 +21,9 @@ export function repositoryOf({ repository }: Pick<Backup, 'repository'>, { name,
   return { target: name, storage, path: repository };
 }
 
+/** Returns whether only the controllers reach a target. Nodes write to a directory themselves. */
+export const isRemote = ({ storage }: Pick<BackupTarget, 'storage'>): boolean => storage.type !== 'directory';
+
 /** For `restic --repo`. */
 export function resticLocation({ path, storage: { location, type } }: BackupRepository): string {
   // After a single slash, restic takes the path of an SFTP server as relative to the user's home.

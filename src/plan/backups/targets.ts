@@ -59,6 +59,9 @@ export function keysOf(type: BackupStorage['type'], { accessKeyId = '', privateK
   if (!/^-----BEGIN [A-Z ]*PRIVATE KEY-----\n/.test(key) || key.length > 16_384)
     throw invalid('SFTP needs a private key', 'Give its file as standard input');
   if (key.includes('ENCRYPTED') || (key.includes('BEGIN OPENSSH') && !key.includes(withoutCipher)))
-    throw invalid('the private key has a passphrase, which no node can enter', "Create a key for backups: ssh-keygen -t ed25519 -N ''");
+    throw invalid(
+      'the private key has a passphrase, which no controller can enter',
+      "Create a key for backups: ssh-keygen -t ed25519 -N ''",
+    );
   return { private_key: key };
 }

@@ -40,6 +40,7 @@ export interface ClusterPlan extends Plan<ClusterAction> {
   /** Images whose digests the next plans need. */
   images: Readonly<PlanContext['images']>;
   probes: Readonly<PlanContext['probes']>;
+  prunes: Readonly<PlanContext['prunes']>;
 }
 
 /** `cache`: from previous plans of the same tables. It saves time and does not change the plan. */
@@ -48,7 +49,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
   const { meta } = snapshot.tables;
   if (!meta && !context.invalid.meta) {
     const blocked = [{ key: context.key('cluster'), ...explain('no_meta') }];
-    return { actions: [], blocked, massLoss: false, lostCount: 0, images: context.images, probes: context.probes };
+    return { actions: [], blocked, massLoss: false, lostCount: 0, images: context.images, probes: context.probes, prunes: context.prunes };
   }
   if (meta && meta.record.uid === undefined) {
     planAction(context, 'cluster_uid', meta.key, 'its record has no uid', [replace(meta, { ...meta.record, uid: snapshot.newUid })]);
@@ -72,8 +73,8 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
   planBackups(context);
   forgetVolumes(context);
   context.actions.sort((a, b) => rank[a.kind] - rank[b.kind]);
-  const { actions, blocked, images, nodes, probes } = context;
-  return { actions, blocked, massLoss: nodes.massLoss, lostCount: nodes.lostCount, images, probes };
+  const { actions, blocked, images, nodes, probes, prunes } = context;
+  return { actions, blocked, massLoss: nodes.massLoss, lostCount: nodes.lostCount, images, probes, prunes };
 }
 
 const rank = Object.fromEntries(Object.keys(clusterActionKinds).map((kind, at) => [kind, at])) as Record<ClusterAction['kind'], number>;

@@ -1,5 +1,6 @@
 // The state of one plan: the snapshot, what follows from it, and the actions so far.
 // Guarantees: the usage of the nodes is evaluated at most once, and only if something is placed or allocated.
+import type { Prune } from '#model/backups.ts';
 import type { Timings } from '#model/defaults.ts';
 import { timingsOf } from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
@@ -57,6 +58,8 @@ export interface PlanContext {
   images: Map<string, ImageQuestion>;
   /** Lost nodes whose machines must be silent before their data is recovered. */
   probes: Map<string, AgentAddress>;
+  /** The prunes that the controller must run, by the id of their results. */
+  prunes: Map<string, Prune>;
   /** Key of a record of this cluster. */
   key(kind: Kind, ...ids: string[]): string;
 }
@@ -91,6 +94,7 @@ export function createContext(snapshot: ClusterSnapshot, cache?: PlanCache): Pla
     blocked: [],
     images: new Map(),
     probes: new Map(),
+    prunes: new Map(),
     key: (kind, ...ids) => keyOf(snapshot.tables.clusterId, kind, ...ids),
   };
   cache?.begin(nodes, snapshot, context.reserved);

@@ -2,6 +2,7 @@
 // Guarantees: every check of a topic has a finding if there is anything to check; what could not be checked never passes.
 import { checkDirectory, checkExpiry } from './authorities.ts';
 import { reasonOf } from '#model/reasons.ts';
+import { checkBackupTargets } from './backup-targets.ts';
 import { checkClock } from './clock.ts';
 import type { DoctorFacts } from './facts.ts';
 import { checkSecrets } from './key-files.ts';
@@ -22,7 +23,12 @@ export type Topic = (typeof topics)[number];
 
 const checksByTopic: Readonly<Record<Topic, (facts: DoctorFacts) => Finding[]>> = {
   cert: checkCertificates,
-  store: ({ nowMs, store }) => [...checkStore(store), ...checkMasterKey(store), ...checkBackups(store, nowMs)],
+  store: ({ nowMs, store }) => [
+    ...checkStore(store),
+    ...checkMasterKey(store),
+    ...checkBackups(store, nowMs),
+    ...checkBackupTargets(store),
+  ],
   machine: checkHost,
   ingress: ({ ingress }) => (ingress ? checkIngress(ingress) : []),
   network: ({ pairs }) => ofNodes('pairs', pairs, checkPairs),

@@ -1,5 +1,6 @@
 // The facts that doctor checks, from this machine and from the store.
 import type {
+  BackupTarget,
   CertificateAuthorities,
   CertificateBinding,
   ClusterMeta,
@@ -101,6 +102,7 @@ export interface StoreFacts {
   nodeCertificates: Known<readonly CertificateBinding[]>;
   /** `NODE/SERVICE` of assignments, at least those of this node. */
   assigned: Known<ReadonlySet<string>>;
+  backupTargets?: Known<readonly BackupTarget[]>;
   masterKeys?: Known<MasterKeys | undefined>;
   /** The configuration of etcd. */
   access: Known<StoreAccessFacts>;

@@ -11,6 +11,9 @@ const debian = {
   system: 'Debian 12',
   systemd: 'yes',
   'apt-get': 'yes',
+  restic: 'yes',
+  rclone: 'yes',
+  sqlite3: 'yes',
   ip: 'yes',
 };
 

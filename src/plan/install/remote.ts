@@ -7,13 +7,15 @@ import { nodeIdOf } from '#plan/security/node-admission.ts';
 
 /** The Debian packages that a node needs, by a command of each. */
 const packageOf = { nft: 'nftables', ip: 'iproute2', dockerd: 'docker.io', caddy: 'caddy', wg: 'wireguard-tools' };
+/** A node runs without them, and may become a controller later. */
+const forBackups = ['restic', 'rclone', 'sqlite3'];
 const largestSkewS = 30;
 
 /** Prints what `readRemote` reads. Changes nothing. */
 export const describeScript = `echo "arch=$(uname -m)"; echo "name=$(uname -n)"; echo "id=$(cat /etc/machine-id)"; echo "now=$(date +%s)"
   echo "glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null)"; (. /etc/os-release; echo "system=$PRETTY_NAME")
   [ ! -d /run/systemd/system ] || echo systemd=yes; [ ! -d /etc/pve ] || echo proxmox=yes; [ ! -e ${dockerSnapUnit} ] || echo snap=yes
-  for tool in apt-get podman ${Object.keys(packageOf).join(' ')}; do ! command -v $tool >/dev/null || echo $tool=yes; done`;
+  for tool in apt-get podman ${[...Object.keys(packageOf), ...forBackups].join(' ')}; do ! command -v $tool >/dev/null || echo $tool=yes; done`;
 
 export interface RemoteMachine {
   system: string;
@@ -49,6 +51,7 @@ export function readRemote(
       `it has no apt, and lacks ${missing.join(', ')}`,
       'Install them with its package manager, then run the command again',
     );
+  if (said.has('apt-get')) missing.push(...forBackups.filter((name) => !said.has(name)));
   return { system: text('system'), arch, hostname: text('name'), machineId: text('id'), isProxmox: said.has('proxmox'), missing };
 }
 

@@ -1,4 +1,4 @@
-// The HTTP/1.1 client of all programs. Only src/client, the library for apps, and Docker's own library make requests without it.
+// The HTTP/1.1 client of all programs. Only src/client, the library for apps, rest-relay.ts and Docker's own library do without it.
 // Guarantees: each function ends by its deadline, which includes name lookup, connecting, a proxy's tunnel and the TLS handshake; a response
 // over its limit fails; a failure closes the connection, and only the caller's own `agent` reuses one.
 import { type ClientRequest, type IncomingHttpHeaders, type IncomingMessage, request as httpRequest } from 'node:http';

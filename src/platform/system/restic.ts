@@ -8,9 +8,11 @@ import { PhotonError } from '#model/errors.ts';
 import type { BackupRepository } from '#model/generated.ts';
 import { resticLocation } from '#plan/backups/repository.ts';
 import { LineSplitter } from '#plan/logs/lines.ts';
+import { type RestServer, withRestLocation } from '#platform/net/rest-relay.ts';
 import type { Clock } from '#platform/ports.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { findProgram } from './exec.ts';
+import { dependent, loginEnvironment, sshFlags, withoutKeys, withSshKey } from './target-login.ts';
 
 export interface ResticKeys {
   password: string;
@@ -26,6 +28,8 @@ export interface ResticOptions {
   /** Default: none. */
   cache?: string;
   clock?: Clock;
+  /** Serves the repository, so that restic needs no keys of the target. */
+  server?: RestServer | undefined;
 }
 
 export interface Snapshot {
@@ -85,7 +89,6 @@ const answerMs = 40_000;
 const cleanUpMs = 10_000;
 const mostOutputBytes = 268_435_456;
 const incompleteCode = 3;
-const keyVariable = 'PHOTONCLOUD_SSH_KEY';
 
 const noBucket = /bucket does not exist|NoSuchBucket/i;
 const refusedKeys = /access denied|access key id|signature .* does not match|permission denied \(/i;
@@ -141,10 +144,14 @@ export class Restic {
     await this.#must('unlock', ['unlock'], { limitMs: answerMs });
   }
 
-  /** The newest first. */
-  async snapshots(): Promise<Snapshot[]> {
-    const listed = await this.#json<{ id: string; time: string; paths: string[]; tags?: string[] }[] | null>('list', ['snapshots']);
-    return (listed ?? [])
+  /** Lists the snapshots, the newest first. If `needed` is among them, others may be unreadable. */
+  async snapshots(needed?: string): Promise<Snapshot[]> {
+    const ended = await this.#must('list', ['snapshots', '--json', '--no-lock'], { hasOutput: true });
+    const listed = (JSON.parse(String(ended.output)) ?? []) as { id: string; time: string; paths: string[]; tags?: string[] }[];
+    // restic skips a snapshot that it cannot read, and the caller would take an older one for the newest.
+    const hasSkipped = ended.lines.some(isSkipped);
+    if (hasSkipped && !listed.some(({ id }) => id.slice(0, 8) === needed)) throw this.#explain('list', ended);
+    return listed
       .map(({ id, paths, tags = [], time }) => ({ id: id.slice(0, 8), atMs: Date.parse(time), paths, tags }))
       .sort((a, b) => b.atMs - a.atMs);
   }
@@ -164,13 +171,15 @@ export class Restic {
     const { code, hasUnread, summary } = ended;
     const id = summary?.snapshot_id?.slice(0, 8);
     if (id && (code === 0 || (code === incompleteCode && !hasUnread))) return { id, bytes: summary?.total_bytes_processed ?? 0 };
-    if (id) await this.#run(['forget', id]);
+    if (id && !this.#options.server) await this.#run(['forget', id]);
     throw this.#explain('write to', ended);
   }
 
   /** The bytes that a restore of the snapshot writes. */
   async sizeOf(id: string): Promise<number> {
-    return (await this.#json<{ total_size: number }>('read', ['stats', '--mode=restore-size', id])).total_size;
+    const ended = await this.#must('read', ['stats', '--mode=restore-size', '--json', '--no-lock', id], { hasOutput: true });
+    if (ended.lines.some(isSkipped)) throw this.#explain('read', ended);
+    return (JSON.parse(String(ended.output)) as { total_size: number }).total_size;
   }
 
   /** One file of a snapshot, of at most 256 MiB. */
@@ -185,21 +194,22 @@ export class Restic {
     await this.#must('restore from', ['restore', id, ...flags, ...paths.map((path) => `--include=${path}`)], options);
   }
 
-  /** Checks that the repository has all parts of all snapshots. It does not read the content of files. */
-  async check(): Promise<void> {
-    await this.#must('check', ['check']);
+  /** Checks that the repository has all parts of all snapshots. Only `content` reads all data. */
+  async check(depth?: 'content'): Promise<void> {
+    await this.#must('check', ['check', ...(depth ? ['--read-data'] : [])]);
+  }
+
+  /** Returns whether the index files list a blob twice, or cannot be read. */
+  async hasDuplicates(): Promise<boolean> {
+    // The list may be too long for this process. Without its last line, one of the programs has failed.
+    const script = `{ "$@" && printf 'whole\\nwhole\\n'; } | sort | uniq -d | head -n 1`;
+    const confine = (command: string[]): string[] => ['sh', '-c', script, 'sh', ...command];
+    return String((await this.#must('check', ['list', 'blobs', '--no-lock'], { confine, hasOutput: true })).output) !== 'whole\n';
   }
 
   /** Deletes these snapshots, and the data that no other one needs. */
   async forget(ids: readonly string[]): Promise<void> {
     if (ids.length > 0) await this.#must('delete old backups in', ['forget', '--prune', ...ids]);
-  }
-
-  async #json<T>(verb: string, args: string[]): Promise<T> {
-    const ended = await this.#must(verb, [...args, '--json', '--no-lock'], { hasOutput: true });
-    // restic skips a snapshot that it cannot read, and the caller would take an older one for the newest.
-    if (ended.lines.some((line) => /^(Ignoring|could not load snapshot)/.test(line))) throw this.#explain(verb, ended);
-    return JSON.parse(ended.output.toString()) as T;
   }
 
   async #must(verb: string, args: string[], options?: RunOptions): Promise<Ended> {
@@ -214,11 +224,9 @@ export class Restic {
     const wait = 'If that program has ended, its lock expires after 30 minutes; try again then';
     if (holder) return this.#failure(verb, `${holder} has locked it since ${since}`, wait);
     const [, why, next] = causes.find(([pattern]) => pattern.test(said)) ?? [];
-    const words = [...new Set(lines)].filter((line) => !/^(Is there a repo|s3:|sftp:|\t|[\w./-]+\.[\w.()*]+$)/.test(line));
+    const words = [...new Set(lines)].filter((line) => !/^(Is there a repo|s3:|sftp:|rest:|\t|[\w./-]+\.[\w.()*]+$)/.test(line));
     const text = why ?? (words.slice(-3).join('; ').slice(0, 500) || `restic ended with ${code ?? 'a signal'}`);
-    const secrets = Object.values(this.#keys).filter((value) => typeof value === 'string' && value !== '') as string[];
-    const safe = secrets.reduce((rest, secret) => rest.replaceAll(secret, '***'), text);
-    return this.#failure(verb, safe, next);
+    return this.#failure(verb, withoutKeys(text, this.#keys), next);
   }
 
   #failure(verb: string, why: string, next?: string): PhotonError {
@@ -228,51 +236,42 @@ export class Restic {
     });
   }
 
-  #environment(): NodeJS.ProcessEnv {
-    const { access_key_id: id, password, private_key: key, secret_access_key: secret } = this.#keys;
-    const kept = Object.entries(process.env).filter(([name]) => /^(PATH|SSL_CERT_\w+|(HTTPS?|NO)_PROXY)$/i.test(name));
+  #environment(location: string): NodeJS.ProcessEnv {
     return {
-      ...Object.fromEntries(kept),
-      RESTIC_REPOSITORY: resticLocation(this.#repository),
-      RESTIC_PASSWORD: password,
+      ...loginEnvironment(this.#keys),
+      RESTIC_REPOSITORY: location,
+      RESTIC_PASSWORD: this.#keys.password,
       RESTIC_PROGRESS_FPS: '0.5',
-      AWS_ACCESS_KEY_ID: id,
-      AWS_SECRET_ACCESS_KEY: secret,
       AWS_DEFAULT_REGION: this.#repository.storage.region,
-      [keyVariable]: key,
     };
   }
 
   async #command(args: string[]): Promise<string[]> {
     const { host_key: hostKey = '', location, type } = this.#repository.storage;
-    const { cache } = this.#options;
+    const { cache, server } = this.#options;
     const caching = cache === undefined ? ['--no-cache'] : [`--cache-dir=${cache}`, '--cleanup-cache'];
     const restic = ['nice', 'ionice', '-t', '-c2', '-n7', ...dependent, await this.program(), ...caching];
-    if (type !== 'sftp') return [...restic, ...args];
-    const { hostname, port, username } = new URL(location);
-    const settings = [
-      'BatchMode=yes',
-      'ConnectTimeout=20',
-      'ServerAliveInterval=15',
-      'StrictHostKeyChecking=yes',
-      'HostKeyAlias=target',
-      'UserKnownHostsFile=/dev/null',
-      'GlobalKnownHostsFile=/dev/null',
-      `KnownHostsCommand=/bin/echo target ${hostKey}`,
-      'IdentityFile=none',
-      `User=${username}`,
-      `Port=${port || 22}`,
-    ];
-    const ssh = `ssh -F /dev/null ${settings.map((one) => `'-o${one}'`).join(' ')} ${hostname.replaceAll(/[[\]]/g, '')} -s sftp`;
-    const withKey = `printenv ${keyVariable} | ssh-add -q - && unset ${keyVariable} && exec "$@"`;
-    return [...sshAgent, 'sh', '-c', withKey, 'sh', ...restic, `--option=sftp.command=${ssh}`, ...args];
+    if (type !== 'sftp' || server) return [...restic, ...args];
+    const url = new URL(location);
+    const flags = sshFlags(url, ['UserKnownHostsFile=/dev/null', `KnownHostsCommand=/bin/echo target ${hostKey}`]);
+    return [...withSshKey, ...restic, `--option=sftp.command=ssh ${flags} ${url.hostname.replaceAll(/[[\]]/g, '')} -s sftp`, ...args];
   }
 
-  async #run(args: string[], { confine = (same) => same, hasOutput, input, limitMs, onProgress }: RunOptions = {}): Promise<Ended> {
-    const { clock = systemClock, signal } = this.#options;
+  #run(args: string[], options: RunOptions = {}): Promise<Ended> {
+    const { server } = this.#options;
+    const run = (location: string): Promise<Ended> => this.#runAt(location, args, options);
+    return server ? withRestLocation(server, run) : run(resticLocation(this.#repository));
+  }
+
+  async #runAt(
+    location: string,
+    args: string[],
+    { confine = (same) => same, hasOutput, input, limitMs, onProgress }: RunOptions,
+  ): Promise<Ended> {
+    const { clock = systemClock, server, signal } = this.#options;
     const [program = '', ...rest] = [...dependent, ...confine(await this.#command(args))];
     if (signal?.aborted) throw new PhotonError('aborted', 'interrupted');
-    const child = spawn(program, rest, { env: this.#environment(), detached: true, cwd: '/' });
+    const child = spawn(program, rest, { env: this.#environment(location), detached: true, cwd: '/' });
     const ended: Ended = { code: null, output: Buffer.alloc(0), lines: [], summary: undefined, hasUnread: false };
     const timers: { cancel(): void }[] = [];
     const send = (name: NodeJS.Signals): void => {
@@ -300,6 +299,8 @@ export class Restic {
       const read = (chunk: Buffer): void => {
         for (const { text } of splitter.push(chunk)) {
           readLine(text, ended, onProgress);
+          // A node could not delete the incomplete snapshot afterwards.
+          if (server && ended.hasUnread && text.includes('"during":"archival"')) send('SIGKILL');
           if (limitMs && text.includes('retrying') && (noBucket.test(text) || refusedKeys.test(text))) send('SIGKILL');
         }
       };
@@ -318,9 +319,7 @@ export class Restic {
   }
 }
 
-const dependent = ['setpriv', '--pdeathsig=KILL'];
-/** From OpenSSH 10.1, the socket is in the home directory, which the controller lacks, unless -T is given. Earlier versions refuse -T. */
-const sshAgent = ['sh', '-c', 'exec ssh-agent $(ssh-agent -T true >/dev/null 2>&1 && echo -T) "$@"', 'sh'];
+const isSkipped = (line: string): boolean => /^(Ignoring|could not load snapshot)/.test(line);
 
 function readLine(line: string, ended: Ended, onProgress: FileOptions['onProgress']): void {
   const message = messageIn(line);

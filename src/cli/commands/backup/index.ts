@@ -99,10 +99,10 @@ function slotTable(found: readonly ListedBackups[], nowMs: number): string[][] {
 
 function snapshotTable(found: readonly ListedBackups[], nowMs: number): string[][] {
   const rows = found.flatMap(({ service, slot, snapshots }) =>
-    snapshots.map(({ at, bytes, content = 'files', id, readable_at: readableAt, target, verified_at: verifiedAt }) => [
+    snapshots.map(({ at, bytes, content = 'files', found_at: foundAt, id, readable_at: readableAt, target, verified_at: verifiedAt }) => [
       id,
       `${service}/${slot}`,
-      at,
+      foundAt === undefined ? at : `${at} (unconfirmed)`,
       contentWords[content],
       bytesText(bytes),
       target,

@@ -7,7 +7,8 @@ import type { Context } from '#cli/context.ts';
 import { printResult } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 
-const staysOnNode = '\nUnless all nodes mount this directory, backups stay on the node that made them, also if the data moves.';
+const staysOnNode =
+  '\nUnless all nodes mount this directory, backups stay on the node that made them, also if the data moves.\nA directory is no protection against an intruder: root on a node can delete its backups. Use S3 or SFTP for that.';
 
 export function addTargetCommands(parent: Command, action: Action, stdin: () => Promise<Uint8Array>): void {
   const group = parent.command('target').description('manage the places for backups');

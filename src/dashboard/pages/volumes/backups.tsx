@@ -80,9 +80,10 @@ function Actions(backups: Backups) {
   const choice = (
     <Field label="Backup">
       <select value={snapshot} onChange={({ target }) => setChosen(target.value)}>
-        {snapshots.map(({ at, id, readable_at: readableAt, verified_at: verifiedAt }) => (
+        {snapshots.map(({ at, found_at: foundAt, id, readable_at: readableAt, verified_at: verifiedAt }) => (
           <option key={id} value={id}>
-            {new Date(at).toLocaleString()} · {id} {readableAt && (verifiedAt ? '· verified' : '· readable')}
+            {new Date(at).toLocaleString()}
+            {foundAt && ' (unconfirmed)'} · {id} {readableAt && (verifiedAt ? '· verified' : '· readable')}
           </option>
         ))}
       </select>

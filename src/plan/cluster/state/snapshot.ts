@@ -3,6 +3,7 @@
 // Guarantees: putParsed and removeKey change one record, at a cost that does not depend on the size of the cluster. An unchanged entry
 // stays the same object, so that results may be cached by it.
 // The caller must: parse each record once per change (parseEntry), and never change an entry or a table during a plan.
+import type { PruneResult } from '#model/backups.ts';
 import { expressionProblems } from '#model/expressions.ts';
 import type { Entry, InvalidRecord, ParsedEntry } from '#model/entry.ts';
 import type * as t from '#model/generated.ts';
@@ -159,6 +160,8 @@ export interface ClusterMemory {
   readonly images?: ReadonlyMap<string, ImageAnswer>;
   /** Node of `ClusterPlan.probes` → for how long its machine has not answered. A machine that is not listed is unknown. */
   readonly silentForMs?: ReadonlyMap<string, number | 'answers'>;
+  /** The results of `ClusterPlan.prunes`. */
+  readonly pruned?: ReadonlyMap<string, PruneResult>;
   /** When mass loss last existed. The grace period of nodes that stay lost counts from then. */
   massLossMs?: number;
 }

@@ -1,5 +1,6 @@
 // A cluster in memory for the planner's tests: a store that checks guards, a clock, and agents that do their work.
 // Guarantees: a write is refused if its guards do not hold, as in the store; every written record is checked.
+import type { PruneResult } from '#model/backups.ts';
 import assert from 'node:assert/strict';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import type { Assignment, Node, Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
@@ -57,6 +58,7 @@ export class ModelCluster {
   readonly ingressBehindSinceMs = new Map<string, number>();
   readonly clockOffMs = new Map<string, number>();
   readonly silentForMs = new Map<string, number | 'answers'>();
+  readonly pruned = new Map<string, PruneResult>();
   recall = new LastKnownRecords();
   /** Nodes whose agents are alive but do nothing. */
   readonly asleep = new Set<string>();
@@ -147,6 +149,7 @@ export class ModelCluster {
       ingressBehindSinceMs: this.ingressBehindSinceMs,
       clockOffMs: this.clockOffMs,
       silentForMs: this.silentForMs,
+      pruned: this.pruned,
       recall: this.recall,
       ...(this.registry && { images: this.#images }),
       ...(this.massLossMs !== undefined && { massLossMs: this.massLossMs }),

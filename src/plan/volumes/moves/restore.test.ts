@@ -39,6 +39,24 @@ test('in place, all users run until the backup is read, and stay stopped until i
   assert.deepEqual([phases(cluster), places(), cluster.orders()], [['done'], ['n0', 'n0'], []]);
 });
 
+test('a restore from a bucket reads the newest recorded backup, unless the record is from a restored store', () => {
+  const chosen = [false, true].map((isRestored) => {
+    const cluster = new RestoringCluster([withData('db')]);
+    const record = cluster.tables.backups.get('db')?.get('0')?.record ?? assert.fail();
+    const at = record.created_at;
+    cluster.put('backup-target', { name: 'far', storage: { type: 's3', location: 'https://s3.example.com/b' }, created_at: at }, 'far');
+    const snapshots = [{ id: 'ffffffff', target: 'far', at, found_at: at }, ...record.snapshots];
+    cluster.put('backup', { ...record, snapshots, saved_at: at }, 'db', '0');
+    const restore = { backup_at: at, restored_at: '2099-01-01T00:00:00Z', confirmed: true };
+    if (isRestored) cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), restore });
+    cluster.ends = () => undefined;
+    cluster.restore();
+    cluster.settle();
+    return cluster.orders().flatMap(({ snapshot, task }) => (task === 'restore' ? [snapshot] : []));
+  });
+  assert.deepEqual(chosen, [['4bba301e'], [undefined]]);
+});
+
 test('a restore that fails, or goes to a new volume, stops nothing and changes no volume record', () => {
   const cluster = new RestoringCluster([withData('db')]);
   const state = (): unknown => [cluster.assignments('db'), cluster.tables.volumes.get('db')?.get('0')];

@@ -10,7 +10,7 @@ import { restoreCommand } from '#model/reasons/commands.ts';
 import { withVersionsOf } from '#model/secrets.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 import { appOf } from '#plan/backups/dumps.ts';
-import { repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
+import { isRemote, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
 import { whyNotLoaded } from '#plan/backups/subject.ts';
 import { absent, replace } from '#plan/cluster/context.ts';
 import { isAbsent, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
@@ -131,6 +131,7 @@ function orderOf({ context, move }: Step, { as, at, revision }: Restore, part: R
   const made = backupOf(tables, part)?.snapshots.find((one) => one.id === snapshot) ?? { id: snapshot ?? '' };
   const refusal = move.trigger === 'recover' ? whyNotLoaded(context, { ...ids, revision: known.revision, run }, made) : undefined;
   if (refusal !== undefined) return `${refusal}. Check the service, then run: ${restoreCommand(slotName(move))} --machine-is-off`;
+  const chosen = snapshot ?? (isRemote(target) ? recordedChoice({ context }, part, at) : undefined);
   return {
     node_id: move.to,
     order_id: id,
@@ -140,8 +141,18 @@ function orderOf({ context, move }: Step, { as, at, revision }: Restore, part: R
     volumes,
     repository: repositoryOf({ repository }, target),
     app: appOf({ ...known, ...known.spec, ...ids, slot, run, ...backupCommandsOf(service) }),
-    ...(snapshot === undefined ? at !== undefined && { at } : { snapshot }),
+    ...(chosen === undefined ? at !== undefined && { at } : { snapshot: chosen }),
   };
+}
+
+/** Chooses by the controller's times, because a node can forge those in the repository. A restored record may lack the newest backups. */
+function recordedChoice({ context }: Pick<Step, 'context'>, part: RestorePart, at: string | undefined): string | undefined {
+  const { tables } = context.snapshot;
+  const { saved_at: savedAt = '', snapshots = [] } = backupOf(tables, part) ?? {};
+  if (savedAt < (tables.meta?.record.restore?.restored_at ?? '')) return undefined;
+  // Users see times in whole seconds.
+  const isEarly = (time: string): boolean => at === undefined || (parseTimestamp(time) ?? 0) < (parseTimestamp(at) ?? 0) + 1000;
+  return snapshots.find((one) => one.target === part.target && one.found_at === undefined && isEarly(one.at))?.id;
 }
 
 /** The volume record of a slot once it has these volumes on the target. Others stay in it only if the node is the same. */

@@ -1,0 +1,116 @@
+// A repository at an S3 or SFTP target: what a node may do there, and how the controller deletes old backups (ADR 27).
+// Guarantees: no request of a node changes the content of a file. Whatever a node has added, a prune deletes nothing that another backup needs.
+import { createHash, randomUUID } from 'node:crypto';
+import { open, rm } from 'node:fs/promises';
+import { basename } from 'node:path';
+import { PhotonError } from '#model/errors.ts';
+import type { BackupRepository, VolumeOrder } from '#model/generated.ts';
+import { type Prune, unfinishedTag } from '#model/backups.ts';
+import { accessOf } from '#plan/backups/node-access.ts';
+import { contentOf, type RestRequest, type RestResponse, type RestServer } from '#platform/net/rest-relay.ts';
+import { Restic, type ResticKeys, type ResticOptions } from '#platform/system/restic.ts';
+import type { Rclones } from './rclone.ts';
+
+/** restic aims at 16 MiB. The list of a huge directory is never split. */
+const largestFileBytes = 134_217_728;
+/** A node can add files until a listing would exhaust the controller's memory. */
+const largestListingBytes = 8_388_608;
+const done: RestResponse = { status: 200, body: [] };
+const denied = (message: string): PhotonError => new PhotonError('api_denied', message);
+
+export class Repository {
+  readonly #restic: (options: ResticOptions) => Restic;
+  readonly #appendOnly: RestServer;
+  readonly #full: RestServer;
+
+  constructor(rclones: Rclones, repository: BackupRepository, { password, ...keys }: ResticKeys, options: ResticOptions = {}) {
+    this.#restic = (more) => new Restic(repository, { password, ...(!more.server && keys) }, { ...options, ...more });
+    this.#appendOnly = rclones.serverOf(repository, keys, 'append-only');
+    this.#full = rclones.serverOf(repository, keys, 'full');
+  }
+
+  /** Checks that the repository opens. Creates a missing one for a backup. Throws as `Restic.open`. */
+  async open(task: VolumeOrder['task']): Promise<void> {
+    const restic = this.#restic({});
+    await restic.open(task === 'backup' ? 'write' : 'read');
+    if (task === 'verify') await restic.unlock();
+    await list(this.#appendOnly, 'keys');
+  }
+
+  /** Responds to a node with an order of this task. Throws `api_denied`. */
+  async answer(task: VolumeOrder['task'], request: RestRequest): Promise<RestResponse> {
+    const access = accessOf(task, request.method, request.path);
+    if (access === 'refuse') throw denied('a node may only read its repository, and add to it during a backup');
+    if (access === 'ignore') return done;
+    return access === 'read' ? this.#appendOnly(request) : this.#add(request);
+  }
+
+  /**
+   * Uploads a file once it has arrived completely, and its name is its SHA-256. rclone alone would let a slow upload overwrite a file that
+   * was created meanwhile, and any file whose existence it cannot check.
+   */
+  async #add({ body, path }: RestRequest): Promise<RestResponse> {
+    // /tmp may be in memory.
+    const name = `/var/tmp/photoncloud-${randomUUID()}`;
+    const spool = await open(name, 'wx+', 0o600);
+    try {
+      await rm(name);
+      const sum = createHash('sha256');
+      let size = 0;
+      for await (const chunk of (body ?? []) as AsyncIterable<Buffer>) {
+        if ((size += chunk.length) > largestFileBytes) throw denied('the file is too large');
+        sum.update(chunk);
+        await spool.writeFile(chunk);
+      }
+      if (sum.digest('hex') !== basename(path)) throw denied('the name of the file is not its SHA-256');
+      const existing = await this.#appendOnly({ method: 'HEAD', path });
+      await contentOf(existing);
+      const existingSize = existing.status === 200 ? Number(existing.headers?.['content-length']) : undefined;
+      if (existingSize === size) return done;
+      if (path.startsWith('/snapshots/')) await this.#checkShortId(basename(path));
+      // Over SFTP, an interrupted upload leaves a part, which would break the repository.
+      const server = (existingSize ?? size) < size ? this.#full : this.#appendOnly;
+      const content = spool.createReadStream({ start: 0, highWaterMark: 1_048_576 });
+      return await server({ method: 'POST', path, headers: { 'content-length': String(size) }, body: content }).finally(() =>
+        content.destroy(),
+      );
+    } finally {
+      await spool.close();
+    }
+  }
+
+  /** Records and users name a backup by eight digits, which a node could match by trial. */
+  async #checkShortId(id: string): Promise<void> {
+    const files = JSON.parse(String(await contentOf(await list(this.#appendOnly, 'snapshots')))) as { name: string }[];
+    if (files.some(({ name }) => name !== id && name.startsWith(id.slice(0, 8)))) throw denied('another snapshot has this short id');
+  }
+
+  /** Deletes the named snapshots, the unfinished ones, and data that no other one needs. Returns the ids of those that stay. */
+  async prune({ forget, saved }: Pick<Prune, 'forget' | 'saved'>): Promise<string[]> {
+    // An upload may still be under way, even at another controller. restic must prune by the index files that it has checked.
+    const indexes = await list(this.#full, 'index');
+    const restic = this.#restic({ server: async (request) => (request.path === '/index/' ? indexes : this.#full(request)) });
+    const all = await restic.snapshots();
+    const finished = all.filter(({ tags }) => !tags.includes(unfinishedTag)).map(({ id }) => id);
+    if (!finished.includes(saved)) return finished;
+    const staying = finished.filter((id) => !forget.includes(id));
+    if (staying.length === all.length) return staying;
+    await restic.unlock();
+    // restic keeps any one copy of a blob, unread. A forged index could offer garbage as the second copy.
+    if (await restic.hasDuplicates()) await restic.check('content');
+    await restic.forget(all.map(({ id }) => id).filter((id) => !staying.includes(id)));
+    return staying;
+  }
+}
+
+/** Returns the listing of a folder, as a response that can be read repeatedly. */
+async function list(server: RestServer, folder: string): Promise<RestResponse> {
+  const response = await server({ method: 'GET', path: `/${folder}/`, headers: { accept: 'application/vnd.x.restic.rest.v2' } });
+  const body: Buffer[] = [];
+  let size = 0;
+  for await (const chunk of response.body) {
+    if ((size += chunk.length) > largestListingBytes) throw new PhotonError('too_large', `the repository has too many files in ${folder}/`);
+    body.push(chunk);
+  }
+  return { ...response, body };
+}

@@ -1,0 +1,13 @@
+// Decides what a node may do in the repository of its order (ADR 27). Pure.
+// Guarantees: no path leaves the repository. Only a backup adds files, and never a key, the configuration or a lock. Nothing is deleted.
+import type { VolumeOrder } from '#model/generated.ts';
+
+/** `ignore`: the request succeeds without an effect. A node's lock could block all later backups, and the planner already orders them. */
+export function accessOf(task: VolumeOrder['task'], method: string, path: string): 'read' | 'add' | 'ignore' | 'refuse' {
+  const [isValid, folder, name] = /^\/(?:config|(data|index|keys|locks|snapshots)\/([0-9a-f]{64})?)$/.exec(path) ?? [];
+  if (!isValid) return 'refuse';
+  if (method === 'GET' || (method === 'HEAD' && !path.endsWith('/'))) return 'read';
+  if (name === undefined || folder === 'keys') return 'refuse';
+  if (folder === 'locks') return 'ignore';
+  return method === 'POST' && task === 'backup' ? 'add' : 'refuse';
+}

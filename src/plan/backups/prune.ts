@@ -1,0 +1,43 @@
+// Lets the controller delete old backups at an S3 or SFTP target, and records which ones stay (ADR 27). Pure.
+// Guarantees: a slot has no attempt meanwhile. The repositories of one node are pruned in turn, so a node delays only its own slots.
+import type { PruneResult } from '#model/backups.ts';
+import type { Entry } from '#model/entry.ts';
+import type { Backup } from '#model/generated.ts';
+import { parseTimestamp } from '#model/time.ts';
+import { planAction, type PlanContext, replace } from '#plan/cluster/context.ts';
+import { isRemote, repositoryOf } from './repository.ts';
+import { isMoving } from './subject.ts';
+
+const longestMs = 6 * 3_600_000;
+
+export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>[]): void {
+  const { memory, nowMs, tables } = context.snapshot;
+  const busy = new Set<string>();
+  // The oldest first, so that a new one interrupts none.
+  for (const entry of entries.filter(({ record }) => record.prune).sort((a, b) => a.modRevision - b.modRevision)) {
+    const { prune, ...record } = entry.record;
+    if (!prune || record.running) continue;
+    const id = `${entry.key} ${entry.modRevision}`;
+    const end = (reason: string, next: Backup): void => planAction(context, 'backup_advance', entry.key, reason, [replace(entry, next)]);
+    const target = tables.backupTargets.get(prune.target)?.record;
+    const isLate = nowMs - (parseTimestamp(prune.since) ?? 0) > longestMs;
+    const result = memory.pruned?.get(id) ?? (isLate ? { problem: 'timed out after 6 hours' } : undefined);
+    if (result) end('the deletion of old backups has ended', recordAfter(record, prune, result));
+    // A restore takes no lock, and may read an old backup.
+    else if (!target || !isRemote(target) || isMoving(context, record)) end('old backups stay until the next one', record);
+    else if (!busy.has(record.node_id)) {
+      busy.add(record.node_id);
+      context.prunes.set(id, { ...prune, repository: repositoryOf(record, target) });
+    }
+  }
+}
+
+function recordAfter(record: Backup, { saved, since, target }: NonNullable<Backup['prune']>, result: PruneResult): Backup {
+  const warn = (text: string): Backup => {
+    const warning = [text, record.backup?.warning ?? []].flat().join('. ').slice(0, 1000);
+    return { ...record, backup: { ended_at: since, ...record.backup, warning } };
+  };
+  if ('problem' in result) return warn(`old backups were not deleted: ${result.problem}`);
+  const snapshots = record.snapshots.filter((one) => one.target !== target || result.staying.includes(one.id));
+  return { ...(result.staying.includes(saved) ? record : warn(`only the node says so: the target ${target} lacks ${saved}`)), snapshots };
+}

@@ -200,6 +200,7 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
     usage,
     sidecarOf: (service: string) => createSidecarAdmin(adminSocket(config, pathsOf(config.data_dir), service)),
     volumes,
+    foreign: drivers.find(({ foreign }) => foreign)?.foreign,
     images: pushed,
     addressesOf: (peers: readonly string[]) => askAddresses(asking, { peers }),
     debug: openDebug(parts),

@@ -7,10 +7,12 @@ import type { DebugSessions } from '#agent/debug/sessions.ts';
 import {
   parseArchivePath,
   parseCallsPath,
+  parseDataPath,
   parseGonePath,
   parseHistoryPath,
   parseLogsPath,
   parseNetworkPath,
+  parseProjectPath,
   parseVolumesPath,
   systemPath,
   usagePath,
@@ -27,7 +29,7 @@ import { answerGone, answerLogs, type LogSource } from './logs.ts';
 import { answerPaths, answerSystem, type MachineSource } from './machine.ts';
 import type { Tunnels } from './tunnels.ts';
 import { answerCalls, answerUsage, type UsageSource } from './usage.ts';
-import { answerDeletion, answerVolumes, type VolumeSource } from './volumes.ts';
+import { answerDeletion, answerFound, answerVolumes, type VolumeSource } from './volumes.ts';
 
 export interface RouteOptions extends ArchiveSink, ImageSource, MachineSource, UsageSource, VolumeSource {
   logs: LogSource;
@@ -78,6 +80,8 @@ export async function createRoutes(options: RouteOptions, tunnels: Tunnels, admi
   route('GET', '/v1/network', parseNetworkPath, (client, peers, _, response) => answerPaths(options, client, peers, response));
   route('GET', volumesPath, exactly(volumesPath), (client, _path, _, response) => answerVolumes(options, client, response));
   route('GET', `${volumesPath}/:name/:sha256`, parseArchivePath, (...given) => answerArchive(options, ...given));
+  route('GET', '/v1/data', parseDataPath, (client, query, _, response) => answerFound(options, client, query, response));
+  route('GET', '/v1/data/:stack', parseProjectPath, (client, stack, _, response) => answerFound(options, client, stack, response));
   route('DELETE', `${volumesPath}/:name`, volumeIn, (client, name, _, response) => answerDeletion(options, client, name, response));
   await app.ready();
   return app;

@@ -18,8 +18,8 @@ import { PhotonError } from '#model/errors.ts';
 import type { ClientCertificate, NodePolicy } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
-import { type AgentServer, openChannel, readItems, readUsage, readVolumes } from '#api/agent-client.ts';
-import { type LogItem, usagePath, volumePath, volumesPath } from '#api/agent-protocol.ts';
+import { type AgentServer, openChannel, readItems, readUsage, readLines, readVolumes } from '#api/agent-client.ts';
+import { type LogItem, usagePath, dataPath, projectPath, volumePath, volumesPath } from '#api/agent-protocol.ts';
 import { sendArchive } from '#api/archive-client.ts';
 import { pushPath } from '#api/image-protocol.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
@@ -309,6 +309,19 @@ test('a viewer sees the volumes; only an operator deletes one, if the policy of 
   await assert.rejects(ask(operator, volumePath('other'), 'DELETE'), refused('not_found', /no volume other/));
   await assert.rejects(ask(operator, volumePath('used'), 'DELETE'), refused('conflict', /a container uses/));
   assert.deepEqual(deleted, ['anna: data', 'anna: other']);
+});
+
+test('only an operator searches for data, and a deployer asks only for a project', async () => {
+  const ask = async (role: 'viewer' | 'deployer' | 'operator', path: string) => {
+    const found = [];
+    for await (const lines of readLines({ server, own: await listed({ role }), path, signal })) found.push(...lines);
+    return found;
+  };
+  const search = dataPath({ sources: ['/srv/a b?'], projects: ['shop'], directory: '/' });
+  assert.deepEqual(await ask('operator', search), [{ found: [] }]);
+  await assert.rejects(ask('deployer', search), refused('policy_refused', /needs the role operator/));
+  assert.deepEqual(await ask('deployer', projectPath('shop')), [{ found: false }]);
+  await assert.rejects(ask('viewer', projectPath('shop')), refused('policy_refused', /needs the role deployer/));
 });
 
 test('an image needs the role deployer, a policy without registries and signatures, a record in the audit, and its id', async (t) => {

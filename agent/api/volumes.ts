@@ -1,12 +1,15 @@
-// Lists the volumes of this node, and deletes one.
+// Lists the volumes of this node, deletes one, and finds the data of other programs.
 import type { ServerResponse } from 'node:http';
 import type { ClientCertificate, NodePolicy } from '#model/generated.ts';
 import { refuse } from '#api/clients/gate.ts';
 import { functionRefusal } from '#plan/access/api-access.ts';
+import type { DataQuery } from '#plan/volumes/foreign.ts';
+import type { Driver } from '#agent/drivers/driver.ts';
 import type { NodeVolumes } from '#agent/usage/volumes.ts';
 
 export interface VolumeSource {
   volumes: Pick<NodeVolumes, 'has' | 'list' | 'remove'>;
+  foreign?: Driver['foreign'];
   policy: () => NodePolicy;
 }
 
@@ -30,4 +33,19 @@ export async function answerDeletion(
   if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
   if (await volumes.remove(client.user, name)) response.writeHead(200, head).end();
   else refuse(response, 404, 'not_found', `this node has no volume ${name}`);
+}
+
+/** Answers a query, or whether Docker Compose has a project with the name of a stack. */
+export async function answerFound(
+  { foreign, policy }: VolumeSource,
+  client: ClientCertificate,
+  asked: DataQuery | string,
+  response: ServerResponse,
+): Promise<void> {
+  const refusal = functionRefusal(typeof asked === 'string' ? 'project' : 'data', client, policy());
+  if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
+  // Proves to the client that the agent answers: a disk may have to spin up.
+  response.writeHead(200, head).flushHeaders();
+  const found = typeof asked === 'string' ? ((await foreign?.hasProject(asked)) ?? false) : ((await foreign?.find(asked)) ?? []);
+  response.end(`${JSON.stringify({ found })}\n`);
 }

@@ -7,6 +7,7 @@ import type { LogFiles } from '#agent/processes/log-file.ts';
 import type { LocalStarter } from '#agent/processes/supervisor.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import type { Usage } from '#plan/usage/usage.ts';
+import type { DataQuery, ForeignData } from '#plan/volumes/foreign.ts';
 import type { Clock, Engine, Log, Unit, UnitSpec, VolumeDirectories } from '#platform/ports.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 
@@ -48,6 +49,8 @@ export interface Driver {
   openDebug(policy: LocalPolicy): FindDebugTarget;
   readonly pushes?: PushStore;
   readonly directories?: VolumeDirectories;
+  /** The data of other programs. Both methods throw engine_*. */
+  readonly foreign?: { find(query: DataQuery): Promise<ForeignData[]>; hasProject(name: string): Promise<boolean> };
   readonly oneShots?: OneShots;
   storageDirectories?(): StorageDirectories;
 }

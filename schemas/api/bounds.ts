@@ -16,7 +16,7 @@ const port = { ...count, maximum: 65_535 };
 /** By the name of the field; the first match counts. Entries of a list have its name, values of a map `NAME.*`, and its keys `NAME.key`. */
 const byName: Readonly<Record<'string' | 'number', readonly (readonly [RegExp, Bounds])[]>> = {
   string: [
-    [/^(services?|job|stacks?|nodes|node_id|instance_id|replicas\.key)$/, id],
+    [/^(services?|job|stacks?|nodes|dataOn|ignoreDataOn|node_id|instance_id|replicas\.key)$/, id],
     [/^(text|value|base64|password|privateKey|certificate|roots|command|entrypoint|grep|match|message|next|notes|.*\.\*)$/, text],
     [/./, line],
   ],

@@ -8,6 +8,8 @@
 //   GET /v1/volumes → 200, a NodeVolume as JSON on each line (src/plan/volumes/report.ts)
 //   DELETE /v1/volumes/{name} → 200, when the volume and its data are deleted
 //   GET /v1/volumes/{name}/{sha256}?bytes=N → a websocket for the files of a new volume: the agent sends ArchiveAnswers, the client a tar file
+//   GET /v1/data?query=JSON → 200, {found: ForeignData[]} for a DataQuery (src/plan/volumes/foreign.ts)
+//   GET /v1/data/{stack} → 200, {found}: whether Docker Compose has data of a project with this name
 //   GET /v1/debug/{service}/{instance_id} → a websocket for a terminal; debug-protocol.ts defines it
 //   GET /v1/system → 200, OsFacts as JSON (src/plan/doctor/os.ts)
 //   GET /v1/network?peers=A,B → 200, PathFacts as JSON on each line (src/plan/doctor/pairs.ts); peers as in AddressesRequest
@@ -15,6 +17,7 @@
 // An error is {code, message}: 401 for an unknown certificate, 403 if its role or the node's policy does not allow the request, 404 if the
 // node has no output of the instance, or no such volume, 409 if a container uses the volume, 429 over a limit, 503 if the store does not answer.
 import { mostPeers } from '#plan/doctor/pairs.ts';
+import { type DataQuery, isDataQuery } from '#plan/volumes/foreign.ts';
 
 /** One line of an app's output. */
 export interface LogLine {
@@ -94,6 +97,29 @@ export function arePeers(peers: unknown): peers is string[] {
 export function parseNetworkPath(url: string): string[] | undefined {
   const peers = /^\/v1\/network\?peers=(.+)$/.exec(url)?.[1]?.split(',');
   return arePeers(peers) ? peers : undefined;
+}
+
+export function dataPath(query: DataQuery): string {
+  return `/v1/data?query=${encodeURIComponent(JSON.stringify(query))}`;
+}
+
+/** Returns the query; undefined for any other URL. */
+export function parseDataPath(url: string): DataQuery | undefined {
+  try {
+    const query: unknown = JSON.parse(decodeURIComponent(/^\/v1\/data\?query=(.+)$/.exec(url)?.[1] ?? 'null'));
+    return isDataQuery(query) ? query : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+export function projectPath(stack: string): string {
+  return `/v1/data/${stack}`;
+}
+
+/** Returns the stack; undefined for any other URL. */
+export function parseProjectPath(url: string): string | undefined {
+  return /^\/v1\/data\/([a-z0-9-]{1,40})$/.exec(url)?.[1];
 }
 
 export const volumesPath = '/v1/volumes';
@@ -176,7 +202,8 @@ export function relayPath(nodeId: string, path: string): string {
 /** The node, and the path to request from its agent; undefined if controllers do not relay this path. */
 export function parseRelayPath(url: string): { nodeId: string; path: string } | undefined {
   const [, nodeId, rest] =
-    /^\/v1\/nodes\/([a-z0-9.-]{1,63})\/((?:logs|debug|tunnel|usage|volumes|images|system|network)(?:[/?][\x21-\x7e]*)?)$/.exec(url) ?? [];
+    /^\/v1\/nodes\/([a-z0-9.-]{1,63})\/((?:logs|debug|tunnel|usage|volumes|data|images|system|network)(?:[/?][\x21-\x7e]*)?)$/.exec(url) ??
+    [];
   return nodeId === undefined ? undefined : { nodeId, path: `/v1/${rest}` };
 }
 

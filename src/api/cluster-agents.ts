@@ -9,6 +9,7 @@ import { type PathFacts, parsePathFacts } from '#plan/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/usage/calls.ts';
 import type { History } from '#plan/usage/history.ts';
 import type { NodeLoad } from '#plan/usage/usage.ts';
+import { type DataQuery, type ForeignData, isForeignData } from '#plan/volumes/foreign.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 import {
   type AgentRequest,
@@ -27,6 +28,7 @@ import {
   type GoneInstance,
   type VolumeArchive,
   callsPath,
+  dataPath,
   deletionMs,
   gonePath,
   historyPath,
@@ -34,6 +36,7 @@ import {
   type LogQuery,
   logsPath,
   networkPath,
+  projectPath,
   relayPath,
   systemPath,
   usagePath,
@@ -55,6 +58,8 @@ type Instance = Pick<ServiceInstance, 'service' | 'instance_id' | 'node_id'>;
 
 /** Short, so that a controller can still be asked. */
 const usageAnswerMs = 2000;
+/** The head of a request has a limited size. */
+const sourcesAtOnce = 40;
 
 /** One person's access to the agents of a cluster. The caller must call `close`. */
 export class ClusterAgents {
@@ -142,6 +147,26 @@ export class ClusterAgents {
     const ask = (request: AgentRequest) => readVolumes({ ...request, answerMs: usageAnswerMs });
     for await (const some of this.#ask(nodeId, volumesPath, signal, ask)) found.push(...some);
     return found;
+  }
+
+  async findData(nodeId: string, query: DataQuery, signal: AbortSignal): Promise<ForeignData[]> {
+    const [all, rest] = [[] as ForeignData[], [...query.sources]];
+    do {
+      const found = await this.#found(nodeId, dataPath({ ...query, sources: rest.splice(0, sourcesAtOnce) }), signal);
+      if (!Array.isArray(found) || !found.every(isForeignData))
+        throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid answer`);
+      all.push(...found);
+    } while (rest.length > 0);
+    return all;
+  }
+
+  async hasProject(nodeId: string, stack: string, signal: AbortSignal): Promise<boolean> {
+    return (await this.#found(nodeId, projectPath(stack), signal)) !== false;
+  }
+
+  async #found(nodeId: string, path: string, signal: AbortSignal): Promise<unknown> {
+    for await (const [line] of this.#ask(nodeId, path, signal, readLines)) if (line) return line['found'];
+    throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent an empty answer`);
   }
 
   async deleteVolume(nodeId: string, name: string, signal: AbortSignal): Promise<void> {

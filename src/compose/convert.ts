@@ -4,6 +4,7 @@ import type { MTLSPolicy, Service } from '#model/generated.ts';
 import { dataVolumes, hasCommonVolume } from '#model/defaults.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import { validateInput } from '#model/validation/input.ts';
+import { type ComposeProject, type Taken, withExisting } from '#plan/stacks/existing.ts';
 import type { Place, RelativePath } from '#plan/stacks/places.ts';
 import { allowing, isCalled } from '#plan/stacks/policies.ts';
 import { buildsOf, type ImageBuild } from './build.ts';
@@ -36,6 +37,8 @@ export interface ComposeInput {
   files: Files;
   /** The places of relative paths, by absolute path. Without it, they stay paths of the machine. */
   places?: ReadonlyMap<string, Place>;
+  /** The existing data of services, by the name of their record. */
+  taken?: ReadonlyMap<string, Taken>;
   /** By image. One without an entry declares none. */
   imageVolumes?: ReadonlyMap<string, ImageVolumes>;
   /** Names of the images that were built. */
@@ -57,6 +60,7 @@ export interface Conversion {
   /** In the order in which they must run. */
   builds: ImageBuild[];
   relative: RelativePath[];
+  project: ComposeProject;
   /** `run.secrets` names them without a version. Its other names are those of existing secrets. */
   secrets: GivenSecret[];
 }
@@ -87,9 +91,12 @@ export function convertCompose(input: ComposeInput): Conversion {
   const isRefused = findings.some(({ effect }) => effect === 'refused');
   const relative = [...(project?.relative.values() ?? [])];
   const inactive = project?.inactive ?? [];
-  if (isRefused) return { services: [], policies: [], builds: [], inactive, relative, secrets: [], findings };
+  const names = new Map(drafts.map(({ record, scope }) => [record.name, scope.service]));
+  const { directory = '/', ownName = '' } = project ?? {};
+  const own = { name: ownName, directory, services: names };
+  if (isRefused) return { project: own, services: [], policies: [], builds: [], inactive, relative, secrets: [], findings };
   const policies = input.environment ? policiesOf(drafts, services, input.environment) : [];
-  return { services, policies, builds, inactive, relative, secrets: [...(project?.secrets.values() ?? [])], findings };
+  return { project: own, services, policies, builds, inactive, relative, secrets: [...(project?.secrets.values() ?? [])], findings };
 }
 
 function loadProject(input: ComposeInput, report: Report): Project | undefined {
@@ -99,8 +106,9 @@ function loadProject(input: ComposeInput, report: Report): Project | undefined {
   const known =
     envFiles.length > 0 ? loader.variables(envFiles, from, input.variables) : loader.variables(['.env'], directory, input.variables, false);
   const application = { files: names, from, directory, variables: known };
-  const own = input.stack ?? (known.get('COMPOSE_PROJECT_NAME') || loader.projectName(application) || (directory.split('/').at(-1) ?? ''));
-  const name = own.toLowerCase().replaceAll(/^[_-]+|[^a-z0-9_-]/g, '') || 'default';
+  const own = known.get('COMPOSE_PROJECT_NAME') || loader.projectName(application) || (directory.split('/').at(-1) ?? '');
+  const ownName = own.toLowerCase().replaceAll(/^[^a-z0-9]+|[^a-z0-9_-]/g, '') || 'default';
+  const name = input.stack ?? ownName;
   const variables = overlay(new Map([['COMPOSE_PROJECT_NAME', name]]), known);
   const all = loader.load({ ...application, variables });
   const enabled = new Set([...profiles, ...(known.get('COMPOSE_PROFILES') ?? '').split(',')].filter(Boolean));
@@ -116,6 +124,7 @@ function loadProject(input: ComposeInput, report: Report): Project | undefined {
   const others = stack === undefined ? [] : [...declared.keys()].filter((service) => !services.has(service));
   return {
     name,
+    ownName,
     stack,
     model,
     variables,
@@ -160,7 +169,7 @@ function reportTopLevel(model: Part, report: Report): void {
       }
 }
 
-function draftsOf(project: Project, { imageVolumes = new Map() }: ComposeInput, report: Report): Draft[] {
+function draftsOf(project: Project, { imageVolumes = new Map(), taken }: ComposeInput, report: Report): Draft[] {
   const drafts = [...fieldsOf(fieldsOf(project.model).get('services'))].map(([service, part]) => {
     const scope: Scope = {
       service,
@@ -178,7 +187,8 @@ function draftsOf(project: Project, { imageVolumes = new Map() }: ComposeInput, 
   const finished = drafts.map((draft) => {
     const { record, scope } = draft;
     const whole = withConstraints({ ...record, run: withImpliedVolumes(draft, drafts, imageVolumes) }, project);
-    const own = finish(whole, project.names.get(scope.service) ?? { record: '', aliases: [] }, scope);
+    const name = project.names.get(scope.service) ?? { record: '', aliases: [] };
+    const own = finish(withExisting(whole, taken?.get(name.record)), name, scope);
     return { ...draft, record: backup && own.kind !== 'job' ? { ...own, backup: { ...backup, ...own.backup } } : own };
   });
   const records = finished.map(({ record }) => record);

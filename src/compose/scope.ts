@@ -20,6 +20,8 @@ export interface GivenSecret {
 export interface Project {
   /** Part of the names of volumes and images, as with Docker. */
   name: string;
+  /** The name that Docker Compose gives it, whatever that of the stack is. */
+  ownName: string;
   /** All compose files as one. */
   model: Part;
   variables: Variables;

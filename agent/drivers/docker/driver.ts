@@ -39,6 +39,7 @@ export function openDockerDriver({ clock, config, log }: Pick<DriverContext, 'cl
     engine,
     pushes: engine.images,
     directories: engine.volumes,
+    foreign: engine.foreign,
     oneShots: engine.oneShots,
     readLogs: (instanceId, query, signal) => logs.read(instanceId, query, signal),
     measure: (units) => Promise.all(units.map((unit) => usageOfContainer(unit, stats))),

@@ -22,7 +22,7 @@ import type { Archives } from '#agent/state/archives.ts';
 import { HeldStarts } from './held-starts.ts';
 import { DockerImages } from './images.ts';
 import { MountTargets } from './mount-targets.ts';
-import { ContainerMounts } from './mounts.ts';
+import { ContainerMounts, writtenBy } from './mounts.ts';
 import { DockerNetworks } from './networks.ts';
 import { DockerOneShots } from './one-shots.ts';
 import { hostSubnets } from '#platform/net/host-subnets.ts';
@@ -32,12 +32,13 @@ import { listKernelDirectory, readKernelFile } from '#agent/usage/kernel-files.t
 import { openLogs, withoutHeads } from './stream.ts';
 import { ConfigFiles } from './config-files.ts';
 import { defaultStopSignal } from '#model/defaults.ts';
-import { containerBody, healthcheckOf, imageVolumesOf, isAttached, labelNames, labelsOf, lacksLimits } from './container-spec.ts';
+import { containerBody, healthcheckOf, imageVolumesOf, isAttached, labelNames, labelsOf, lacksLimits, orderOf } from './container-spec.ts';
 import { readSecretEnv } from '#agent/drivers/env-file.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import type { Ceiling } from '#agent/drivers/host-paths.ts';
 import type { PullGuard } from '#agent/packet-filter/pull-guard.ts';
 import { dockerConfigDirectory } from '#registry/logins.ts';
+import { ForeignDataFinder } from './foreign-data.ts';
 import { holdOpen } from './shared-files.ts';
 import { StartQueue } from './start-queue.ts';
 import { EngineStorage, type StorageInfo } from './storage.ts';
@@ -90,7 +91,7 @@ const podmanHealthMs = 2000;
 /** Contacts Docker only when a call needs it. Throws `invalid_config` if the pool of networks is invalid. */
 export function createDockerEngine(
   options: DockerOptions,
-): ContainerEngine & Pick<DockerEngine, 'held' | 'images' | 'oneShots' | 'storage' | 'volumes'> {
+): ContainerEngine & Pick<DockerEngine, 'foreign' | 'held' | 'images' | 'oneShots' | 'storage' | 'volumes'> {
   return new DockerEngine(options);
 }
 
@@ -135,6 +136,7 @@ class DockerEngine implements ContainerEngine {
   readonly networks: DockerNetworks;
   readonly volumes: DockerVolumes;
   readonly storage = new EngineStorage(() => this.#asked());
+  readonly foreign: ForeignDataFinder;
   readonly held: HeldStarts;
   readonly oneShots: DockerOneShots;
   readonly #starts: StartQueue;
@@ -188,6 +190,7 @@ class DockerEngine implements ContainerEngine {
     this.volumes = new DockerVolumes(this.#work, { ...options, forFiles, host: async () => (await this.#asked()).Name });
     this.#fills = new VolumeFills(forFiles, this.volumes, options.archives, isPodman);
     this.#dataRoot = new DataRoot(this.#ask);
+    this.foreign = new ForeignDataFinder(this.#work, options);
     this.held = new HeldStarts(this.#clock);
     this.#starts = new StartQueue(this.#clock);
     this.#configFiles = new ConfigFiles(options.filesDirectory);
@@ -483,6 +486,8 @@ class DockerEngine implements ContainerEngine {
   async #start(found: Docker.ContainerInspectInfo): Promise<void> {
     const short = found.Id.slice(0, 12);
     await checkPortsFree(found.HostConfig);
+    // A second writer must not also prevent the backup of an app that runs.
+    if (!orderOf(found.Config.Labels)) await this.foreign.refuseWriters(writtenBy(found));
     this.#oomKills.delete(found.Id);
     try {
       await this.#work.getContainer(found.Id).start();

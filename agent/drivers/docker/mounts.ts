@@ -3,6 +3,7 @@
 // label of the container, so it survives restarts of the agent, of Docker and of the machine.
 import { readdir, readFile, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
+import type Docker from 'dockerode';
 import { type Ceiling, isRealDevice, type OpenPath, type PathUse, withHostPath, withRegularFile } from '#agent/drivers/host-paths.ts';
 import { singleFile } from '#api/agent-protocol.ts';
 import { sha256Hex } from '#model/digest.ts';
@@ -10,6 +11,7 @@ import { PhotonError } from '#model/errors.ts';
 import { normalizePath } from '#model/path.ts';
 import { mountPointsIn } from '#plan/access/new-directories.ts';
 import type { Log, UnitSpec } from '#platform/ports.ts';
+import type { DataPlace } from './foreign-data.ts';
 import { Pins, pinsDirectory, withLayers } from './pins.ts';
 import type { DockerVolumes } from './volumes.ts';
 
@@ -39,6 +41,15 @@ function mountedOf(labels: Record<string, string>): Mounted {
 /** Whether a container with these labels has a grant to start with an old runc, even if the agent can't check its mounts. */
 export function mayStartUnchecked(labels: Record<string, string>): boolean {
   return mountedOf(labels).isUnconfined === true;
+}
+
+/** Returns the volumes and paths of its service to which a container can write. Their `path` is valid during its start. */
+export function writtenBy({ Config: config, Mounts: mounts }: Docker.ContainerInspectInfo): DataPlace[] {
+  const { given, sources } = mountedOf(config.Labels);
+  return sources.flatMap((source, at) => {
+    const mount = mounts.find(({ Name, RW, Source }) => RW && (Name || Source) === given[at]);
+    return mount ? { source: source.kind === 'volume' ? source.name : normalizePath(source.path), path: mount.Source } : [];
+  });
 }
 
 export interface MountsOptions {

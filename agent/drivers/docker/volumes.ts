@@ -173,7 +173,7 @@ export class DockerVolumes implements VolumeStore {
     if (isExternal || !found) return undefined;
     if (isPlain(found) && labelsOf(found.Labels).cluster === this.#options.clusterId) return found.Mountpoint;
     throw new PhotonError('process_failed', `the volume ${name} exists on this node, but the cluster did not create it`, {
-      next: "Choose another name. To use its data, set external: true for it in run.volumes, which needs an operator's grant",
+      next: "To use its data, set external: true and this name for the volume, which needs an operator's grant. To start empty, rename it in the service",
     });
   }
 
@@ -212,7 +212,7 @@ function placeOf(volume: Docker.VolumeInspectInfo | undefined): Place | undefine
   return pool !== undefined && directory?.endsWith(`/${volume?.Name}/_data`) ? { pool, directory } : undefined;
 }
 
-function isPlain({ Driver: driver, Options: options }: Docker.VolumeInspectInfo): boolean {
+export function isPlain({ Driver: driver, Options: options }: Docker.VolumeInspectInfo): boolean {
   return driver === 'local' && Object.keys(options ?? {}).length === 0;
 }
 

@@ -7,10 +7,12 @@ import {
   ownPrograms,
   parseArchivePath,
   parseCallsPath,
+  parseDataPath,
   parseGonePath,
   parseHistoryPath,
   parseLogsPath,
   parseNetworkPath,
+  parseProjectPath,
   parseVolumesPath,
   systemPath,
   usagePath,
@@ -42,6 +44,9 @@ function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
   if (path === systemPath || parseNetworkPath(path)) return { function: 'usage' };
   const measured = parseHistoryPath(path) ?? parseCallsPath(path);
   if (measured !== undefined) return { function: 'usage', service: measured };
+  if (parseDataPath(path)) return { function: 'data' };
+  const stack = parseProjectPath(path);
+  if (stack !== undefined) return { function: 'project', stack };
   const archive = parseArchivePath(path);
   if (archive) return { function: 'archives', volume: archive.volume };
   const volumes = parseVolumesPath(path);
@@ -98,6 +103,8 @@ export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
       const load = await agents.usage(...given);
       return { ...load, instances: await shown(load.instances, ({ service }) => ({ function: 'usage', service })) };
     },
+    findData: (...given) => agents.findData(...given),
+    hasProject: (...given) => agents.hasProject(...given),
     history: (...given) => agents.history(...given),
     calls: (...given) => agents.calls(...given),
     system: (...given) => agents.system(...given),

@@ -105,7 +105,7 @@ test('a volume stays if the target has no rsync', async () => {
 });
 
 test('a volume stays while a container of another program has it', async () => {
-  await source.must(`docker run --detach --name foreign --volume data:/data ${busyboxImage}`);
+  await source.must(`docker run --detach --name foreign --volume data:/data:ro ${busyboxImage}`);
   await move('data');
   await assertRefused(/^failed: .*process \d+ .* uses data on node-2/);
   await source.must('docker rm --force foreign');

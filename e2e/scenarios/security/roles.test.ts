@@ -5,6 +5,7 @@ import { type ClientHttp2Session, connect } from 'node:http2';
 import { text } from 'node:stream/consumers';
 import { after, before, test, type TestContext } from 'node:test';
 import { WebSocket } from 'ws';
+import { dataPath, relayPath } from '#api/agent-protocol.ts';
 import { type AgentApi, openAgentApi } from '#agent/api/server.ts';
 import { noFunctions } from '#agent/testing/no-functions.ts';
 import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
@@ -173,6 +174,8 @@ const otherRoutes: Record<string, Record<string, Rule> | string> = {
     '/v1/nodes/n/usage': { role: 'viewer', stacks: [] },
     '/v1/nodes/n/usage/shop-web': { role: 'viewer', stacks: ownStack },
     '/v1/nodes/n/usage/shop-web/calls': { role: 'viewer', stacks: ownStack },
+    '/v1/nodes/n/data/shop': { role: 'deployer', stacks: ownStack },
+    [relayPath('n', dataPath({ sources: ['shop_data'], projects: ['shop'], directory: '/' }))]: { role: 'operator', stacks: [] },
     '/v1/nodes/n/volumes': { role: 'viewer', stacks: [] },
     '/v1/nodes/n/system': { role: 'viewer', stacks: [] },
     '/v1/nodes/n/network?peers=n': { role: 'viewer', stacks: [] },

@@ -3,7 +3,7 @@ import type { Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { DeployInput } from '#ops/stacks/deploy.ts';
 import { isDone } from '#ops/stacks/state.ts';
-import { type Action, waitFlag } from '#cli/command.ts';
+import { type Action, collect, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/host-access.ts';
 import { withLocalDocker } from '#cli/local-docker.ts';
@@ -35,17 +35,19 @@ export function addStackCommands(program: Command, action: Action, env: Environm
     .option('--build', "build images with this machine's Docker, and send them to the nodes", false)
     .option('--dry-run', 'show the changes without writing them', false)
     .option('--prune', 'delete services of the stack that are not in the compose files any more', false)
+    .option('--data-on <node>', 'use the existing data that this node reports; may be given more than once', collect)
+    .option('--ignore-data-on <node>', 'do not ask this node for existing data; may be given more than once', collect)
     .addOption(allowFlag())
     .addOption(laterFlag())
     .addOption(waitFlag())
     .action(
-      action(async (context, stack, { allowHostAccess, build, dryRun, laterRevisions, prune, wait, ...flags }) => {
+      action(async (context, stack, { allowHostAccess, build, dataOn, dryRun, ignoreDataOn, laterRevisions, prune, wait, ...flags }) => {
         const { collectBundle } = await import('#cli/compose-bundle.ts');
         const { localDirectories } = await import('#cli/local-directories.ts');
         const directories = localDirectories(env);
         return withLocalDocker(env, context.signal, async (docker) => {
           const bundle = await collectBundle(flags, env, stack, build ? (one) => docker.build(one, context.terminal.err) : undefined);
-          const input = { stack, prune, laterRevisions, bundle };
+          const input = { stack, prune, laterRevisions, bundle, dataOn, ignoreDataOn };
           if (dryRun) return preview(context, input, { directories });
           return deploy(context, input, { directories, findImage: docker.find }, { allowHostAccess, laterRevisions, timeoutMs: wait });
         });

@@ -10,6 +10,7 @@ import type { PathFacts } from '#plan/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/usage/calls.ts';
 import type { History } from '#plan/usage/history.ts';
 import type { NodeLoad } from '#plan/usage/usage.ts';
+import type { DataQuery, ForeignData } from '#plan/volumes/foreign.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 
 /** An instance, and the node whose agent is asked about it. */
@@ -37,6 +38,10 @@ export interface Agents<Channel = unknown> {
   /** Lets a node try its paths to others. `peers`: as in `AddressesRequest`. */
   tryPaths(nodeId: string, peers: readonly string[], signal: AbortSignal): Promise<PathFacts[]>;
   volumes(nodeId: string, signal: AbortSignal): Promise<NodeVolume[]>;
+  /** Finds data of other programs. It needs the role `operator` for the cluster. */
+  findData(nodeId: string, query: DataQuery, signal: AbortSignal): Promise<ForeignData[]>;
+  /** Checks whether Docker Compose has data of a project with the name of a stack. */
+  hasProject(nodeId: string, stack: string, signal: AbortSignal): Promise<boolean>;
   /** Deletes a volume with its data. Throws `not_found` if there is none, and `conflict` if a container uses it. */
   deleteVolume(nodeId: string, name: string, signal: AbortSignal): Promise<void>;
   /** Whether a node has a pushed image. It then keeps it as if it was pushed now. */

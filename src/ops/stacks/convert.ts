@@ -1,6 +1,6 @@
 // Converts a bundle of compose files to records.
 import type { ComposeBundle } from '#compose/bundle.ts';
-import type { ComposeInput, Conversion } from '#compose/convert.ts';
+import type { Conversion } from '#compose/convert.ts';
 import { groupFindings } from '#compose/file/findings.ts';
 import type { ImageVolumes } from '#compose/implied-volumes.ts';
 import { PhotonError } from '#model/errors.ts';
@@ -12,6 +12,7 @@ import { checkCount } from '#ops/apply/admission.ts';
 import { compute, type OpContext } from '#ops/context.ts';
 import { documentOf } from '#ops/records/read.ts';
 import { builtImagesOf, withBuiltImage } from '#plan/stacks/built-images.ts';
+import type { Existing } from '#plan/stacks/existing.ts';
 import type { FindingEvent, MessageEvent } from './events.ts';
 
 /** The input of `convertBundle`. */
@@ -31,7 +32,7 @@ export async function* convertRecords(
   context: Pick<OpContext, 'compute' | 'person'>,
   { bundle, environment, stack }: ConvertInput,
   running: readonly Service[],
-  place?: (converted: Conversion) => AsyncGenerator<MessageEvent, NonNullable<ComposeInput['places']>>,
+  place?: (converted: Conversion) => AsyncGenerator<MessageEvent, Pick<Existing, 'places' | 'taken'>>,
 ): AsyncGenerator<FindingEvent | MessageEvent, Conversion> {
   if (stack !== undefined) checkStackName(stack);
   // Loaded on demand: the schema of compose files is large.
@@ -49,8 +50,9 @@ export async function* convertRecords(
   const first = await compute(context, () => convertCompose(input));
   checkCount(context, first.services.length + first.policies.length);
   const imageVolumes = volumesByImage(bundle, imagesOf(first), running);
-  const places = place && !isRefused(first) && { places: yield* place(first) };
-  const result = await compute(context, () => convertCompose({ ...input, imageVolumes, ...places }));
+  const whole = await compute(context, () => convertCompose({ ...input, imageVolumes }));
+  const placed = place && !isRefused(whole) && (yield* place(whole));
+  const result = placed ? await compute(context, () => convertCompose({ ...input, imageVolumes, ...placed })) : whole;
   for (const finding of groupFindings(result.findings)) yield { type: 'finding', ...finding };
   if (isRefused(result)) throw new PhotonError('invalid_record', 'the compose files have keys that are refused; nothing was written');
   // Other names stay: a deployer could have pinned them in the running services.

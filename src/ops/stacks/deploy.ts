@@ -30,17 +30,19 @@ import { serviceRows } from '#ops/wait/services.ts';
 import { isOfDatabase, serverOf } from '#plan/databases/records.ts';
 import { grantsUnseenImage } from '#plan/stacks/built-images.ts';
 import { type Leftovers, leftoversOf } from '#plan/stacks/deploy.ts';
+import { type DataChoice, twinsOf } from '#plan/stacks/existing.ts';
 import { lastUpdateOf } from '#plan/stacks/rollback.ts';
 import { policiesBetween } from '#plan/stacks/policies.ts';
 import { describePublished } from '#plan/stacks/published.ts';
 import { convertRecords } from './convert.ts';
-import { type Placed, placePaths, refuseUnsent, sendDirectories, type StackContext } from './directories.ts';
+import { type Placed, placePaths, readFacts, refuseUnsent, sendDirectories, type StackContext } from './directories.ts';
 import type { StackEvent } from './events.ts';
+import { findExisting } from './existing.ts';
 import { readStack, type StackRecords } from './records.ts';
 import { deleteUnused, type PlannedSecret, protectValues, putSecrets, secretNames } from './secrets.ts';
 
 /** The input of `deployStack` and `diffStack`. */
-export interface DeployInput extends Consent {
+export interface DeployInput extends Consent, DataChoice {
   stack: string;
   bundle: ComposeBundle;
   /** Also deletes the services that the compose files no longer have. */
@@ -49,7 +51,7 @@ export interface DeployInput extends Consent {
 
 async function* planStack(
   context: StackContext,
-  { bundle, prune, stack }: DeployInput,
+  { bundle, dataOn, ignoreDataOn, prune, stack }: DeployInput,
 ): AsyncGenerator<StackEvent, { changes: Change[]; present: StackRecords; left: Leftovers; placed: Placed; secrets: PlannedSecret[] }> {
   await checkExists(context);
   const { environment } = (await readValid(context, 'cluster', [])).record;
@@ -58,11 +60,20 @@ async function* planStack(
   // Without a name, the conversion would create services that belong to no stack.
   if (typeof stack !== 'string') throw new PhotonError('invalid_argument', 'the name of the stack is missing');
   let placed: Placed = { places: new Map(), transfers: [], unsent: new Map() };
-  const converted = yield* convertRecords(context, { bundle, stack, environment }, services, async function* (first) {
-    placed = yield* placePaths(context, first, { stack, present: services, machineId: bundle.machine_id });
-    return placed.places;
-  });
   const others = recordsOf<Service>(await listKind(context, 'service')).filter((one) => one.stack !== stack);
+  const converted = yield* convertRecords(context, { bundle, stack, environment }, services, async function* (first) {
+    const { project, relative, services: desired } = first;
+    const given = { stack, present: services, machineId: bundle.machine_id, dataOn, ignoreDataOn };
+    const facts = { ...given, desired, project, relative, ...(await readFacts(context, first)) };
+    const { desired: confined, notes, places, taken } = await findExisting(context, facts);
+    for (const message of notes) yield { type: 'note', message };
+    for (const twin of notes.length === 0 ? twinsOf(facts, others) : []) {
+      const message = `The stack ${twin} has the same services and images. ${stack} gets new volumes, without its data`;
+      yield { type: 'warning', message: `${message}; to update it instead: photoncloud-ctl stack deploy ${twin}` };
+    }
+    placed = yield* placePaths(context, relative, { ...facts, desired: confined }, places);
+    return { places: placed.places, taken };
+  });
   const kept = services.filter(({ name }) => converted.inactive.includes(name));
   for (const message of await refuseRenames(context, [...services, ...others], [...converted.services, ...kept]))
     yield { type: 'warning', message };
@@ -101,7 +112,7 @@ export async function* diffStack(context: StackContext, input: DeployInput): Asy
 /**
  * Returns the written records, the current run of each job, and the deleted records; stops after a step in which one has an `error`.
  * Throws `invalid_record` after the findings if a key is refused, `invalid_argument` if a record belongs to another stack or to none,
- * `GrantNeeded`, and as `protectValues` and `refuseRenames`. For a bundle with built images, it needs an `ImagesContext`, and
+ * `GrantNeeded`, and as `findExisting`, `protectValues` and `refuseRenames`. For a bundle with built images, it needs an `ImagesContext`, and
  * throws as `sendBuiltImages`.
  */
 export async function* deployStack(
@@ -188,7 +199,7 @@ function refuseForeign(stack: string, changes: readonly Change[]): void {
   const state = base === undefined ? 'is invalid' : isServer(foreign) ? 'is a database server' : belongs;
   throw new PhotonError('invalid_argument', `${manifest.name} exists already and ${state}; nothing was written`, {
     where: `stack ${stack}`,
-    next: `Deploy under another name, or delete it first: photoncloud-ctl delete ${manifest.name}`,
+    next: `If the stack replaces it, delete it first: photoncloud-ctl delete ${manifest.name}. Otherwise rename the service in the compose file`,
   });
 }
 

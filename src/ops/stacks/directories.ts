@@ -4,7 +4,7 @@
 import type { VolumeArchive } from '#api/agent-protocol.ts';
 import type { Conversion } from '#compose/convert.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
-import type { Service, Volume } from '#model/generated.ts';
+import type { Volume } from '#model/generated.ts';
 import { type AgentsContext, withAgents } from '#ops/agents/context.ts';
 import type { GrantChange } from '#ops/grants/plan.ts';
 import { GrantRecords } from '#ops/grants/records.ts';
@@ -49,16 +49,15 @@ export interface Placed {
 
 const nodesAtOnce = 8;
 
-/** Writes nothing. Throws `invalid_argument` if a directory can't be sent, and `invalid_record` if its place may be in an invalid record. */
+/** Places the paths that were not `found` on a node, and writes nothing. Throws `invalid_argument` if a directory can't be sent. */
 export async function* placePaths(
   context: StackContext,
-  { relative, services: desired }: Conversion,
-  given: { stack: string; present: readonly Service[]; machineId: string | undefined },
+  relative: readonly RelativePath[],
+  facts: PlaceFacts,
+  found: ReadonlyMap<string, Place>,
 ): AsyncGenerator<MessageEvent, Placed> {
-  const placed: Placed = { places: new Map(), transfers: [], unsent: new Map() };
-  if (relative.length === 0) return placed;
-  const facts = { ...given, desired, ...(await readFacts(context, desired)) };
-  for (const one of relative) {
+  const placed: Placed = { places: new Map(found), transfers: [], unsent: new Map() };
+  for (const one of relative.filter(({ path }) => !found.has(path))) {
     const decision = decidePlace(one, facts);
     if (decision.state === 'none') continue;
     const { name, path } = one;
@@ -76,7 +75,7 @@ export async function* placePaths(
     if (local && isCurrent) placed.transfers.push({ name, path, archive: { volume: place.source, ...local }, nodes: nodesFor(one, facts) });
     const where = state === 'elsewhere' ? `${place.source} (${place.constraint ?? 'on any node'})` : `the volume ${place.source}`;
     const filled = one.isWritten ? ', filled once from this machine; later local changes are not sent' : ', filled from this machine';
-    if (state === 'new') yield { type: 'note', message: `${name} is ${where}${local ? filled : ''}` };
+    if (state === 'new') yield { type: 'note', message: `${name} is ${where}${local ? filled : ', which starts empty'}` };
     else if (one.kind !== undefined && (state === 'elsewhere' || (state === 'filled' && !isCurrent)))
       yield { type: 'note', message: `${name} is ${where} since its first deployment; local changes were not sent` };
   }
@@ -84,9 +83,10 @@ export async function* placePaths(
   return placed;
 }
 
-async function readFacts(
+/** Reads the records that say where data is. Throws `invalid_record` if the place of the stack's data may be in an invalid one. */
+export async function readFacts(
   context: StackContext,
-  desired: readonly Service[],
+  { services: desired }: Conversion,
 ): Promise<Pick<PlaceFacts, 'grants' | 'mayGrant' | 'nodes' | 'volumes'>> {
   const records = new GrantRecords(context);
   const volumes = await listKind(context, 'volume');

@@ -12,6 +12,7 @@ import type { PathFacts } from '#plan/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/usage/calls.ts';
 import { type History, usageByService } from '#plan/usage/history.ts';
 import type { NodeLoad } from '#plan/usage/usage.ts';
+import type { DataQuery, ForeignData } from '#plan/volumes/foreign.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 import { putAs } from './context.ts';
 
@@ -23,6 +24,7 @@ export interface MemoryNode {
   load?: NodeLoad;
   calls?: InstanceCalls[];
   volumes?: NodeVolume[];
+  foreign?: ForeignData[];
   /** Without them, the agent is of 1.0.0. */
   system?: OsFacts;
   paths?: (peers: readonly string[]) => PathFacts[];
@@ -82,6 +84,15 @@ export class MemoryAgents implements Agents<never> {
 
   async volumes(nodeId: string): Promise<NodeVolume[]> {
     return this.#node(nodeId).volumes ?? [];
+  }
+
+  async findData(nodeId: string, { projects, sources }: DataQuery): Promise<ForeignData[]> {
+    const { foreign = [] } = this.#node(nodeId);
+    return foreign.filter(({ source, uses }) => sources.includes(source) || uses.some(({ project }) => projects.includes(project)));
+  }
+
+  async hasProject(nodeId: string, stack: string): Promise<boolean> {
+    return (await this.findData(nodeId, { projects: [stack], sources: [], directory: '/' })).length > 0;
   }
 
   async deleteVolume(nodeId: string, name: string): Promise<void> {

@@ -20,6 +20,10 @@ const functions = {
   volumes: { rule: 'volumes', role: 'operator' },
   /** To send the files of a new volume. They count only for a service whose record has their hash. */
   archives: { rule: 'volumes', role: 'deployer' },
+  /** To find the data of other programs, at any path that an operator can grant. */
+  data: { rule: 'volumes', role: 'operator' },
+  /** To learn whether Docker Compose has a project with the name of a stack. */
+  project: { rule: 'volumes', role: 'deployer' },
   /** To send an image: a deployer chooses images anyway. The rules about images switch it off. */
   push: { rule: undefined, role: 'deployer' },
 } as const satisfies Record<string, { rule: keyof NodePolicy | undefined; role: PersonRole }>;

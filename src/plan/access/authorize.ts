@@ -16,9 +16,10 @@ import { hasRole, type Person, roleIn, stacksWith } from './person.ts';
 import { type RecordRule, recordRules } from './record-rules.ts';
 import { StackScope } from './stack-scope.ts';
 
-/** A request to an agent. Without `service` and `volume`, its answer is about all stacks, unless `isFiltered`. */
+/** A request to an agent. Without `stack`, `service` and `volume`, its answer is about all stacks, unless `isFiltered`. */
 export interface AgentCall {
   function: ApiFunction;
+  stack?: string;
   service?: string;
   instance?: string;
   volume?: string;
@@ -160,6 +161,7 @@ function writeRefusal(person: Person, { after, before, key }: Request & { type: 
 function agentRefusal(person: Person, call: AgentCall, facts: AccessFacts): string | undefined {
   const { hasGrant = true, instance, isFiltered, service, volume } = call;
   const role = roleForFunction(call.function);
+  if (call.stack !== undefined) return lackOf(person, role, call.stack);
   const lack = lackOf(person, role);
   if (lack === undefined || stacksWith(person, role).length === 0) return lack;
   const scope = scopeOf(person, role, facts);

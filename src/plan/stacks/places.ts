@@ -112,7 +112,11 @@ function usersOf(path: string, { desired }: PlaceFacts): Service[] {
   return desired.filter(({ run }) => run?.volumes?.some(({ source }) => source === path));
 }
 
-function mayRun({ mode, name, placement = {}, replicas = 1, run = {} }: Service, node: Node, { nodes, volumes }: PlaceFacts): boolean {
+export function mayRun(
+  { mode, name, placement = {}, replicas = 1, run = {} }: Service,
+  node: Node,
+  { nodes, volumes }: PlaceFacts,
+): boolean {
   const homes = volumes.filter(({ service }) => service === name).map(({ node_id: id }) => nodes.find((one) => one.node_id === id));
   const isHome = homes.some((home) => home === node || (home?.machine_id !== undefined && home.machine_id === node.machine_id));
   return (
@@ -130,7 +134,7 @@ function mayBeBeside({ isWritten, path }: RelativePath, here: readonly Node[], f
 }
 
 /** A deployer can write any record. An operator's deployment must take no place from it that the service's grant does not cover. */
-function isTrusted(service: Service, grants: readonly Grant[]): boolean {
+export function isTrusted(service: Service, grants: readonly Grant[]): boolean {
   const grant = grants.find((one) => one.service === service.name);
   const workload = workloadOfService(service, reservedBy(grants));
   return workload.access.length > 0 ? requestGap(grant, service, workload) === undefined : !grant;
@@ -174,7 +178,7 @@ function recordedOf(path: string, { base, origin }: { origin: string; base: stri
 }
 
 /** Several agents may run on one machine. */
-function constraintFor(nodeIds: readonly string[]): Pick<Place, 'constraint'> {
+export function constraintFor(nodeIds: readonly string[]): Pick<Place, 'constraint'> {
   const ids = [...new Set(nodeIds)].sort();
   if (ids.length === 0) return {};
   return { constraint: ids.length === 1 ? `${nodeIdLabel}==${ids.join()}` : `${nodeIdLabel} in (${ids.join(', ')})` };

@@ -1,0 +1,145 @@
+// Finds the data of other programs on this machine, and the containers that write to it.
+// Guarantees: changes nothing, reads no file, and reports nothing beyond the node's policy.
+import { opendir } from 'node:fs/promises';
+import type Docker from 'dockerode';
+import { type Ceiling, withHostPath } from '#agent/drivers/host-paths.ts';
+import { PhotonError } from '#model/errors.ts';
+import { normalizePath } from '#model/path.ts';
+import { beyondCeiling } from '#plan/access/node-policy.ts';
+import { type DataQuery, type ForeignData, howToStop, isSystemPath, sharingLabel } from '#plan/volumes/foreign.ts';
+import { runTool } from '#platform/system/exec.ts';
+import { labelsOf } from './container-spec.ts';
+import { engineError } from './errors.ts';
+import { isPlain } from './volumes.ts';
+
+/** `source`: the name of a volume, or a path. `path`: where its files are. */
+export interface DataPlace {
+  source: string;
+  path: string;
+}
+
+interface ForeignMount extends DataPlace {
+  use: ForeignData['uses'][number];
+  /** Of its project. */
+  directory: string | undefined;
+  mayWrite: boolean;
+}
+
+const compose = 'com.docker.compose';
+
+export class ForeignDataFinder {
+  readonly #docker: Docker;
+  readonly #clusterId: string;
+  readonly #ceiling: Ceiling;
+
+  constructor(docker: Docker, { ceiling, clusterId }: { ceiling?: Ceiling; clusterId: string }) {
+    this.#docker = docker;
+    this.#clusterId = clusterId;
+    this.#ceiling = ceiling;
+  }
+
+  /** Returns what exists of the selected data. Throws engine_*. */
+  async find({ directory, projects, sources }: DataQuery): Promise<ForeignData[]> {
+    const [mounts, volumes] = await Promise.all([this.#mounts(true), this.#volumes()]);
+    const used = mounts.filter((one) => one.use.service !== '' && (projects.includes(one.use.project) || one.directory === directory));
+    const places = [...new Set([...sources, ...used.map(({ source }) => source)])].flatMap((source) => {
+      const volume = volumes.find(({ Name }) => Name === source);
+      if (beyondCeiling(this.#ceiling ?? ['read', 'volume'], [`${volume ? 'volume' : 'read'}:${source}`]) !== undefined) return [];
+      return volume || source.startsWith('/') ? { source, volume, path: volume?.Mountpoint ?? source } : [];
+    });
+    const writersOf = await findWriters(places, mounts);
+    const found: ForeignData[] = [];
+    for (const { path, source, volume } of places) {
+      const isEmpty = volume ? isPlain(volume) && (await isEmptyDirectory(path)) : await this.#isEmptyPath(path);
+      const uses = used.filter((one) => one.source === source).map(({ use }) => use);
+      if (isEmpty !== undefined) found.push({ source, is_empty: isEmpty, writers: writersOf({ source, path }), uses });
+    }
+    return found;
+  }
+
+  /** Checks whether a project of Docker Compose has a volume, or a container that mounts data. Throws engine_*. */
+  async hasProject(name: string): Promise<boolean> {
+    const [mounts, volumes] = await Promise.all([this.#mounts(true), this.#volumes()]);
+    return mounts.some(({ use }) => use.project === name) || volumes.some(({ Labels }) => Labels?.[`${compose}.project`] === name);
+  }
+
+  /** Throws `process_failed` if a container of another program may write to one of these places, and engine_*. */
+  async refuseWriters(places: readonly DataPlace[]): Promise<void> {
+    if (places.length === 0) return;
+    const writersOf = await findWriters(places, await this.#mounts(false));
+    const place = places.find((one) => writersOf(one).length > 0);
+    if (!place) return;
+    const writers = writersOf(place);
+    const problem = `the container ${writers.join(', ')}, which is not of the cluster, writes to ${place.source}`;
+    throw new PhotonError('process_failed', problem, { next: howToStop(writers) });
+  }
+
+  /** Returns undefined if it is missing, a socket or a device. What can't be opened, as on a disk that is not mounted, may have data. */
+  #isEmptyPath(path: string): Promise<boolean | undefined> {
+    return withHostPath({ kind: 'read', path, field: 'volumes' }, this.#ceiling, async ({ held, stats }) => {
+      if (stats.isDirectory()) return isEmptyDirectory(held);
+      return stats.isFile() ? stats.size === 0 : undefined;
+    }).catch(({ cause, code }: PhotonError) =>
+      code === 'policy_refused' || (cause as NodeJS.ErrnoException | undefined)?.code === 'ENOENT' ? undefined : false,
+    );
+  }
+
+  async #volumes(): Promise<Docker.VolumeInspectInfo[]> {
+    const { Volumes } = await this.#docker.listVolumes().catch((error: unknown) => Promise.reject(engineError(error, 'list the volumes')));
+    return Volumes.filter(({ Labels }) => labelsOf(Labels).cluster !== this.#clusterId);
+  }
+
+  /** `all`: also those of stopped containers. */
+  async #mounts(all: boolean): Promise<ForeignMount[]> {
+    const listed = await this.#docker.listContainers({ all }).catch((error: unknown) => {
+      throw engineError(error, 'list the containers');
+    });
+    return listed.filter(({ Labels }) => labelsOf(Labels).cluster !== this.#clusterId).flatMap(mountsOf);
+  }
+}
+
+function mountsOf({ Id: id, Labels: labels, Mounts: mounts, Names: names, State: state }: Docker.ContainerInfo): ForeignMount[] {
+  // Links add further names, as /app/db.
+  const container = names.map((name) => name.replace(/^\//, '')).find((name) => !name.includes('/')) ?? id;
+  const label = (name: string): string | undefined => labels?.[`${compose}.${name}`];
+  // Containers also inherit the project and the service from an image that Docker Compose has built.
+  const [project = '', service = ''] = label('container-number') && label('oneoff') !== 'True' ? [label('project'), label('service')] : [];
+  const isWriter = ['running', 'paused', 'restarting'].includes(state) && labels?.[sharingLabel] !== 'true';
+  return (mounts ?? [])
+    .filter(({ Name, Source }) => Name || (Source && !isSystemPath(Source)))
+    .map(({ Destination, Name, RW, Source }) => ({
+      source: Name || normalizePath(Source),
+      path: Source,
+      use: { container, project, service, target: normalizePath(Destination) },
+      directory: label('project.working_dir'),
+      mayWrite: isWriter && RW,
+    }));
+}
+
+/** Compares inodes, as a symlink or a mount gives data another path. A directory above or below does not count: file managers mount those. */
+async function findWriters(places: readonly DataPlace[], mounts: readonly ForeignMount[]): Promise<(place: DataPlace) => string[]> {
+  const written = mounts.filter(({ mayWrite }) => mayWrite);
+  if (written.length === 0) return () => [];
+  const paths = new Set([...places, ...written].map(({ path }) => path));
+  // In a process of its own: the network file system of another container may hang. The names are then still compared.
+  const args = ['--dereference', '--cached=always', '--printf=%n\\0%A %d:%i\\0', '--', ...paths];
+  const { out } = await runTool('stat', args).catch(() => ({ out: '' }));
+  const parts = out.split('\0');
+  const inodes = new Map(parts.flatMap((part, at) => (at % 2 === 1 ? [[parts[at - 1], part] as const] : [])));
+  return ({ path, source }) => {
+    const inode = inodes.get(path);
+    if (inode !== undefined && !/^[d-]/.test(inode)) return [];
+    const same = written.filter((one) => one.source === source || (inode !== undefined && inodes.get(one.path) === inode));
+    return [...new Set(same.map(({ use }) => use.container))].sort();
+  };
+}
+
+/** Returns false if it can't be read. */
+async function isEmptyDirectory(path: string): Promise<boolean> {
+  try {
+    for await (const { name } of await opendir(path)) if (name !== 'lost+found') return false;
+    return true;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,63 @@
+// Data that other programs have on a node: the question to its agent, the answer, and which containers write to the data. Pure.
+import { isMachineFile } from '#model/defaults.ts';
+import { isObject } from '#model/json.ts';
+import { normalizePath } from '#model/path.ts';
+
+/** Asks for volumes and paths, and for all that the containers of a project of Docker Compose mount. */
+export interface DataQuery {
+  sources: string[];
+  projects: string[];
+  /** Also selects the projects that were started in this directory. */
+  directory: string;
+}
+
+/** A path that exists, or a volume that the cluster did not create. */
+export interface ForeignData {
+  source: string;
+  is_empty: boolean;
+  /** The running containers of other programs that may write to it. */
+  writers: string[];
+  /** The containers of the selected projects that mount it, running or not. */
+  uses: { container: string; project: string; service: string; target: string }[];
+}
+
+/** With this label, a container of another program may write beside the cluster's apps. */
+export const sharingLabel = 'photoncloud.shares-data';
+
+const systemPaths = [
+  /^\/(boot|etc|home|media|mnt|opt|root|srv|usr|var|var\/(lib|log|lib\/docker\/volumes|lib\/docker))$/,
+  /^\/(s?bin|lib|lib64|usr\/(s?bin|lib|share)|etc\/(ssl|pki)|var\/log\/journal|var\/lib\/(dbus|docker\/containers))(\/|$)/,
+  /^\/etc\/(group|hostname|hosts|localtime|machine-id|os-release|passwd|resolv\.conf|timezone)$/,
+];
+
+/** Checks whether each machine has this path for itself, so that it is the data of no app. */
+export function isSystemPath(source: string): boolean {
+  const path = normalizePath(source);
+  // Projects are tried below /tmp, and desktops mount disks below /run/media.
+  if (/^\/(tmp|run\/media)\/[^.]/.test(path)) return false;
+  return source.startsWith('/') && (isMachineFile(path) || systemPaths.some((pattern) => pattern.test(path)));
+}
+
+/** Returns the advice for data to which these containers write. `docker compose down` would detach their anonymous volumes. */
+export function howToStop(writers: readonly string[]): string {
+  const names = writers.join(' ');
+  const stop = `docker update --restart=no ${names} && docker stop ${names}`;
+  return `Stop the container on its machine, but do not remove it yet: ${stop}. If both may write there, give it the label ${sharingLabel}=true`;
+}
+
+const isName = (value: unknown): boolean => typeof value === 'string' && /^\w[\w.-]{0,254}$/.test(value);
+const isPath = (value: unknown): boolean => typeof value === 'string' && /^\/\P{Cc}{0,4095}$/u.test(value);
+const isSource = (value: unknown): boolean => isName(value) || isPath(value);
+const isListOf = (isValid: (one: unknown) => boolean, list: unknown): boolean => Array.isArray(list) && list.every(isValid);
+
+export function isDataQuery(value: unknown): value is DataQuery {
+  return isObject(value) && isListOf(isSource, value['sources']) && isListOf(isName, value['projects']) && isPath(value['directory']);
+}
+
+/** Checks an answer, whose names become part of commands that an operator copies. */
+export function isForeignData(value: unknown): value is ForeignData {
+  const isUse = (use: unknown): boolean =>
+    isObject(use) && [use['container'], use['project'], use['service']].every(isName) && isPath(use['target']);
+  const { is_empty: isEmpty, source, uses, writers } = isObject(value) ? value : {};
+  return isSource(source) && typeof isEmpty === 'boolean' && isListOf(isName, writers) && isListOf(isUse, uses);
+}

@@ -29,6 +29,7 @@ import type { ApiOutcome } from './api/machine-callers.ts';
 import { type Api, type ApiOptions, createApi } from './api/server.ts';
 import { type ControllerSettings, readSettings } from './config.ts';
 import { type Controller, createController } from './controller.ts';
+import { clusterTargetOf } from '#plan/recovery/backups.ts';
 import { backupStepsOf, basisIn, startBackups } from './maintenance/backups.ts';
 import { createControllerMetrics } from './metrics.ts';
 import { openOwnStore } from './store/connect.ts';
@@ -141,6 +142,7 @@ function backUpDaily(
     log,
     clusterId: settings.cluster.cluster_id,
     basis: () => (controller.knowsCluster() ? basisIn(controller.tables, authorities.caIds()) : undefined),
+    target: () => (controller.leads() ? clusterTargetOf(controller.tables, settings.backup?.target) : undefined),
     onStatus: (status) => api.noteBackup(status),
   });
 }

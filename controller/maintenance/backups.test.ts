@@ -2,18 +2,36 @@ import assert from 'node:assert/strict';
 import { basename } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import type { Controller } from '#model/generated.ts';
-import { backupProblems } from '#plan/recovery/backups.ts';
+import { checkBackups } from '#plan/doctor/store.ts';
+import { backupProblems, type ClusterTarget } from '#plan/recovery/backups.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';
 import { startBackups } from './backups.ts';
 
 const [minuteMs, dayMs] = [60_000, 86_400_000];
 
-function createBed(t: TestContext) {
+/** Skips all but the last check of each day. */
+async function passDays(clock: SimulatedClock, days: number): Promise<void> {
+  for (let day = 0; day < days; day++) {
+    await clock.advance(minuteMs);
+    clock.jumpWall(dayMs - 5 * minuteMs);
+    await clock.advance(4 * minuteMs);
+  }
+}
+
+function createBed(t: TestContext, hasCommand = true) {
   const clock = new SimulatedClock();
   const disk = new Map([['mine.age', '']]);
-  const world = { recipient: 'age1a' as string | undefined, nodeIds: ['one'], isTrusted: true, fails: '', hangs: false };
-  const [written, copied] = [[] as string[], [] as string[]];
+  const world = {
+    recipient: 'age1a' as string | undefined,
+    nodeIds: ['one'],
+    isTrusted: true,
+    fails: '',
+    hangs: false,
+    content: ['web 1'],
+    target: undefined as ClusterTarget | undefined,
+  };
+  const [written, copied, sent] = [[] as string[], [] as string[], [] as string[]];
   let backup: Controller['backup'];
   const step = (name: string, done: string[]) => async (file: string, signal: AbortSignal) => {
     if (world.hangs) await clock.sleep(10 * dayMs, signal);
@@ -35,9 +53,12 @@ function createBed(t: TestContext) {
       dir: '/backups',
       keep: 3,
       recipient: () => Promise.resolve(world.recipient),
-      basis: () => (world.isTrusted ? { caIds: ['ca'], keyIds: ['key'], certificates: [], nodeIds: world.nodeIds } : undefined),
+      basis: () =>
+        world.isTrusted ? { caIds: ['ca'], keyIds: ['key'], certificates: [], nodeIds: world.nodeIds, content: world.content } : undefined,
       write: step('write', written),
-      copy: step('copy', copied),
+      ...(hasCommand && { copy: step('copy', copied) }),
+      send: step('send', sent),
+      target: () => world.target,
       onStatus: (status) => (backup = status),
     });
   let running = start();
@@ -48,6 +69,11 @@ function createBed(t: TestContext) {
     world,
     written,
     copied,
+    sent,
+    doctor: () =>
+      checkBackups({ controllers: { value: [record()] } }, clock.now())
+        .map(({ result }) => result)
+        .join(),
     record,
     restart: () => {
       running.close();
@@ -60,7 +86,7 @@ function createBed(t: TestContext) {
 
 test('a backup is written and copied each day, also across a restart, and the last days are kept', async (t) => {
   const { clock, copied, kept, problems, restart, written } = createBed(t);
-  await clock.advance(4 * dayMs + minuteMs);
+  await passDays(clock, 4);
   restart();
   await clock.advance(60 * minuteMs);
   assert.equal(written.length, 5);
@@ -71,12 +97,35 @@ test('a backup is written and copied each day, also across a restart, and the la
 
 test('a new node or recovery key causes a backup within five minutes, which replaces only that of the same day', async (t) => {
   const { clock, kept, world } = createBed(t);
-  await clock.advance(dayMs);
+  await passDays(clock, 1);
   for (const change of [{ nodeIds: ['one', 'two'] }, { recipient: 'age1b' }, { nodeIds: ['two'] }]) {
     Object.assign(world, change);
     await clock.advance(5 * minuteMs);
   }
   assert.deepEqual(kept(), ['mine.age', 'prod-2026-01-01T000000', 'prod-2026-01-02T001500']);
+});
+
+test('a target gets the backup at once, and within a minute after a change; doctor passes only then', async (t) => {
+  const { clock, doctor, sent, world } = createBed(t, false);
+  for (const [change, ms, expected] of [
+    [{}, minuteMs, [0, 'warn']],
+    [{ target: { name: 'far', version: 'wrong keys' }, fails: 'send' }, 5000, [0, 'warn']],
+    [{ target: { name: 'far', version: 'right keys' }, fails: '' }, 5000, [1, 'pass']],
+    [{}, 60 * minuteMs, [1, 'pass']],
+    [{ content: ['web 2'] }, minuteMs, [2, 'pass']],
+    [{ target: undefined }, 5000, [2, 'warn']],
+  ] as const) {
+    Object.assign(world, change);
+    await clock.advance(ms);
+    assert.deepEqual([sent.length, doctor()], expected, JSON.stringify(change));
+  }
+});
+
+test('a command that fails does not keep the backup from the target', async (t) => {
+  const { clock, doctor, sent, world } = createBed(t);
+  Object.assign(world, { target: { name: 'far', version: '1' }, fails: 'copy' });
+  await clock.advance(minuteMs);
+  assert.deepEqual([sent.length, doctor()], [1, 'warn']);
 });
 
 test('a step that fails or hangs is reported and repeated', async (t) => {
@@ -128,7 +177,7 @@ test('without a recovery key nothing is written, and different keys are reported
   world.recipient = undefined;
   await clock.advance(minuteMs);
   written.length = 0;
-  await clock.advance(dayMs);
+  await passDays(clock, 1);
   assert.deepEqual([written, record().backup], [[], undefined]);
   const both = ['age1a', 'age1b'].map((recipient) => ({ ...record(), backup: { recipient } }));
   assert.equal(backupProblems(both, 0)[0]?.code, 'recovery_keys_differ');

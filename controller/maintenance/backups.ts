@@ -1,14 +1,22 @@
-// Writes a backup of the cluster each day, keeps the last ones, and copies the newest one to a target, or by the operator's command.
+// Writes a backup of the cluster each day and after changes, keeps the last ones, and copies the newest one to a target and by a command.
 // Guarantees: a store that this controller does not trust replaces no backup. A failed step is repeated with the next check.
 import { join } from 'node:path';
 import { PhotonError } from '#model/errors.ts';
 import type { Controller } from '#model/generated.ts';
+import { sameJson } from '#model/json.ts';
 import { timestamp } from '#model/time.ts';
-import { targetSecret } from '#model/backups.ts';
-import { secretKey } from '#model/secrets.ts';
 import { readBackupKeys } from '#pki/ca/recovery-file.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
-import { type Backup, type BackupBasis, backupName, backupsIn, isBackupDue, surplusBackups } from '#plan/recovery/backups.ts';
+import {
+  type Backup,
+  type BackupBasis,
+  backupName,
+  backupsIn,
+  type ClusterTarget,
+  isBackupDue,
+  restoredContent,
+  surplusBackups,
+} from '#plan/recovery/backups.ts';
 import { keysInUse } from '#plan/secrets/master-keys.ts';
 import type { Clock, Files, Log, Store } from '#platform/ports.ts';
 import { findBeside, runProgram } from '#platform/system/exec.ts';
@@ -28,6 +36,7 @@ export interface BackupSteps {
   recipient(): Promise<string | undefined>;
   write(file: string, signal: AbortSignal): Promise<unknown>;
   copy?: (file: string, signal: AbortSignal) => Promise<unknown>;
+  send(file: string, signal: AbortSignal, target: string): Promise<unknown>;
 }
 
 export interface BackupOptions extends BackupSteps {
@@ -37,21 +46,27 @@ export interface BackupOptions extends BackupSteps {
   clusterId: string;
   /** Undefined while the store is unreachable or not trusted. */
   basis(): Omit<BackupBasis, 'recipient'> | undefined;
+  /** Undefined unless this controller leads: several would lock each other out of the repository. */
+  target(): ClusterTarget | undefined;
   onStatus(status: Status | undefined): void;
 }
 
 const everyMs = 300_000;
-/** Also at the start, until the store was read. */
-const withoutStoreMs = 5000;
+const withTargetMs = 60_000;
+const tickMs = 5000;
 const longestStepMs = 3_600_000;
 
 export function startBackups(options: BackupOptions): { close(): void } {
   const closed = new AbortController();
   const repeat = async (): Promise<never> => {
     for (;;) {
-      const facts = options.basis();
-      options.onStatus(await check(options, facts, closed.signal));
-      await options.clock.sleep(facts ? everyMs : withoutStoreMs, closed.signal);
+      const [facts, target] = [options.basis(), options.target()];
+      const status = await check(options, facts, target, closed.signal);
+      options.onStatus(status);
+      const pauseMs = target && !status?.failed ? withTargetMs : everyMs;
+      // A new target, or new keys for one, get a backup at once. So does the store, once it can be read.
+      for (let leftMs = facts ? pauseMs : tickMs; leftMs > 0 && sameJson(target, options.target()); leftMs -= tickMs)
+        await options.clock.sleep(tickMs, closed.signal);
     }
   };
   // The loop ends only when its sleep is aborted.
@@ -59,7 +74,12 @@ export function startBackups(options: BackupOptions): { close(): void } {
   return { close: () => closed.abort() };
 }
 
-async function check(options: BackupOptions, facts: ReturnType<BackupOptions['basis']>, closed: AbortSignal): Promise<Status | undefined> {
+async function check(
+  options: BackupOptions,
+  facts: ReturnType<BackupOptions['basis']>,
+  target: ClusterTarget | undefined,
+  closed: AbortSignal,
+): Promise<Status | undefined> {
   const { clock, clusterId, copy, dir, files, log } = options;
   const list = async (): Promise<Backup[]> => backupsIn(await files.list(dir), clusterId, clock.now());
   const run = async (step: BackupSteps['write'], name: string): Promise<void> => {
@@ -86,13 +106,21 @@ async function check(options: BackupOptions, facts: ReturnType<BackupOptions['ba
     if (!newest) return status;
     status.at = timestamp(newest.atMs);
     step = 'copy';
-    const note = join(dir, '.copied');
-    if (!copy || (await files.read(note)) === newest.name) return status;
-    // Without the store, the checks are too frequent to repeat a command.
-    if (!facts) return { ...status, failed: step };
-    await run(copy, newest.name);
-    await files.write(note, newest.name, 0o600);
-    return status;
+    const copyOnce = async (note: string, text: string, act: BackupSteps['write']): Promise<void> => {
+      if ((await files.read(join(dir, note))) === text) return;
+      // Without the store, the checks are too frequent to repeat a command.
+      if (!facts) return void (status.failed = 'copy');
+      await run(act, newest.name);
+      await files.write(join(dir, note), text, 0o600);
+    };
+    const copies = [
+      ...(target ? [copyOnce('.sent', JSON.stringify([newest.name, target]), (...args) => options.send(...args, target.name))] : []),
+      ...(copy ? [copyOnce('.copied', newest.name, copy)] : []),
+    ];
+    // A failure of one must not prevent the other.
+    await Promise.allSettled(copies);
+    await Promise.all(copies);
+    return copies.length === 0 || status.failed ? status : { ...status, copied: target ? { target: target.name } : {} };
   } catch (err) {
     // The record has only the step: nodes read it, and the output of a command may contain secrets.
     if (!closed.aborted) log.error({ err }, `could not ${step} the backup; retrying in five minutes`);
@@ -101,15 +129,11 @@ async function check(options: BackupOptions, facts: ReturnType<BackupOptions['ba
 }
 
 /** The basis of a backup in these records. */
-export function basisIn(
-  { backupTargets, masterKeys, nodes, revoked, secrets }: ClusterTables,
-  caIds: string[],
-): Omit<BackupBasis, 'recipient'> {
+export function basisIn(tables: ClusterTables, caIds: string[]): Omit<BackupBasis, 'recipient'> {
+  const { masterKeys, nodes, revoked } = tables;
   const certificates = [...revoked].flatMap(([fingerprint, { record }]) => (record.reason === 'service_removed' ? [] : fingerprint));
-  const targets = [...backupTargets].map(
-    ([name, { record }]) => `${record.storage.location} ${secrets.get(secretKey(targetSecret(name)))?.record.versions[0]?.version}`,
-  );
-  return { targets, caIds, keyIds: masterKeys ? keysInUse(masterKeys.record) : [], nodeIds: [...nodes.keys()], certificates };
+  const keyIds = masterKeys ? keysInUse(masterKeys.record) : [];
+  return { content: restoredContent(tables), caIds, keyIds, nodeIds: [...nodes.keys()], certificates };
 }
 
 /** Undefined without a CA or a state directory. Another process writes the file, so that the controller needs no memory for it. */
@@ -118,7 +142,7 @@ export function backupStepsOf(
   { log, ...ports }: { store: Store; vault: Vault; log: Log },
 ): BackupSteps | undefined {
   if (!api || stateDir === undefined) return undefined;
-  const { copy_command: command, keep = 7, target } = backup;
+  const { copy_command: command, keep = 7 } = backup;
   const dir = join(stateDir, 'backups');
   const flags = Object.entries({
     '--config': '/dev/null',
@@ -129,12 +153,6 @@ export function backupStepsOf(
     '--passphrase-file': api.passphrase_file,
   }).flatMap(([flag, value]) => (value === undefined ? [] : [flag, value]));
   const env = { HOME: stateDir, XDG_STATE_HOME: stateDir };
-  const onKept = (err: unknown): void => log.warn({ err, target }, 'could not delete old backups of the cluster in the target');
-  const copy: BackupSteps['write'] = async (file, signal) => {
-    if (command !== undefined) await runProgram('sh', ['-c', command, 'copy_command', file], { env, signal });
-    if (target !== undefined)
-      await sendClusterBackup({ ...ports, clusterId: cluster.cluster_id, target, signal, daily: { keep, onKept } }, file);
-  };
   return {
     dir,
     keep,
@@ -146,6 +164,10 @@ export function backupStepsOf(
       makeDirectory(dir);
       return runProgram(process.execPath, [ctl, 'cluster', 'backup', file, ...flags], { env, signal });
     },
-    ...((command ?? target) !== undefined && { copy }),
+    ...(command !== undefined && { copy: (file, signal) => runProgram('sh', ['-c', command, 'copy_command', file], { env, signal }) }),
+    send: (file, signal, target) => {
+      const onKept = (err: unknown): void => log.warn({ err, target }, 'could not delete old backups of the cluster in the target');
+      return sendClusterBackup({ ...ports, clusterId: cluster.cluster_id, target, signal, daily: { keep, onKept } }, file);
+    },
   };
 }

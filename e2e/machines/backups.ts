@@ -3,6 +3,17 @@ import assert from 'node:assert/strict';
 import { quote } from '#cli/machines/shell.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import type { InstalledCluster } from './cluster.ts';
+import type { Machine } from './machine.ts';
+
+/** Waits until `doctor` says that a target has a backup of the cluster from this time or later. */
+export async function clusterBackupAfter(machine: Machine, time: string): Promise<void> {
+  await waitFor('the backup of the cluster in the target', async () => {
+    const { stdout } = await machine.run('sleep 3; photoncloud-ctl doctor store');
+    // The time of a backup has whole seconds.
+    assert.ok((/PASS +backup +the target .* from (\S+)/.exec(stdout)?.[1] ?? '') >= time.slice(0, 19), stdout);
+    return true;
+  });
+}
 
 export type BackupCommands = ReturnType<typeof backupCommands>;
 

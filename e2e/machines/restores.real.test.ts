@@ -7,6 +7,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { type Manifest, serviceOf } from '#e2e/scenarios/support.ts';
 import type { Backup, Node } from '#model/generated.ts';
 import { quote } from '#cli/machines/shell.ts';
+import { clusterBackupAfter } from './backups.ts';
 import { type InstalledCluster, installCluster, installPrograms, joinCommand } from './cluster.ts';
 import { busyboxImage } from './images.ts';
 import type { Machine } from './machine.ts';
@@ -120,29 +121,25 @@ test('the machine returns after its node was deleted: its copies stay, are outda
 
 test('the controller and cluster backup save the cluster in the target, where restic alone finds it', async () => {
   recoveryKey = /AGE-SECRET-KEY-1\w+/.exec(await ctl('cluster recovery-key'))?.[0] ?? assert.fail('no key was printed');
-  await first.must(`printf '[backup]\\ntarget = "nas"\\n' >>/etc/photoncloud/controller.toml; systemctl restart photoncloud-controller`);
-  const listing = 'RESTIC_PASSWORD=photoncloud restic --repo /srv/backups/*/_cluster snapshots --no-lock --tag daily';
-  await waitFor('the daily backup', async () => (await nas.run(listing)).stdout.includes('cluster.age'));
+  // The controller must not write to the repository during the next commands.
+  const since = new Date().toISOString();
+  await ctl(`node label ${first.name} changed=yes`);
+  await clusterBackupAfter(first, since);
   const printed = await ctl('cluster backup /tmp/prod.age --target nas');
   await nas.must(/without the cluster: (.*)/.exec(printed)?.[1] ?? assert.fail(printed));
   file = Buffer.from(await nas.must('base64 /tmp/prod.age'), 'base64');
   assert.equal(file.toString('base64'), await first.must('base64 -w0 /tmp/prod.age'));
 });
 
-async function restoreCluster(machine: Machine): Promise<void> {
+async function restoreCluster(machine: Machine, flags = ''): Promise<void> {
   await machine.write('/tmp/prod.age', file);
-  await machine.must('photoncloud-ctl install --no-ingress --restore /tmp/prod.age', { input: recoveryKey });
+  await machine.must(`photoncloud-ctl install --no-ingress --restore /tmp/prod.age ${flags}`, { input: recoveryKey });
 }
 
 test('a machine that never had the data restores it from the file and the recovery key, with backups that are newer than the file', async () => {
   await save(first, 'notes', 'newer');
   await Promise.all([first.cutPower(), second.cutPower()]);
-  await restoreCluster(nas);
-  await setTimings((args, input = '') => nas.run(`photoncloud-ctl ${args.join(' ')}`, { input }), { lease_s: 5, node_grace_s: 0 });
-  await ctl('cluster confirm-restore', nas);
-  await waitFor('the new node', async () => / active /.test(await ctl('get node nas', nas)));
-  await waitFor('its verified address', async () => !(await ctl('get node nas -o json', nas)).includes('joined_from'));
-  await ctl('backup restore notes --machine-is-off', nas);
+  await restoreCluster(nas, '--machines-are-off');
   assert.equal(await inside(nas, 'notes', 'cat /data/row'), 'newer\n');
   await nas.must('systemctl stop photoncloud-controller photoncloud-agent');
 });

@@ -2112,6 +2112,18 @@ export interface ClusterMeta {
      * While false, all programs freeze. `cluster confirm-restore` sets it.
      */
     confirmed: boolean;
+    /**
+     * Bind mounts that are in no backup, and that the new machine lacks. Their consumers do not start on its node.
+     */
+    missing?: {
+      node_id: NodeId;
+      /**
+       * Their paths on the machine.
+       *
+       * @maxItems 4096
+       */
+      paths: string[];
+    };
   };
   /**
    * Format version of the cluster's records and protocols. A program that supports only older formats freezes. `init` sets it, and `upgrade --finish` raises it; `apply` and `edit` do not change it.
@@ -2369,6 +2381,15 @@ export interface Controller {
      * The step that failed in the last attempt.
      */
     failed?: 'write' | 'copy';
+    /**
+     * Set once that backup has left the machine.
+     */
+    copied?: {
+      /**
+       * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+       */
+      target?: string;
+    };
   };
   /**
    * Version of the controller.
@@ -3415,6 +3436,10 @@ export interface Move {
      */
     holds?: boolean;
     snapshot?: SavedSnapshot;
+    /**
+     * The restore fails if a backup lacks a volume or a database. `install --restore` sets it.
+     */
+    needs_all?: boolean;
   };
 }
 /**
@@ -5641,6 +5666,10 @@ export interface Volume {
    * RFC 3339 date and time with zone.
    */
   created_at: string;
+  /**
+   * A new machine has taken the place of the node, without the data. The slot does not start until a restore.
+   */
+  is_lost?: boolean;
 }
 /**
  * The identity of each copy on which the app has started, by name or path. Observed by the agent.

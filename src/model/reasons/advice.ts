@@ -150,6 +150,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
     revision === undefined
       ? 'nothing: it starts when the restore has ended. To see its progress: photoncloud-ctl volume moves'
       : `run the restore command again; or, once all slots are restored: photoncloud-ctl rollout undo ${service} --to-revision ${revision}`,
+  data_not_restored: (_, { volume }) => `restore it: ${restoreCommand(volume)}; or start without it: ${releaseVolumeCommand(volume)}`,
+  path_not_restored: (_, { node, path }) => `copy, mount or create ${path} on node ${node}, and run install --restore there again`,
   restoring: (_, { volume }) => `nothing: it continues by itself. To cancel it: photoncloud-ctl volume move ${volume} --cancel`,
   restore_failed: 'fix that, and run the restore command again; the data in use has not changed',
   restore_done: 'nothing',
@@ -421,6 +423,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   data_verify_overdue: (_, { slot }) => `to start it now, or to see why it does not: photoncloud-ctl backup verify ${slot}`,
   data_backup_warning: (_, { slot }) => `fix that, then run photoncloud-ctl backup run ${slot}`,
   backup_failed: 'read why on its machine: journalctl -u photoncloud-controller --grep backup',
+  backup_not_copied: 'add an S3 bucket or an SFTP server, which gets it within a minute: photoncloud-ctl backup target add --help',
   backup_old: 'a controller writes backups only of a store that it reaches and trusts: photoncloud-ctl doctor store',
   sealed: 'give three shares: photoncloud-ctl cluster unseal',
   master_key_lost: (_, { key }) =>

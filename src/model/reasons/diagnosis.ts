@@ -130,6 +130,7 @@ export const diagnosisReasons = {
     { controller: 'text', step: 'text' },
     ({ controller, step }) => `the controller ${controller} could not ${step} its backup`,
   ),
+  backup_not_copied: row({}, () => 'no target has received the backup of the cluster, which has the key to all other backups'),
   backup_old: row(
     { controller: 'text', at: 'text' },
     ({ at, controller }) => `the newest backup of the controller ${controller} is from ${at}`,

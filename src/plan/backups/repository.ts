@@ -1,19 +1,15 @@
 // Names the restic repository of a slot. Pure.
 // Guarantees: no person chooses its path, and no two clusters, stacks or slots have the same one.
 import type { Backup, BackupRepository, BackupTarget, ClusterMeta } from '#model/generated.ts';
-import { clusterScope, scopeOf } from '#model/secrets.ts';
+import { scopeOf } from '#model/secrets.ts';
 
 /** Decided once, for the record of the slot. */
 export function repositoryPathOf(meta: ClusterMeta, { service, slot, stack }: Pick<Backup, 'service' | 'slot' | 'stack'>): string {
   return `${folderOf(meta)}/${scopeOf(stack)}/${service}/${slot}`;
 }
 
-/** For the files of `cluster backup`. */
-export function clusterRepositoryPathOf(meta: ClusterMeta): string {
-  return `${folderOf(meta)}/${clusterScope}`;
-}
-
-function folderOf({ cluster_id: cluster, uid = '' }: ClusterMeta): string {
+/** Returns the name that keeps a cluster apart from others in a target. */
+export function folderOf({ cluster_id: cluster, uid = '' }: ClusterMeta): string {
   return `${cluster}-${uid.slice(0, 8)}`;
 }
 

@@ -15,11 +15,14 @@ export function checkStore(store: StoreFacts): Finding[] {
 }
 
 /** A client that may not read the controllers learns that from `store_trust`. */
-export function checkBackups({ controllers }: StoreFacts, nowMs: number): Finding[] {
+export function checkBackups({ controllers }: Pick<StoreFacts, 'controllers'>, nowMs: number): Finding[] {
   const all = isKnown(controllers) ? controllers.value : [];
-  const times = all.flatMap(({ backup }) => backup?.at ?? []).sort();
+  const backups = all.flatMap(({ backup }) => backup ?? []);
+  const { at, copied } = backups.find((one) => one.copied?.target) ?? backups.find((one) => one.copied) ?? {};
   const troubles = backupProblems(all, nowMs).map((problem) => warn(problem));
-  return checkFindings('backup', troubles, times.length, `the newest backup is from ${times.at(-1)}`);
+  if (backups.length > 0 && !copied && troubles.length === 0) troubles.push(warn(reasonOf('backup_not_copied')));
+  const how = copied?.target === undefined ? 'copy_command has copied' : `the target ${copied.target} has received`;
+  return checkFindings('backup', troubles, backups.length, `${how} the backup of the cluster from ${at}`);
 }
 
 /** A node may not read the record. A sealed cluster is a warning: it is the expected state after a restart or a restore. */

@@ -1,15 +1,19 @@
 // Decides when a controller writes a backup, which ones it keeps, and what the operator must know about them. Pure.
 // Guarantees: only files with names of this module are removed, and never the newest one.
+import { targetSecret } from '#model/backups.ts';
 import { sha256Hex } from '#model/digest.ts';
 import type { Controller } from '#model/generated.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
+import { secretKey } from '#model/secrets.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
+import { isRemote } from '#plan/backups/repository.ts';
+import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 
 const dayMs = 86_400_000;
 /** A backup that is due may wait for the next check, or for a controller that restarts. */
 const oldMs = dayMs + 2 * 3_600_000;
 
-/** What a restore cannot learn from the nodes. If it changes, the next backup does not wait for its day. */
+/** What a restore needs. If it changes, the next backup does not wait for its day. */
 export interface BackupBasis {
   /** The public half of the recovery key. */
   recipient: string;
@@ -19,8 +23,8 @@ export interface BackupBasis {
   nodeIds: readonly string[];
   /** Fingerprints of revoked certificates. */
   certificates: readonly string[];
-  /** Of the targets for the backups of volumes, with the versions of their keys. */
-  targets?: readonly string[];
+  /** From `restoredContent`. */
+  content: readonly string[];
 }
 
 export interface Backup {
@@ -28,11 +32,36 @@ export interface Backup {
   atMs: number;
 }
 
-const digestOf = ({ caIds, certificates, keyIds, nodeIds, recipient, targets = [] }: BackupBasis): string =>
-  sha256Hex([recipient, ...[caIds, keyIds, nodeIds, [...certificates, ...targets]].map((ids) => ids.toSorted().join())].join(' ')).slice(
-    0,
-    8,
-  );
+const digestOf = ({ caIds, certificates, content, keyIds, nodeIds, recipient }: BackupBasis): string =>
+  sha256Hex([recipient, ...[caIds, keyIds, nodeIds, certificates, content].map((ids) => ids.toSorted().join())].join(' ')).slice(0, 8);
+
+/** Returns texts that change with the records from which a restore starts the services and finds their data, but not with their status. */
+export function restoredContent(tables: ClusterTables): string[] {
+  const { backups, backupTargets, grants, meta, nodes, peers, policies, quotas, revisions, secrets, services, volumes } = tables;
+  const whole = [backupTargets, grants, policies, quotas, secrets, services, ...revisions.values(), ...volumes.values()];
+  const saved = [...backups.values()].flatMap((row) => [...row.values()]);
+  return [
+    String(meta?.modRevision),
+    ...peers.keys(),
+    ...whole.flatMap((table) => [...table.values()].map(({ key, modRevision }) => `${key} ${modRevision}`)),
+    ...[...nodes.values()].map(({ key, record: { ip, labels, roles } }) => JSON.stringify([key, ip, labels, roles])),
+    ...saved.map(({ key, record }) => `${key} ${record.snapshots[0]?.id}`),
+  ];
+}
+
+/** The target for the backups of the cluster. `version` changes with its location and its keys. */
+export interface ClusterTarget {
+  name: string;
+  version: string;
+}
+
+/** Returns the target of the controller's settings, else the oldest one that is no directory: that would be lost with the machine. */
+export function clusterTargetOf({ backupTargets, secrets }: ClusterTables, configured?: string): ClusterTarget | undefined {
+  const remote = [...backupTargets.values()].map(({ record }) => record).filter(isRemote);
+  const name = configured ?? remote.sort((a, b) => (`${a.created_at} ${a.name}` < `${b.created_at} ${b.name}` ? -1 : 1))[0]?.name;
+  if (name === undefined) return undefined;
+  return { name, version: `${backupTargets.get(name)?.modRevision} ${secrets.get(secretKey(targetSecret(name)))?.modRevision}` };
+}
 
 /** The name of a backup's file. With a basis, it is that of a controller's own backup. */
 export function backupName(clusterId: string, nowMs: number, basis?: BackupBasis): string {

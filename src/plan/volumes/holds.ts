@@ -23,6 +23,8 @@ export interface Hold extends DataUsers {
   reason: Explained;
   /** Services keep running. */
   isForTasks?: true;
+  /** It also holds all that mounts exactly this path on the node, even as a network file system. */
+  path?: string;
 }
 
 /** An assignment, or an instance that is about to start. */
@@ -42,6 +44,24 @@ export function holdsOf(tables: ClusterTables): Hold[] {
   return [
     ...moves.flatMap(({ record }) => (record.restore ? holdOfRestore(tables, record, record.restore) : holdOfMove(record)) ?? []),
     ...ofBackups,
+    ...holdsOfNewMachine(tables),
+  ];
+}
+
+/** Returns the holds that keep apps from starting empty on the machine that has restored the cluster. */
+function holdsOfNewMachine({ meta, volumes }: ClusterTables): Hold[] {
+  const lost = [...volumes.values()].flatMap((row) => [...row.values()].filter(({ record }) => record.is_lost));
+  const { node_id: node = '', paths = [] } = meta?.record.restore?.missing ?? {};
+  return [
+    ...lost
+      .sort((a, b) => (a.key < b.key ? -1 : 1))
+      .map(({ record: { node_id: id, service, slot, sources } }) => ({
+        slots: [{ service, slot: Number(slot) }],
+        node: id,
+        volumes: sources,
+        reason: explain('data_not_restored', { volume: `${service}/${slot}` }),
+      })),
+    ...paths.map((path) => ({ slots: [], node, volumes: [], path, reason: explain('path_not_restored', { node, path }) })),
   ];
 }
 
@@ -79,7 +99,8 @@ function isAmong({ node, slots, volumes }: DataUsers, { job, node_id: nodeId, ru
 
 /** The hold that keeps an instance from running. */
 export function holdOn({ holds }: { holds: readonly Hold[] }, user: User): Hold | undefined {
-  return holds.find((hold) => (!hold.isForTasks || user.job) && isAmong(hold, user));
+  const mounts = ({ node, path }: Hold): boolean => user.node_id === node && !!user.run?.volumes?.some(({ source }) => source === path);
+  return holds.find((hold) => (!hold.isForTasks || user.job) && (isAmong(hold, user) || mounts(hold)));
 }
 
 export function hasHeldInstance(context: { holds: readonly Hold[]; snapshot: ClusterSnapshot }, service: string): boolean {

@@ -1,21 +1,25 @@
-// Saves the file of `cluster backup` in a target for backups.
-// Guarantees: only the recovery key protects the file, so that a person needs nothing else of the lost cluster to read it.
+// Saves the file of `cluster backup` in a target for backups, and reads it there.
+// Guarantees: only the recovery key protects the file, so that a person needs nothing else of the lost cluster to read it. For the
+// same reason, all clusters of a target share one repository at a fixed path; a tag names the cluster of each snapshot.
 import { readFile } from 'node:fs/promises';
+import type { TargetKeys } from '#model/backups.ts';
 import { parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { BackupTarget, ClusterMeta } from '#model/generated.ts';
+import type { BackupStorage, BackupTarget, ClusterMeta } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
-import { clusterRepositoryPathOf, repositoryOf, resticLocation } from '#plan/backups/repository.ts';
+import { folderOf, repositoryOf, resticLocation } from '#plan/backups/repository.ts';
 import { surplusBackups } from '#plan/recovery/backups.ts';
 import type { Store } from '#platform/ports.ts';
 import { Restic } from '#platform/system/restic.ts';
+import { systemClock } from '#platform/time/clock.ts';
 import { targetKeysOf } from './backups.ts';
 import type { Vault } from './vault.ts';
 
 /** restic needs one, and the file is encrypted already. */
 const password = 'photoncloud';
 const name = 'cluster.age';
-const dailyTag = 'daily';
+const path = '_cluster';
+const [dailyTag, clusterTag, targetTag] = ['daily', 'cluster=', 'target='];
 
 interface Sending {
   store: Store;
@@ -35,16 +39,44 @@ export async function sendClusterBackup({ clusterId, daily, signal, store, targe
     if (parsed?.ok) return parsed.entry.record;
     throw new PhotonError('not_found', 'is missing or invalid', { where: key, next: 'See: photoncloud-ctl backup target list' });
   };
-  const path = clusterRepositoryPathOf((await read(keyOf(clusterId, 'cluster'))) as ClusterMeta);
+  const cluster = clusterTag + folderOf((await read(keyOf(clusterId, 'cluster'))) as ClusterMeta);
   const repository = repositoryOf({ repository: path }, (await read(keyOf(clusterId, 'backup-target', target))) as BackupTarget);
   const restic = new Restic(repository, { ...(await targetKeysOf(vault, target)), password }, { signal });
   await restic.open('write');
-  await restic.backup({ name, content: await readFile(file) }, { tags: daily ? [dailyTag] : [] });
-  if (daily) await forgetOld(restic, daily.keep).catch((error: unknown) => daily.onKept(error));
-  return `RESTIC_PASSWORD=${password} restic --repo '${resticLocation(repository)}' dump latest ${name}`;
+  const [content, tags] = [await readFile(file), [cluster, targetTag + target, ...(daily ? [dailyTag] : [])]];
+  await whenUnlocked(() => restic.backup({ name, content }, { tags }), signal);
+  if (daily) await forgetOld(restic, cluster, daily.keep).catch((error: unknown) => daily.onKept(error));
+  return `RESTIC_PASSWORD=${password} restic --repo '${resticLocation(repository)}' dump --tag ${cluster} latest ${name}`;
 }
 
-async function forgetOld(restic: Restic, keep: number): Promise<void> {
-  const own = (await restic.snapshots()).filter(({ tags }) => tags.includes(dailyTag)).map(({ atMs, id }) => ({ atMs, name: id }));
+/** Retries for a minute while the repository is locked, as it is while a controller deletes old backups. */
+async function whenUnlocked(write: () => Promise<unknown>, signal: AbortSignal, retries = 12): Promise<unknown> {
+  return write().catch(async (thrown: Error) => {
+    if (retries === 0 || !thrown.message.includes('has locked it')) throw thrown;
+    await systemClock.sleep(5000, signal);
+    return whenUnlocked(write, signal, retries - 1);
+  });
+}
+
+async function forgetOld(restic: Restic, cluster: string, keep: number): Promise<void> {
+  const own = (await restic.snapshots())
+    .filter(({ tags }) => tags.includes(dailyTag) && tags.includes(cluster))
+    .map(({ atMs, id }) => ({ atMs, name: id }));
   await restic.forget(surplusBackups(own, keep).map((one) => one.name));
+}
+
+/** Yields the newest backup of each cluster at a location, and the name of that target in the cluster. Throws as `Restic`. */
+export async function* readClusterBackups(
+  storage: BackupStorage,
+  keys: TargetKeys,
+  signal: AbortSignal,
+): AsyncGenerator<{ file: Buffer; target: string }> {
+  const restic = new Restic({ target: storage.location, storage, path }, { ...keys, password }, { signal });
+  await restic.open('read');
+  const seen = new Set<string>();
+  for (const { id, tags } of await restic.snapshots()) {
+    const [cluster = '', target = ''] = [clusterTag, targetTag].map((key) => tags.find((tag) => tag.startsWith(key))?.slice(key.length));
+    if (!seen.has(cluster)) yield { file: await restic.read(id, name), target };
+    seen.add(cluster);
+  }
 }

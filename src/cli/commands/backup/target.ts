@@ -41,7 +41,12 @@ export function addTargetCommands(parent: Command, action: Action, stdin: () => 
     .action(action(async (context, name, { force }) => done(context, await context.ops.removeBackupTarget({ name, force }), 'removed')));
 }
 
-async function readKeys({ terminal: { ask } }: Context, given: NewStorage, input: () => Promise<string>): Promise<Partial<NewStorage>> {
+/** Asks for the keys of a target, or takes them from `input`. Throws `invalid_argument` for a wrong location. */
+export async function readKeys(
+  { terminal: { ask } }: Pick<Context, 'terminal'>,
+  given: NewStorage,
+  input: () => Promise<string>,
+): Promise<Partial<NewStorage>> {
   const { type } = storageOf(given);
   if (type === 'directory') return {};
   // A terminal would show the lines of a key.

@@ -1,7 +1,7 @@
 // The recovery key, and the file of a backup: `age` around gzip and an HMAC of it. Its first line has the keys, the others the store.
 // Guarantees: nothing of a file is used before all of it is authenticated. No error contains a part of the recovery key.
 import { createHmac, hkdfSync, timingSafeEqual } from 'node:crypto';
-import { readFile, stat } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { createGzip, gunzipSync } from 'node:zlib';
 import { Decrypter, Encrypter, generateX25519Identity, identityToRecipient } from 'age-encryption';
@@ -87,7 +87,7 @@ export async function writeBackupFile(path: string, keys: BackupKeys, head: Back
 }
 
 /** `keyText` contains the recovery key, as does a file of `age-keygen`. Throws `invalid_argument`. */
-export async function openBackupFile(path: string, keyText: string): Promise<OpenedBackup> {
+export async function openBackupFile(encrypted: Buffer, where: string, keyText: string): Promise<OpenedBackup> {
   const recoveryKey = /AGE-SECRET-KEY-1[0-9A-Z]+/.exec(keyText.toUpperCase())?.[0] ?? '';
   const keys = await keysOf(recoveryKey).catch(() => {
     throw new PhotonError('invalid_argument', 'the recovery key is missing or mistyped', {
@@ -95,10 +95,7 @@ export async function openBackupFile(path: string, keyText: string): Promise<Ope
       next: 'Type it when asked, or give it with --recovery-key-file FILE or on standard input',
     });
   });
-  const refused = (why: string, next: string): PhotonError => new PhotonError('invalid_argument', why, { where: path, next });
-  const encrypted = await readFile(path).catch((thrown: unknown) => {
-    throw fileError(path, thrown);
-  });
+  const refused = (why: string, next: string): PhotonError => new PhotonError('invalid_argument', why, { where, next });
   const decrypter = new Decrypter();
   decrypter.addIdentity(recoveryKey);
   const plain = await decrypter.decrypt(encrypted).catch((thrown: unknown) => {
@@ -112,6 +109,6 @@ export async function openBackupFile(path: string, keyText: string): Promise<Ope
   const text = gunzipSync(packed);
   const end = text.indexOf('\n');
   const head = JSON.parse(text.toString('utf8', 0, end)) as BackupHead;
-  if (isNewerFormat(head.photoncloud_backup)) throw newerFormatError('invalid_argument', 'the backup', head.photoncloud_backup, path);
+  if (isNewerFormat(head.photoncloud_backup)) throw newerFormatError('invalid_argument', 'the backup', head.photoncloud_backup, where);
   return { head, store: text.subarray(end + 1), keys };
 }

@@ -41,7 +41,10 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
       new Option('--environment <name>', 'determines the defaults of the mesh').choices(['dev', 'stg', 'prod', 'test']).default('prod'),
     )
     .option('--service-range <cidr>', "IPv4 network of the services' virtual addresses (default: a free one)")
-    .option('--restore <file>', 'restore the cluster of this backup, instead of creating one')
+    .option('--restore <source>', 'restore the cluster from a file, or from the location of a target, instead of creating one')
+    .option('--machines-are-off', 'with --restore: confirm that all previous machines are off, and restore their services and volumes here')
+    .option('--region <region>', 'with --restore: region of the bucket')
+    .option('--host-key <key>', 'with --restore: public key of the SFTP server')
     .option('--recovery-key-file <file>', 'file with the key for --restore (default: ask, or read standard input)')
     .option('--dry-run', 'check the machine and show the changes, write nothing', false)
     .action(async (options) => ran(await (await import('./install.ts')).install(host, { ...options, cluster: program.opts().cluster })));
@@ -51,6 +54,11 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
     .option('--purge', 'also delete its data: volumes, store, keys and settings', false)
     .option('-y, --yes', 'do not ask', false)
     .action(async (options) => ran(await (await import('./uninstall.ts')).uninstall(host, options)));
+  addMachineCommands(program, host, action);
+}
+
+function addMachineCommands(program: Command<[], GlobalFlags>, host: InstallHost, action: DirectAction): void {
+  const { ran } = host;
   const machine = program.command('machine', { hidden: true }).description('steps that packages and SSH run as root');
   machine
     .command('activate')

@@ -29,20 +29,15 @@ import { diskFiles, makeDirectory } from '#platform/system/files.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
 import { type Release, startUnit } from '#platform/system/release.ts';
 import { endNewStore } from '#cli/commands/store/new-store.ts';
-import {
-  type BackupHead,
-  createRecoveryKey,
-  type OpenedBackup,
-  recoveryKeyText,
-  saveBackupKeys,
-} from '#cli/commands/cluster/backup-file.ts';
+import { type BackupHead, createRecoveryKey, recoveryKeyText, saveBackupKeys } from '#cli/commands/cluster/backup-file.ts';
 import { findSudoUser, giveAccess, hasAccess, type SudoUser } from './access.ts';
 import { insist, runAsAdmin } from './admin.ts';
 import type { InstallHost } from './command.ts';
 import { linkToPrint } from '#cli/commands/credentials.ts';
 import { outputOf, readMachine } from './facts.ts';
 import { changeMachine, printTroubles, requireRelease, requireRoot, requireSystemd } from './machine.ts';
-import { openBackup, restoreCluster } from './restore.ts';
+import { type FoundBackup, openBackup, readUnfinished, restoreCluster, type RestoreOptions, saveUnfinished } from './restore.ts';
+import { restoreServices } from './restore-services.ts';
 import { readOwnPlace, startWireguard } from './wireguard.ts';
 import { defaultWireguardRange, isInRange } from '#model/wireguard.ts';
 import { apiInMesh, type MeshPlace } from '#plan/install/wireguard.ts';
@@ -50,7 +45,7 @@ import { firstAddressOf } from '#plan/wireguard/addresses.ts';
 import { readUnitState } from '#platform/system/systemd.ts';
 import { readWireguardFacts } from '#platform/system/wireguard.ts';
 
-export interface InstallOptions {
+export interface InstallOptions extends RestoreOptions {
   /** The id of a new cluster. */
   cluster?: string | undefined;
   ip?: string;
@@ -60,9 +55,6 @@ export interface InstallOptions {
   ingress: boolean;
   environment: string;
   serviceRange?: string;
-  /** The file of a backup. */
-  restore?: string;
-  recoveryKeyFile?: string;
   dryRun: boolean;
 }
 
@@ -74,7 +66,8 @@ interface Installation extends InstallRequest {
   environment: string;
   endpoints: string[];
   user: SudoUser | undefined;
-  backup: OpenedBackup | undefined;
+  backup: FoundBackup | undefined;
+  machinesAreOff?: boolean;
 }
 
 /** Becomes the store's directory once the cluster in it is complete. */
@@ -85,9 +78,11 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
   const release = await requireRelease();
   requireSystemd(release);
   requireRoot();
-  const backup = options.restore === undefined ? undefined : await openBackup(host, options.restore, options.recoveryKeyFile);
+  const backup = await openBackup(host, options);
+  const continues = backup && (await readUnfinished(backup));
+  if (continues) terminal.err('continuing the restore; this machine keeps its store\n');
   const [facts, user, cluster] = [await readMachine(), await findSudoUser(host.env), await clusterOf(options, backup?.head)];
-  const backupAt = backup?.head.created_at;
+  const backupAt = continues ? undefined : backup?.head.created_at;
   const run: Installation = { ...options, ...cluster, host, release, facts, user, backup, backupAt, isIngress: options.ingress };
   const { changes, troubles } = planInstall(facts, await readClusterFiles(run), run);
   if (printTroubles(terminal, troubles)) {
@@ -106,7 +101,21 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
     terminal.err(`[${at + 1}/${changes.length}] ${describeChange(change, run).split(/[,;:] /)[0]}\n`);
     await apply(run, change);
   }
-  return finish(run);
+  if (backup && (await areMachinesOff(run))) {
+    const node = await insist(host.signal, 'the record of this node', () => ownNode(host));
+    const code = await restoreServices(host, backup, { nodeId: node.node_id, isIngress: run.isIngress });
+    if (code !== exitCodes.done) return code;
+  }
+  const code = await finish(run);
+  if (backup && code === exitCodes.done && !(await isFrozen(host))) await saveUnfinished(undefined);
+  return code;
+}
+
+/** Returns whether the operator has confirmed the loss of all machines: by the flag, in an earlier run, or now. */
+async function areMachinesOff({ backup, host, machinesAreOff }: Installation): Promise<boolean> {
+  if (machinesAreOff || (backup && (await readUnfinished(backup))?.isLossRecorded)) return true;
+  const question = 'Are all previous machines off, so that their services and volumes can be restored here? [y/N] ';
+  return !!backup?.target && /^y(es)?$/i.test((await host.terminal.ask?.(question))?.trim() ?? '');
 }
 
 type Located = Pick<Installation, 'clusterId' | 'endpoints' | 'ip' | 'mesh'>;
@@ -250,7 +259,14 @@ async function apply(run: Installation, change: InstallChange): Promise<void> {
     case 'start_wireguard':
       return startWireguard(change.place);
     case 'restore_cluster':
-      return run.backup && restoreCluster(run.host, run.backup, { ip: run.ip, hasJoined: change.hasJoined });
+      return (
+        run.backup &&
+        restoreCluster(run.host, run.backup, {
+          ip: run.ip,
+          hasJoined: change.hasJoined,
+          staysFrozen: !!(run.machinesAreOff ?? run.backup.target),
+        })
+      );
     case 'create_recovery_key': {
       const { keys, recoveryKey } = await createRecoveryKey();
       await saveBackupKeys(installPaths.ca, keys);
@@ -357,15 +373,16 @@ function isFrozen(host: InstallHost): Promise<boolean> {
 }
 
 /** Waits until the node is active, and until `doctor` passes. */
-async function finish({ clusterId, host, mesh }: Installation): Promise<number> {
+async function finish({ backup, clusterId, host, mesh }: Installation): Promise<number> {
   const { signal, terminal } = host;
   terminal.err('checking the installation\n');
   if (existsSync(installPaths.config) && (await isFrozen(host))) {
     terminal.out(`
 The cluster ${clusterId} is restored, and frozen: apps on its nodes continue, and nothing is started or stopped. Next:
   photoncloud-ctl cluster reconnect   point the nodes at this machine over SSH, and compare them with the backup
+No volume is restored. If all previous machines are lost, run install --restore again with --machines-are-off.
 `);
-    return exitCodes.done;
+    return backup?.target ? exitCodes.failed : exitCodes.done;
   }
   if (existsSync(installPaths.config))
     await insist(
@@ -380,7 +397,8 @@ The cluster ${clusterId} is restored, and frozen: apps on its nodes continue, an
     result === 'fail' || (check === 'packet_filter' && agent?.filter?.table !== undefined);
   const until = performance.now() + 60_000;
   await insist(signal, 'doctor', async () => {
-    const found = (await runAsAdmin<Finding[]>(host, ['doctor'])).filter(({ result }) => result !== 'pass');
+    // A new cluster has no target yet, and a restored one is still sending its first backup.
+    const found = (await runAsAdmin<Finding[]>(host, ['doctor'])).filter(({ check, result }) => result !== 'pass' && check !== 'backup');
     troubles = found.map((one) => ({ ...one, message: `${one.check}: ${one.message}` })) as Trouble[];
     return performance.now() > until || !found.some(mayPassSoon) || undefined;
   });

@@ -1,25 +1,29 @@
 // install --restore: creates the CA and the store of this machine from a backup.
 // Guarantees: no node reaches the store before it is complete and marked as restored, which freezes the cluster. Deletes no store.
 import { X509Certificate } from 'node:crypto';
-import { existsSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { installPaths, installPorts } from '#model/installation.ts';
 import { timestamp } from '#model/time.ts';
+import type { NewBackupTarget } from '#ops/backups/targets.ts';
 import { changeRecord } from '#ops/records/change.ts';
 import { readRestore } from '#ops/restore.ts';
 import { saveAuthorities } from '#pki/ca/authority.ts';
 import { MasterKeyFiles, readMasterKey } from '#pki/ca/master-keys.ts';
 import { recoveryFileIn } from '#pki/ca/recovery-file.ts';
 import { caIdOf, readPrivateKey } from '#pki/x509/keys.ts';
+import { keysOf, storageOf } from '#plan/backups/targets.ts';
 import { atAddress, lostNodeId, nodeToTakeOver, type Restore, restoreRisks } from '#plan/recovery/restore.ts';
 import { storeFilesDir } from '#plan/store/store-tls.ts';
 import { diskFiles, fileError } from '#platform/system/files.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
 import { systemctl } from '#platform/system/systemd.ts';
 import { Credentials } from '#store/credentials.ts';
+import { readClusterBackups } from '#store/secrets/cluster-backups.ts';
+import { readKeys } from '#cli/commands/backup/target.ts';
 import { type BackupHead, type OpenedBackup, openBackupFile, saveBackupKeys } from '#cli/commands/cluster/backup-file.ts';
 import { asAdministrator, renewOperatorCredentials } from '#cli/commands/store/admin.ts';
 import { importStore } from '#cli/commands/store/export-import.ts';
@@ -35,19 +39,100 @@ import { pointSettings, setAside } from './reconnect.ts';
 const restoring = `${installPaths.store}.restoring`;
 const ca = { dir: installPaths.ca, passphrase: undefined };
 
-/** Takes the recovery key from the file, else from the person, else from standard input. Writes nothing. Throws `invalid_argument`. */
-export async function openBackup({ stdin, terminal }: InstallHost, file: string, keyFile: string | undefined): Promise<OpenedBackup> {
-  if (keyFile === undefined)
-    return openBackupFile(file, (await terminal.ask?.('recovery key: ', true)) ?? Buffer.from(await stdin()).toString());
-  const text = await readFile(keyFile, 'utf8').catch((thrown: unknown) => {
-    // The argument may be the key itself.
-    throw fileError('--recovery-key-file', { code: (thrown as NodeJS.ErrnoException).code });
-  });
-  return openBackupFile(file, text);
+export interface RestoreOptions {
+  /** The file of a backup, or the location of a target. */
+  restore?: string;
+  recoveryKeyFile?: string;
+  region?: string;
+  hostKey?: string;
+  machinesAreOff?: boolean;
 }
 
-/** `hasJoined`: this machine is a node already, and may run apps. */
-export async function restoreCluster(host: InstallHost, backup: OpenedBackup, machine: { ip: string; hasJoined: boolean }): Promise<void> {
+export interface FoundBackup extends OpenedBackup {
+  /** The same for each run of one restore, although a target gets newer backups meanwhile. */
+  source: string;
+  /** Absent for a file. */
+  target?: NewBackupTarget;
+}
+
+/** What the next run must know of a restore that has not ended. */
+export interface Unfinished {
+  source: string;
+  /** This machine was a node before, and still has its data. */
+  hasJoined: boolean;
+  /** The records say that the previous machines are lost. */
+  isLossRecorded?: true;
+}
+
+/** In the store's directory, so that it never describes another store. */
+const unfinishedIn = (dir: string): string => join(dir, 'unfinished-restore.json');
+
+/** Returns the state of an earlier run that has created this machine's store from the same source. */
+export async function readUnfinished({ source }: FoundBackup): Promise<Unfinished | undefined> {
+  const found = JSON.parse((await diskFiles.read(unfinishedIn(installPaths.store))) ?? '{}') as Unfinished;
+  return found.source === source ? found : undefined;
+}
+
+/** Saves the state for the next run, or deletes it. */
+export function saveUnfinished(state: Unfinished | undefined, dir: string = installPaths.store): Promise<void> {
+  return state ? diskFiles.write(unfinishedIn(dir), JSON.stringify(state), 0o600) : diskFiles.remove(unfinishedIn(dir));
+}
+
+/** Reads the backup that the options name, with keys that it asks for or finds on standard input. Writes nothing. Throws `invalid_argument`, and as `Restic`. */
+export async function openBackup(host: InstallHost, options: RestoreOptions): Promise<FoundBackup | undefined> {
+  const { hostKey, machinesAreOff, recoveryKeyFile: keyFile, region, restore: location } = options;
+  if (location === undefined) {
+    if ((machinesAreOff ?? keyFile ?? region ?? hostKey) === undefined) return undefined;
+    throw new PhotonError('invalid_argument', '--machines-are-off, --recovery-key-file, --region and --host-key need --restore');
+  }
+  let piped: string | undefined;
+  const input = async (): Promise<string> => (piped ??= Buffer.from(await host.stdin()).toString());
+  const readKey = async (): Promise<string> =>
+    // The argument may be the key itself, so no error repeats it.
+    keyFile === undefined
+      ? (host.terminal.ask?.('recovery key: ', true) ?? input())
+      : String(await readNamed(keyFile, '--recovery-key-file'));
+  if (!location.includes('://') && !statSync(location, { throwIfNoEntry: false })?.isDirectory()) {
+    const opened = await openBackupFile(await readNamed(location, location), location, await readKey());
+    return { ...opened, source: `${opened.head.cluster_id} ${opened.head.created_at}` };
+  }
+  const place = { location, region, hostKey };
+  const given = { ...place, ...(await readKeys(host, place, async () => (await input()).replaceAll(/^#.*|AGE-SECRET-KEY-1\w+/gim, ''))) };
+  const storage = storageOf(given);
+  const [keys, recoveryKey] = [keysOf(storage.type, given), await readKey()];
+  host.terminal.err(`reading the backup of the cluster from ${storage.location}\n`);
+  const refusals: PhotonError[] = [];
+  for await (const { file, target: name } of readClusterBackups(storage, keys, host.signal)) {
+    const opened = await openBackupFile(file, storage.location, recoveryKey).catch(
+      (thrown: unknown) => void refusals.push(asPhotonError(thrown)),
+    );
+    if (opened) return { ...opened, source: opened.head.cluster_id, target: { ...given, name } };
+  }
+  throw (
+    refusals[0] ??
+    new PhotonError('not_found', 'has no backup of a cluster', {
+      where: storage.location,
+      next: 'Name the first target that you have added',
+    })
+  );
+}
+
+function readNamed(file: string, name: string): Promise<Buffer> {
+  return readFile(file).catch((thrown: unknown) => {
+    throw fileError(name, { code: (thrown as NodeJS.ErrnoException).code });
+  });
+}
+
+interface NewMachine {
+  ip: string;
+  /** It is a node already, and may run apps. */
+  hasJoined: boolean;
+  /** The restore of services and volumes may follow. */
+  staysFrozen: boolean;
+}
+
+/** Creates the CA and the store. */
+export async function restoreCluster(host: InstallHost, backup: FoundBackup, machine: NewMachine): Promise<void> {
   const { head, keys } = backup;
   for (const program of await enabledPrograms()) await systemctl('stop', program);
   await saveCa(head);
@@ -64,6 +149,7 @@ export async function restoreCluster(host: InstallHost, backup: OpenedBackup, ma
     await context.store.close();
   }
   await pointSettings(head.cluster_id, machine.ip, true);
+  await saveUnfinished({ source: backup.source, hasJoined: machine.hasJoined }, restoring);
   await setAside(installPaths.store);
   await rename(restoring, installPaths.store);
 }
@@ -80,11 +166,7 @@ async function saveCa({ authorities, cluster_id: clusterId, master_keys: masterK
   for (const pem of masterKeys) await new MasterKeyFiles(ca.dir).save(readMasterKey(pem));
 }
 
-async function fillStore(
-  context: DirectContext,
-  { head, store }: OpenedBackup,
-  machine: { ip: string; hasJoined: boolean },
-): Promise<void> {
+async function fillStore(context: DirectContext, { head, store }: OpenedBackup, machine: NewMachine): Promise<void> {
   const withAdmin = (act: (admin: DirectContext) => Promise<unknown>): Promise<unknown> =>
     asAdministrator(context, ca, ({ admin }) => {
       if (!admin) throw new PhotonError('store_unreachable', 'the new store does not answer', { next: 'Run the command again' });
@@ -109,7 +191,7 @@ async function fillStore(
   });
 }
 
-async function markRestored(admin: DirectContext, head: BackupHead, { hasJoined, ip }: { ip: string; hasJoined: boolean }): Promise<void> {
+async function markRestored(admin: DirectContext, head: BackupHead, { hasJoined, ip, staysFrozen }: NewMachine): Promise<void> {
   const [restored, machineId] = [await readRestore(admin), await readMachineId()];
   const writerId = restored.nodes.find((node) => node.machine_id === head.machine_id)?.node_id;
   const own = nodeToTakeOver(restored.nodes, { hostname: hostname(), ip, machineId }, writerId);
@@ -122,6 +204,6 @@ async function markRestored(admin: DirectContext, head: BackupHead, { hasJoined,
     ...(lostId !== undefined && { node_id: lostId }),
     confirmed: false,
   };
-  restore.confirmed = !hasJoined && restoreRisks(restored, restore, []).length === 0;
+  restore.confirmed = !hasJoined && !staysFrozen && restoreRisks(restored, restore, []).length === 0;
   await changeRecord(admin, 'cluster', [], (meta) => ({ ...meta, restore }));
 }

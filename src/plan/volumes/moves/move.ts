@@ -116,7 +116,9 @@ export function explainMove(tables: Tables, move: Move): Explained {
   if (move.restore) {
     const { as, held_revision: held, holds, revision, snapshot } = move.restore;
     const own = { volume: about.volume, to, volumes: as === undefined ? undefined : move.volumes };
-    if (phase === 'done') return explain('restore_done', { ...own, from, backup_at: snapshot?.at, bytes, problem });
+    // After the loss of all machines, no previous data stays.
+    const keptOn = move.restore.needs_all ? undefined : from;
+    if (phase === 'done') return explain('restore_done', { ...own, from: keptOn, backup_at: snapshot?.at, bytes, problem });
     if (phase === 'failed' || phase === 'cancelled') return explain('restore_failed', { ...own, problem });
     const awaited = phase === 'starting' && holds && held !== undefined ? revision : undefined;
     return explain('restoring', { ...own, phase, bytes, copied_bytes, problem, revision: awaited });

@@ -29,6 +29,8 @@ export interface RestoreRequest extends SlotId {
   at?: string | undefined;
   revision?: string | undefined;
   is_source_off?: boolean | undefined;
+  /** It leaves out the paths of `isUnsavedPath`: the caller checks those. */
+  needs_all?: true;
 }
 
 const mostNamed = 5;
@@ -38,6 +40,13 @@ const mostParts = 32;
 export function backupOf({ backups, services }: ClusterTables, { service, slot }: SlotId): Backup | undefined {
   const record = backups.get(service)?.get(String(slot))?.record;
   return record?.stack === services.get(service)?.record.stack ? record : undefined;
+}
+
+/** Returns whether a volume is a path of the machine that the backups of no slot cover. */
+export function isUnsavedPath({ backups }: ClusterTables, source: string): boolean {
+  const covers = ({ saved_sources: saved, sources }: Backup): boolean =>
+    (saved ?? sources).some((one) => `${source}/`.startsWith(`${one}/`));
+  return source.startsWith('/') && ![...backups.values()].some((row) => [...row.values()].some(({ record }) => covers(record)));
 }
 
 /** The name of a volume after a restore with `as`. */
@@ -74,7 +83,8 @@ export function requestRestore(context: PlanContext, request: RestoreRequest, ot
       problem: `node ${from}, which has the data, does not report, and its instance may still run`,
       advice: `make sure that the machine is off, and confirm that: ${restoreCommand(slotName(request))} --machine-is-off`,
     };
-  const parts = partsOf(tables, request, leaves ? group.records.map(({ record }) => record) : []);
+  const isLost = as === undefined && group.records.some(({ record }) => record.is_lost);
+  const parts = partsOf(tables, request, leaves || isLost ? group.records.map(({ record }) => record) : []);
   if ('problem' in parts) return parts;
   const sources = parts.flatMap((part) => part.sources);
   const path = trigger === 'recover' ? sources.find((source) => source.startsWith('/')) : undefined;
@@ -96,6 +106,7 @@ export function requestRestore(context: PlanContext, request: RestoreRequest, ot
     ...(revision !== undefined && { revision }),
     ...(revision !== undefined && running !== undefined && running !== revision && { held_revision: running }),
     ...(leaves && !isAlive && { is_source_off: true }),
+    ...(request.needs_all && { needs_all: true }),
     // The node may have a new disk, on which the app must not serve for long.
     ...(as === undefined && tables.meta?.record.restore?.confirmed === false && { holds: true }),
   };
@@ -109,7 +120,7 @@ function partsOf(tables: ClusterTables, request: RestoreRequest, records: readon
   for (const id of [request, ...records.map(({ service, slot }) => ({ service, slot: Number(slot) }))]) {
     const isOwn = id === request;
     const service = tables.services.get(id.service)?.record;
-    const all = service ? sourcesToRestore(tables, service, id.slot, id.service === request.service ? request.revision : undefined) : [];
+    const all = service ? sourcesToRestore(tables, service, id.slot, request) : [];
     const isSaved = (source: string): boolean =>
       (!!service && coverageOf(source, service, tables) === 'included') || !!backupOf(tables, id)?.saved_sources?.includes(source);
     // On the same node, data without backups stays as it is. On another one, the result must name it.
@@ -143,14 +154,17 @@ function isLater(time: string, limit: string | undefined): boolean {
 }
 
 /** The volumes with data that the slot uses after the restore. */
-function sourcesToRestore(tables: ClusterTables, service: Service, slot: number, revision: string | undefined): string[] {
+function sourcesToRestore(tables: ClusterTables, service: Service, slot: number, request: RestoreRequest): string[] {
+  const revision = service.name === request.service ? request.revision : undefined;
   const { run } = tables.revisions.get(service.name)?.get(revision ?? '')?.record.spec ?? service;
   const recorded = tables.volumes.get(service.name)?.get(String(slot))?.record.sources ?? [];
   const ofImage = [...recorded, ...(backupOf(tables, { service: service.name, slot })?.sources ?? [])].filter((name) =>
     isImageVolume(name, { run, slot }),
   );
   const named = dataVolumes(runOfSlot(run, slot)).map(({ source }) => source);
-  return [...new Set([...named, ...ofImage])].filter((source) => !isMachineFile(source));
+  return [...new Set([...named, ...ofImage])].filter(
+    (source) => !isMachineFile(source) && !(request.needs_all && isUnsavedPath(tables, source)),
+  );
 }
 
 function takenName({ nodes, services, volumes }: ClusterTables, names: readonly string[]): Obstacle | undefined {

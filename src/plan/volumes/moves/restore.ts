@@ -73,6 +73,7 @@ function whyFailed({ context, move, others }: Step, restore: Restore, group: Gro
   // On another node the app would start beside an empty volume. Only an operator accepts that, for a machine that is off.
   const needsAll = move.from !== undefined && move.from !== move.to && (move.trigger === 'recover' || !restore.is_source_off);
   const lack = lackOf(orders);
+  if (restore.needs_all && lack !== undefined) return lack;
   if (needsAll && lack !== undefined) return `${lack}, whose data is on node ${move.from}`;
   const rival = others.find((other) => group.slots.some((slot) => concerns(other, slot)));
   if (rival) return `the move ${rival.move_id} of the same data is under way`;
@@ -180,7 +181,7 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
     const sources = [...new Set(parts.flatMap((part) => part.sources))].slice(0, mostSources);
     const before = tables.volumes.get(service)?.get(String(slot));
     if (sources.length === 0) continue;
-    const record = withNewCopies(recordAfter(step, { service, slot, sources }), sources);
+    const { is_lost: _lost, ...record } = withNewCopies(recordAfter(step, { service, slot, sources }), sources);
     writes.push({ key: context.key('volume', service, String(slot)), record, expect: before?.modRevision ?? 0 });
   }
   if (from !== undefined && from !== to) {

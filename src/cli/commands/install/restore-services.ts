@@ -1,0 +1,207 @@
+// install --restore --machines-are-off: restores the volumes of all lost machines, and waits for all services.
+// Guarantees: the exit code is 0 only if all data is restored and all services are ready. A later run restores no volume a second time.
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { connect } from 'node:net';
+import { count } from '#model/count.ts';
+import { encodeRecord, parseEntry } from '#model/entry.ts';
+import { exitCodes, PhotonError } from '#model/errors.ts';
+import type { Node } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import { commitAudited, retryOnConflict } from '#ops/audit/commit.ts';
+import { forEverMs } from '#ops/jobs/runs.ts';
+import { createMove, moveRows } from '#ops/moves.ts';
+import { changeRecord } from '#ops/records/change.ts';
+import { readSnapshot } from '#ops/records/snapshot.ts';
+import type { Progress } from '#ops/wait/rollout-progress.ts';
+import { type Row, type Rows, waitRows } from '#ops/wait/rows.ts';
+import { serviceRows } from '#ops/wait/services.ts';
+import { createContext } from '#plan/cluster/context.ts';
+import { isFaulty, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
+import type { ClusterSnapshot } from '#plan/cluster/state/snapshot.ts';
+import {
+  emptyLostNodes,
+  lossWrites,
+  missingData,
+  planRestores,
+  type Shortfall,
+  type Successor,
+  unsavedPaths,
+} from '#plan/recovery/total-loss.ts';
+import { deleteNodeKeys } from '#store/node-keys.ts';
+import type { DirectContext } from '#cli/context.ts';
+import { visible } from '#cli/output/table.ts';
+import { showWait } from '#cli/output/wait.ts';
+import { adminEnvironment, insist } from './admin.ts';
+import type { InstallHost } from './command.ts';
+import { type FoundBackup, readUnfinished, saveUnfinished } from './restore.ts';
+
+const servicesMs = 600_000;
+const writesAtOnce = 20;
+
+const snapshotOf = async (context: DirectContext): Promise<ClusterSnapshot> => (await readSnapshot(context)).snapshot;
+
+/** Returns the exit code. Throws `conflict` if a previous machine still runs, and `aborted`. */
+export async function restoreServices(host: InstallHost, backup: FoundBackup, successor: Successor): Promise<number> {
+  const context = await host.open({ timeout: '3m' }, { env: adminEnvironment, terminal: host.terminal });
+  try {
+    const state = await readUnfinished(backup);
+    if (state && !state.isLossRecorded) {
+      await retryOnConflict(() => recordLoss(context, successor, state.hasJoined));
+      await saveUnfinished({ ...state, isLossRecorded: true });
+    }
+    await context.ops.confirmRestore();
+    await awaitNode(context, successor.nodeId);
+    // The keys in the backup may be revoked, and the target may have another address.
+    const { target } = backup;
+    if (target && (await snapshotOf(context)).tables.backupTargets.has(target.name)) await context.ops.addBackupTarget(target);
+    const missing = await restoreData(context, successor.nodeId);
+    missing.push(...(await awaitServices(context, missing)));
+    // Only services on other nodes mount the remaining paths, and no later run would end their holds.
+    if (missing.length === 0) await holdMissing(context, successor.nodeId, []);
+    return report(context, missing);
+  } finally {
+    await context.audit.close();
+    await context.store.close();
+  }
+}
+
+async function recordLoss(context: DirectContext, successor: Successor, hasData: boolean): Promise<void> {
+  const { tables } = await snapshotOf(context);
+  const others = [...tables.nodes].flatMap(([id, { record }]) => (id === successor.nodeId || tables.liveness.has(id) ? [] : record));
+  const running = (
+    await Promise.all(others.map(async (node) => ((await hasAgent(node)) ? `node/${node.node_id} at ${node.ip}` : [])))
+  ).flat();
+  if (running.length > 0)
+    throw new PhotonError('conflict', `could not restore the volumes: an agent still runs on ${running.join(', ')}, with newer data`, {
+      next: 'To keep these machines: photoncloud-ctl cluster reconnect. Otherwise turn them off, and run the same command again',
+    });
+  const lost = new Set(others.map(({ node_id: id }) => id));
+  // The controller would copy their reports into the records again.
+  for (const id of lost) await deleteNodeKeys(context.store, context.clusterId, id, []);
+  // Once the cluster continues, apps may have written data here.
+  if (!hasData && tables.meta?.record.restore?.confirmed === false) lost.add(successor.nodeId);
+  await holdMissing(context, successor.nodeId, unsavedPaths(tables));
+  const writes = lossWrites(tables, lost, successor).map(({ record, ...write }) => ({
+    ...write,
+    ...(record && { value: encodeRecord(record) }),
+  }));
+  while (writes.length > 0)
+    await commitAudited(context, { writes: writes.splice(0, writesAtOnce) }, [
+      { action: 'machines_lost', subject: `cluster/${context.clusterId}` },
+    ]);
+}
+
+/** A refused connection does not count: a new machine may have the address. */
+function hasAgent({ api_port: port, ip: host }: Node): Promise<boolean> {
+  if (port === undefined) return Promise.resolve(false);
+  const socket = connect({ host, port, signal: AbortSignal.timeout(5000) });
+  return once(socket, 'connect')
+    .then(
+      () => true,
+      () => false,
+    )
+    .finally(() => socket.destroy());
+}
+
+/** Records which of these paths this machine lacks. By default, checks those that were missing before. */
+async function holdMissing(context: DirectContext, nodeId: string, needed?: readonly string[]): Promise<void> {
+  await changeRecord(context, 'cluster', [], (meta) => {
+    if (!meta.restore) return meta;
+    const { missing, ...restore } = meta.restore;
+    const paths = (needed ?? missing?.paths ?? []).filter((path) => !existsSync(path));
+    return { ...meta, restore: { ...restore, ...(paths.length > 0 && { missing: { node_id: nodeId, paths } }) } };
+  });
+}
+
+/** Waits until the agent of this machine has reported to the restored cluster, and can run apps. */
+async function awaitNode(context: DirectContext, nodeId: string): Promise<void> {
+  context.terminal.err(`waiting for node/${nodeId}\n`);
+  await insist(context.signal, `a report of node/${nodeId}`, async () => {
+    const snapshot = await snapshotOf(context);
+    const node = createContext(snapshot).nodes.get(nodeId);
+    if (node.health !== 'alive' || isFaulty(node))
+      throw new PhotonError('timeout', `node/${nodeId} ${whyNotPlaceable(node)}`, {
+        next: 'Run photoncloud-ctl doctor, then the same command again',
+      });
+    return (node.entry?.record.last_heartbeat ?? '') > (snapshot.tables.meta?.record.restore?.restored_at ?? '') || undefined;
+  });
+}
+
+async function restoreData(context: DirectContext, nodeId: string): Promise<Shortfall[]> {
+  await holdMissing(context, nodeId);
+  const { running: moves, start } = planRestores(createContext(await snapshotOf(context)), nodeId);
+  for (const move of start) moves.push((await createMove(context, move)).move);
+  if (moves.length > 0) context.terminal.out(`restoring ${count(moves.flatMap(({ volumes = [] }) => volumes).length, 'volume')}\n`);
+  await awaitAll(
+    context,
+    moveRows(
+      context,
+      moves.map(({ move_id: id, service }) => `${service}/${id}`),
+    ),
+    forEverMs,
+  );
+  const snapshot = await snapshotOf(context);
+  for (const node of emptyLostNodes(snapshot.tables)) {
+    await context.ops.deleteNode({ node, force: true });
+    context.terminal.out(`node/${node} is deleted, and its certificates are revoked\n`);
+  }
+  return missingData(createContext(snapshot), nodeId);
+}
+
+/** Waits for the services that have their data, and returns those that are not ready. */
+async function awaitServices(context: DirectContext, missing: readonly Shortfall[]): Promise<Shortfall[]> {
+  const { tables } = await snapshotOf(context);
+  const waiting = new Set(missing.flatMap(({ services }) => services));
+  const targets = [...tables.services].flatMap(([service, { modRevision }]) => (waiting.has(service) ? [] : { service, modRevision }));
+  context.terminal.out(`waiting for ${count(targets.length, 'service')}\n`);
+  const { rows, watched } = serviceRows(context, targets);
+  const left = await awaitAll(context, { rows: rows.map((row) => withAnyRevision(context, row)), watched }, servicesMs);
+  return left.map(([{ name }, { advice = `photoncloud-ctl why ${name}`, text }]) => ({ name, services: [name], problem: text, advice }));
+}
+
+/** A rollout that was paused or had failed before the loss stays so. Its service counts as restored once its instances are ready. */
+function withAnyRevision({ clusterId }: DirectContext, row: Row): Row {
+  const evaluate: Row['evaluate'] = (mirror) => {
+    const kv = mirror.get(keyOf(clusterId, 'service-status', row.name));
+    const parsed = kv && parseEntry(clusterId, kv);
+    const status = parsed?.ok && parsed.kind === 'service-status' ? parsed.entry.record : undefined;
+    if (!status?.observed_mod_revision || ['complete', 'progressing', undefined].includes(status.rollout?.state))
+      return row.evaluate(mirror);
+    const { completed = 0, desired, ready } = status;
+    return { state: ready + completed >= desired ? 'done' : 'waiting', text: `${ready}/${desired} ready` };
+  };
+  return { ...row, evaluate };
+}
+
+/** Shows the rows until each one is done or has failed, and returns those that are not done. Throws `aborted`. */
+async function awaitAll(context: DirectContext, { rows, watched }: Rows, timeoutMs: number): Promise<[Row, Progress][]> {
+  if (rows.length === 0) return [];
+  const last = new Map<Row, Progress>(rows.map((row) => [row, { state: 'waiting', text: 'the store did not answer' }]));
+  const patient = rows.map(
+    (row, at): Row => ({
+      name: row.name,
+      evaluate: (mirror) => {
+        if (at === 0) for (const one of rows) last.set(one, one.evaluate(mirror));
+        const { advice: _advice, ...progress } = last.get(row) as Progress;
+        // The first failure would end the wait.
+        const goesOn = progress.state === 'failed' && [...last.values()].some(({ state }) => state === 'waiting');
+        return goesOn ? { ...progress, state: 'waiting' } : progress;
+      },
+    }),
+  );
+  await showWait(context, waitRows(context, { rows: patient, watched }, timeoutMs), timeoutMs);
+  if (context.signal.aborted)
+    throw new PhotonError('aborted', 'the restore is not complete', { next: 'To continue, run the same command again' });
+  return [...last].filter(([, { state }]) => state !== 'done');
+}
+
+function report({ terminal }: DirectContext, shortfalls: readonly Shortfall[]): number {
+  if (shortfalls.length === 0) {
+    terminal.out('All services and volumes are restored.\n');
+    return exitCodes.done;
+  }
+  const lines = shortfalls.map(({ advice, name, problem }) => `  ${name}: ${visible(problem)}\n    do: ${visible(advice)}\n`);
+  terminal.err(`\nNot restored:\n${lines.join('')}Then run the same command again. It keeps what is restored.\n`);
+  return exitCodes.failed;
+}

@@ -94,7 +94,6 @@ export class Copies {
    */
   async setAside(volume: OrderVolume, order: string): Promise<void> {
     const { clock, marks } = this.#options;
-    await this.checkOwn(volume);
     if (!(await this.hasData(volume))) return;
     const { source } = volume;
     const before = marks.get(source);

@@ -108,13 +108,12 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
   return { ...result, ...(problems.length > 0 && { problem: problems.join('; ') }) };
 }
 
-/** Throws if a restore must not, or cannot, set aside what the node has under this name. */
+/** Throws if a restore must not, or cannot, set aside what the node has under this name. Another program's volume needs a grant. */
 export async function checkReplaceable(
   { copies, marks }: Pick<BackupContext, 'copies' | 'marks'>,
   volume: OrderVolume,
   node: string,
 ): Promise<void> {
-  await copies.checkOwn(volume);
   if (volume.must_be_empty && !marks.get(volume.source) && (await copies.hasData(volume)))
     throw new PhotonError('conflict', `${volume.source} on ${node} is not empty`, { next: 'Choose another node' });
   await copies.withDirectory(volume, (copy) => checkMovable(volume, copy));

@@ -19,8 +19,7 @@ const order: VolumeOrder = {
 
 /** `directories`: those of the volumes that exist. */
 function nodeWith(directories: Record<string, string>, { hasData = false, isRunning = false, mark = undefined as Mark | undefined } = {}) {
-  const copies: Pick<Copies, 'checkOwn' | 'hasData' | 'withDirectory'> = {
-    checkOwn: async () => undefined,
+  const copies: Pick<Copies, 'hasData' | 'withDirectory'> = {
     hasData: async () => hasData,
     withDirectory: async ({ source }, use) => {
       const real = directories[source];

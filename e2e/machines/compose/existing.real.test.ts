@@ -6,7 +6,7 @@ import { databaseImages } from '#e2e/harness/database-images.ts';
 import { condaProgram } from '#e2e/harness/real-parts.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
-import { containerOf, wait } from '#e2e/machines/databases.ts';
+import { containerOf, databaseCommands, wait } from '#e2e/machines/databases.ts';
 import { addDatabaseImages, busyboxImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 
@@ -126,6 +126,17 @@ test('the agent starts no app while another container writes to its data, even t
   assert.doesNotMatch(await first.must(running), /relative|named/);
   await first.must('docker stop blog-named-1; docker kill linked');
   await assertRows(first, 'blog', ['relative', 'named']);
+});
+
+test('a backup is restored into a volume that Docker Compose has created', async () => {
+  const { first } = cluster;
+  const { ctl } = databaseCommands(cluster);
+  await first.must('mkdir /srv/backups');
+  await ctl('backup', 'target', 'add', 'near', '/srv/backups');
+  await ctl('backup', 'run', 'blog-anonymous');
+  await sql(first, containerOf('blog-anonymous'), 'DELETE FROM rows');
+  await ctl('backup', 'restore', 'blog-anonymous');
+  await assertRows(first, 'blog', ['anonymous']);
 });
 
 test('if a node does not respond, or two have the volume of a removed project, the operator chooses', async () => {

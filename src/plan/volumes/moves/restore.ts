@@ -122,10 +122,12 @@ function orderOf({ context, move }: Step, { as, at, revision }: Restore, part: R
   const ids = { service: service.name, slot: String(slot), ...(service.stack !== undefined && { stack: service.stack }) };
   const repository = backupOf(tables, part)?.repository ?? repositoryPathOf(tables.meta.record, ids);
   const { disks } = recordAfter({ context, move }, part);
+  const isOfMachine = (source: string): boolean =>
+    source.startsWith('/') || (service.run?.volumes ?? []).some((one) => one.external && one.source === source);
   const volumes = sources.map((source) => ({
     service: service.name,
     ...(as === undefined ? { source } : { source: newNameOf(as, source, sources), from: source }),
-    ...(as === undefined && source.startsWith('/') && move.from !== move.to && { must_be_empty: true }),
+    ...(as === undefined && isOfMachine(source) && move.from !== move.to && { must_be_empty: true }),
     ...(disks?.[source]?.pool !== undefined && { pool: disks[source].pool }),
   }));
   const run = resolveRun(withVersionsOf(known.spec.run, service.run));

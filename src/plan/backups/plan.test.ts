@@ -514,6 +514,17 @@ test('a backup that the controller did not record stays until all recorded ones 
   assert.deepEqual(isListed, [true, true, true, false]);
 });
 
+test('a restored store drops the prune that its backup had, without a warning', () => {
+  const cluster = new RemoteCluster();
+  cluster.request('a');
+  cluster.report();
+  cluster.pass(7 * hourS);
+  const restore = { backup_at: timestamp(0), restored_at: timestamp(cluster.nowMs), confirmed: true };
+  cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), restore });
+  cluster.run();
+  assert.deepEqual([cluster.record().prune, cluster.problems()], [undefined, []]);
+});
+
 test('a prune that fails, hangs or does not find the new backup is a problem', () => {
   for (const result of [{ problem: 'it is damaged' }, { staying: ['00000001'] }, undefined]) {
     const cluster = new RemoteCluster();

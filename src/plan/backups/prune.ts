@@ -22,7 +22,8 @@ export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>
     const target = tables.backupTargets.get(prune.target)?.record;
     const isLate = nowMs - (parseTimestamp(prune.since) ?? 0) > longestMs;
     const result = memory.pruned?.get(id) ?? (isLate ? { problem: 'timed out after 6 hours' } : undefined);
-    if (result) end('the deletion of old backups has ended', recordAfter(record, prune, result));
+    if (prune.since < (tables.meta?.record.restore?.restored_at ?? '')) end('the repository has changed since this record', record);
+    else if (result) end('the deletion of old backups has ended', recordAfter(record, prune, result));
     // A restore takes no lock, and may read an old backup.
     else if (!target || !isRemote(target) || isMoving(context, record)) end('old backups stay until the next one', record);
     else if (!busy.has(record.node_id)) {

@@ -8,10 +8,9 @@ import { condaProgram } from '#e2e/harness/real-parts.ts';
 import { createScratch } from '#e2e/harness/scratch.ts';
 import { s3Keys, startS3 } from '#e2e/harness/servers/s3.ts';
 import { Restic } from '#platform/system/restic.ts';
-import { type Figure, median } from './report.ts';
+import type { Figure } from './report.ts';
 
-const megabytes = 300;
-const rounds = 3;
+const megabytes = 100;
 
 export async function backup(): Promise<Figure[]> {
   const [api, s3, scratch] = await Promise.all([startTestApi(), startS3(), createScratch('bench-backup')]);
@@ -25,14 +24,13 @@ export async function backup(): Promise<Figure[]> {
   };
   try {
     for (let written = 0; written < megabytes; written++) await appendFile(file, randomBytes(1_000_000));
-    const runs: Record<'direct' | 'relayed', Awaited<ReturnType<typeof measure>>>[] = [];
-    while (runs.length < rounds) runs.push({ direct: await measure(true), relayed: await measure(false) });
+    const [direct, relayed] = [await measure(true), await measure(false)];
     return (['backup', 'restore'] as const).map((name) => ({
       name,
-      value: median(runs.map(({ relayed }) => relayed[name])),
+      value: relayed[name],
       unit: 'MB/s',
       peer: 'restic, directly',
-      peerValue: median(runs.map(({ direct }) => direct[name])),
+      peerValue: direct[name],
       compared: 'ratio',
     }));
   } finally {

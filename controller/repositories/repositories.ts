@@ -68,7 +68,7 @@ export class Repositories {
           (error: unknown) => (error instanceof PhotonError ? { status: 424, reason: error.explain(), body: [] } : Promise.reject(error)),
         );
     };
-    const listener = createServer({ requestTimeout: 0, keepAliveTimeout: 0, highWaterMark: 1_048_576 }, (request, response) => {
+    const listener = createServer({ requestTimeout: 0, keepAliveTimeout: 0 }, (request, response) => {
       if (!this.#enqueue(`${order.node_id} ${orderId}`, () => serveRest(server, request, response))) request.socket.destroy();
     });
     return (socket) => {

@@ -111,7 +111,18 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
   const [policy, facts] = [await openPolicy(config), await machineFacts()];
   const usage = usageMeterOf(config, facts, drivers);
   const api = asking && (await openApi(config, { ...own, asking, credentials, drivers, engines, log, outputs, policy, usage }));
-  const forOrders = { ...handlerPartsOf(config, drivers, asking), ...ids, ...own, ...facts, api: api?.api, credentials, files, log };
+  const findCopy = copyFinder(storeOf(engines, 'volumes'), facts.machineId);
+  const forOrders = {
+    findCopy,
+    ...handlerPartsOf(config, drivers, asking),
+    ...ids,
+    ...own,
+    ...facts,
+    api: api?.api,
+    credentials,
+    files,
+    log,
+  };
   return {
     ...own,
     ...api,
@@ -130,7 +141,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     version,
     policy,
     engines,
-    findCopy: copyFinder(storeOf(engines, 'volumes'), facts.machineId),
+    findCopy,
     openHandlers: (tools) => openHandlers(forOrders, tools),
     processes: starter,
     prober: createProber(),

@@ -98,7 +98,12 @@ export class Copies {
     const { source } = volume;
     const before = marks.get(source);
     const aside = outdatedName(source.startsWith('/') ? normalizePath(source) : source, clock.now());
-    await marks.set({ source: aside, state: 'outdated', order: before?.state === 'outdated' ? before.order : order });
+    await marks.set({
+      source: aside,
+      state: 'outdated',
+      order: before?.state === 'outdated' ? before.order : order,
+      ...(before?.is_diverged && { is_diverged: true }),
+    });
     if (source.startsWith('/'))
       return this.#renamePath(normalizePath(source), aside).catch(async (error: NodeJS.ErrnoException) => {
         await marks.remove(aside);

@@ -3,6 +3,7 @@ import type { AgentApi } from '#agent/api/server.ts';
 import { type AgentConfig, pathsOf } from '#agent/config.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import type { Log, VolumeDirectories } from '#platform/ports.ts';
+import type { FindCopy } from '#agent/state/copy-ids.ts';
 import { backupHandlers } from './backups/index.ts';
 import { Scratch } from './backups/scratch.ts';
 import type { BackupParts } from './backups/session.ts';
@@ -14,6 +15,7 @@ import { Receiver } from './receive.ts';
 import { revertHandler } from './revert.ts';
 import { Rsync } from './rsync.ts';
 import { sendHandler } from './send.ts';
+import { cloneHandler } from './clone.ts';
 
 /** What main.ts gives to handlers. */
 export interface HandlerParts extends BackupParts, PeerOptions {
@@ -21,6 +23,7 @@ export interface HandlerParts extends BackupParts, PeerOptions {
   log: Log;
   files: StateFiles;
   bootId: string;
+  findCopy: FindCopy;
   api: AgentApi | undefined;
   named: VolumeDirectories | undefined;
 }
@@ -34,8 +37,9 @@ export function openHandlers(parts: HandlerParts, tools: OrderTools): OrderHandl
   return {
     send: sendHandler({ ...moving, directory: `${directory}/send` }),
     receive,
-    outdate: outdateHandler(copies, tools.marks),
+    outdate: outdateHandler(copies, tools.marks, parts.findCopy),
     revert: revertHandler(copies, tools.marks),
+    clone: cloneHandler(copies, tools.marks),
     ...backupHandlers(parts, tools, copies),
   };
 }

@@ -11,6 +11,8 @@ export interface Mark {
   order: string;
   /** For `leaving`: the comparison has passed, so the other copy may be in use. */
   is_compared?: true;
+  /** For `outdated`: its node was lost with it, so it may have writes that no other copy has. */
+  is_diverged?: true;
 }
 
 export class Marks {

@@ -3,12 +3,23 @@
 import type { OrderHandler } from './handler.ts';
 import type { Copies } from './copies.ts';
 import type { Marks } from './marks.ts';
+import type { FindCopy } from '#agent/state/copy-ids.ts';
+import { isSameCopy } from '#plan/shared/copy-ids.ts';
 
-export function outdateHandler(copies: Copies, marks: Marks): OrderHandler {
+export function outdateHandler(copies: Copies, marks: Marks, findCopy: FindCopy): OrderHandler {
   return {
     run: async ({ order: { marked_by: markedBy, order_id: id, step, volumes } }) => {
       if (step === 'mark') {
-        for (const { source } of volumes) await marks.set({ source, state: 'outdated', order: id });
+        for (const { copy, source } of volumes) {
+          // A machine that returns with a new disk has nothing to lose. A disk that is not mounted may have the copy.
+          const isDiverged =
+            copy !== undefined &&
+            (await findCopy(source, false).then(
+              (found) => found && isSameCopy(copy, found),
+              () => true,
+            ));
+          await marks.set({ source, state: 'outdated', order: id, ...(isDiverged && { is_diverged: true }) });
+        }
         return undefined;
       }
       for (const { order, source, state } of marks.list())

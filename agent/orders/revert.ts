@@ -1,4 +1,4 @@
-// The task `revert`: makes outdated copies current again, after the machine with the current ones is lost.
+// The task `revert`: makes outdated copies current again, if an operator chooses them.
 // Guarantees: changes no file. `prepare` is done only if each copy is outdated and they are not all empty. Only `commit` removes marks.
 import { PhotonError } from '#model/errors.ts';
 import type { Copies } from './copies.ts';

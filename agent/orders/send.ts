@@ -38,7 +38,7 @@ export function sendHandler(options: SenderOptions): OrderHandler {
       if (stale) throw unusable(stale.source, `its copy on ${node} is marked as ${marks.get(stale.source)?.state}`);
       if (step === 'copy') return new Transfer(options, run).copy();
       if (step === 'final') return new Transfer(options, run).finish();
-      const total = await measure(options.copies, run);
+      const total = await measure(options.copies, volumes, run.signal);
       await files.write(`${directory}/${order}`, JSON.stringify(firstState(options.clock.now(), total)), 0o600);
       return { total_bytes: total };
     },
@@ -49,9 +49,9 @@ export function sendHandler(options: SenderOptions): OrderHandler {
 }
 
 /** The space that the volumes take on the disk. */
-async function measure(copies: Copies, { order, signal }: OrderRun): Promise<number> {
+export async function measure(copies: Copies, volumes: readonly OrderVolume[], signal: AbortSignal): Promise<number> {
   let total = 0;
-  for (const volume of order.volumes) {
+  for (const volume of volumes) {
     let printed = '';
     const found = await copies.withDirectory(volume, async (copy) => {
       const point = await mountBelow(copy.real);

@@ -68,7 +68,7 @@ export class NodeVolumes implements Part {
     return found.map(({ isOwn, name, path = '', pool }) => {
       const { atMs, bytes } = known.get(path) ?? { atMs: 0, bytes: undefined };
       const size = bytes !== undefined && { size_bytes: bytes, measured_at: timestamp(clock.now() + atMs - clock.monotonic()) };
-      const mark = marks?.get(name)?.state;
+      const mark = marks?.get(name)?.is_diverged ? 'diverged' : marks?.get(name)?.state;
       return { source: name, is_own: isOwn, ...(mark && { mark }), ...(pool && { pool }), ...size };
     });
   }

@@ -3298,9 +3298,13 @@ export interface Move {
    */
   to: string;
   /**
-   * What started the move. revert: an operator has confirmed that the machine of `from` is off; nothing is copied, and the outdated copy on `to` becomes current.
+   * What started the move. revert: an operator has confirmed that the machine of `from` is off; nothing is copied, and the outdated copy on `to` becomes current. choose: the same while `from` runs.
    */
-  trigger: 'operator' | 'drain' | 'recover' | 'revert';
+  trigger: 'operator' | 'drain' | 'recover' | 'revert' | 'choose';
+  /**
+   * Name of a new volume on `to` that gets the files of the marked copy in `volumes` (`volume copy`). Nothing stops, and no volume record changes.
+   */
+  copy_as?: string;
   options?: MoveOptions;
   /**
    * When the move was requested.
@@ -5439,7 +5443,7 @@ export interface VolumeOrder {
   /**
    * What the agent does.
    */
-  task: 'send' | 'receive' | 'outdate' | 'revert' | 'backup' | 'verify' | 'restore';
+  task: 'send' | 'receive' | 'outdate' | 'revert' | 'clone' | 'backup' | 'verify' | 'restore';
   step?: OrderStep;
   /**
    * The volumes, each once.
@@ -5470,7 +5474,7 @@ export interface VolumeOrder {
      */
     must_be_empty?: boolean;
     /**
-     * For `restore` into a new volume: its source in the backup, and in `app`.
+     * For `restore` into a new volume: its source in the backup, and in `app`. For `clone`: the marked copy.
      */
     from?: string;
   }[];

@@ -18,7 +18,7 @@ export function volumePrefixOf(name: string): string | undefined {
   return /^([\w-]+)\.at\./.exec(name)?.[1];
 }
 
-const outdatedSuffix = /\.outdated-\d{8}T\d+Z$/;
+export const outdatedSuffix = /\.outdated-\d{8}T\d+Z$/;
 
 /** The name or path of a copy that was set aside, because new data took its name. */
 export function outdatedName(source: string, nowMs: number): string {

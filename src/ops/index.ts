@@ -6,7 +6,7 @@ export { applyDocuments, diffDocuments, putRecord } from './apply/apply.ts';
 export { readForEdit, writeEdit } from './apply/edit.ts';
 export { deleteRecords } from './records/delete.ts';
 export { bindVolume } from './records/bind-volume.ts';
-export { cancelMove, listMoves, moveVolume, waitMove } from './moves.ts';
+export { cancelMove, chooseVolume, copyVolume, listMoves, moveVolume, waitMove } from './moves.ts';
 export { startEmpty } from './records/start-empty.ts';
 export { releaseVolumes } from './records/release-volumes.ts';
 

@@ -24,6 +24,8 @@ import {
 import { nodesWithOldCopy, whyNotReverted } from '#plan/volumes/moves/revert.ts';
 import { targetCheck } from '#plan/volumes/moves/target.ts';
 import type { Mirror } from '#store/mirror.ts';
+import { outdatedSuffix } from '#model/slot-volumes.ts';
+import { takenName } from '#plan/volumes/moves/restore-request.ts';
 import { changeOf, commitAudited } from './audit/commit.ts';
 import type { OpContext } from './context.ts';
 import { forEverMs } from './jobs/runs.ts';
@@ -108,6 +110,54 @@ export async function moveVolume(context: OpContext, input: MoveVolumeInput): Pr
   if (lack !== undefined) refuse(lack, 'Fix that, or choose another node');
   const options = moveOptionsOf(input);
   return createMove(context, { ...request, trigger: 'operator', ...(options && { options }) });
+}
+
+/** A diverged or outdated copy. */
+export interface MarkedCopyInput {
+  name: string;
+  node: string;
+}
+
+/** Makes a marked copy current, and the current one outdated. Throws `not_found`, and `unsupported` with the reason. */
+export async function chooseVolume(context: OpContext, input: MarkedCopyInput): Promise<MoveStarted> {
+  const { snapshot } = await readSnapshot(context);
+  const { tables } = snapshot;
+  const { name, node: to } = input;
+  const { from, ...slot } = ownerOfCopy(tables, input);
+  const group = groupOf(tables, slot, from);
+  const refusal = (problem: string, next: string) =>
+    new PhotonError('unsupported', `can't choose the copy on ${to}: ${problem}`, { where: `volume ${name}`, next });
+  const copy = `give the service a new volume with its files: photoncloud-ctl volume copy ${name} NAME --node ${to}`;
+  if (!group || outdatedSuffix.test(name)) throw refusal('newer data has taken its name', `Instead, ${copy}`);
+  if (!tables.liveness.has(from))
+    throw refusal(
+      `node ${from}, which has the current copy, does not report`,
+      `If its machine is off: ${revertCommand(slotName(slot), to)}`,
+    );
+  const others = movesOf(tables).flatMap(({ record }) => (isBeforeSwitch(record) ? record : []));
+  const problem = whyNotReverted(createContext(snapshot), group, to, others);
+  if (problem !== undefined) throw refusal(problem, `Fix that, or ${copy}`);
+  return createMove(context, { ...slot, from, to, slots: [...group.slots], volumes: [...group.volumes], trigger: 'choose' });
+}
+
+/** Copies a marked copy into the new volume `as` on its node. Throws `not_found` and `invalid_argument`. */
+export async function copyVolume(context: OpContext, { as, name, node }: MarkedCopyInput & { as: string }): Promise<MoveStarted> {
+  const { tables } = (await readSnapshot(context)).snapshot;
+  const { service, slot } = ownerOfCopy(tables, { name, node });
+  const taken = takenName(tables, [as]);
+  if (taken) throw new PhotonError('invalid_argument', taken.problem, { expected: 'the name of a new volume' });
+  return createMove(context, { service, slot, to: node, volumes: [name], copy_as: as, trigger: 'operator' });
+}
+
+/** Returns the slot that has left a marked copy on a node, and the node of its current copy. Throws `not_found`. */
+function ownerOfCopy(tables: ClusterTables, { name, node }: MarkedCopyInput): { service: string; slot: number; from: string } {
+  if (!tables.nodes.get(node)?.record.marked_volumes?.includes(name))
+    throw new PhotonError('not_found', `node ${node} reports no diverged or outdated copy of ${name}`, {
+      next: 'List the copies: photoncloud-ctl volume list',
+    });
+  const records = recordsNamed(tables, name.replace(outdatedSuffix, ''));
+  const { node_id: from, service, slot } = records.find((one) => one.previous_node_id === node) ?? (records[0] as Volume);
+  return { service, slot: Number(slot), from };
 }
 
 /** Writes the record of a new move. Throws `invalid_argument`. */

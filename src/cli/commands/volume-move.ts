@@ -1,4 +1,4 @@
-// volume move|moves: moves data to another node, and lists the moves.
+// volume move|choose|copy|moves: moves data to another node, uses a marked copy, and lists the moves.
 import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings';
 import { bytesText, parseBytes } from '#model/bytes.ts';
 import { parseDuration } from '#model/duration.ts';
@@ -68,6 +68,7 @@ export function addMoveCommands(volume: Command, action: Action): void {
         return detach ? exitCodes.done : showWait(context, context.ops.waitMove({ move: started.id }), 0);
       }),
     );
+  addCopyCommands(volume, action);
   volume
     .command('moves')
     .description('list the moves that are under way, and those of the last day')
@@ -80,6 +81,35 @@ export function addMoveCommands(volume: Command, action: Action): void {
           terminal.out(renderTable(header, rows, terminal.colour));
         });
         return exitCodes.done;
+      }),
+    );
+}
+
+function addCopyCommands(volume: Command, action: Action): void {
+  volume
+    .command('choose <name>')
+    .description('continue with a diverged or outdated copy; the current copy stays, as an outdated one')
+    .requiredOption('--node <node>', 'the node with that copy')
+    .action(
+      action(async (context, name, { node }) => {
+        const started = await context.ops.chooseVolume({ name, node });
+        printResult(context, started, ({ move: { from, volumes = [] } }) =>
+          context.terminal.out(`switching to ${volumes.join(', ')} on ${node}; the writes that it lacks stay on ${from}\n`),
+        );
+        return showWait(context, context.ops.waitMove({ move: started.id }), 0);
+      }),
+    );
+  volume
+    .command('copy <name> <new-name>')
+    .description('copy a diverged or outdated copy into a new volume, which a service can mount')
+    .requiredOption('--node <node>', 'the node with that copy')
+    .action(
+      action(async (context, name, as, { node }) => {
+        const started = await context.ops.copyVolume({ name, as, node });
+        printResult(context, started, () =>
+          context.terminal.out(`to mount ${as}, name it in a service, then run: photoncloud-ctl volume bind SERVICE/0 ${node}\n`),
+        );
+        return showWait(context, context.ops.waitMove({ move: started.id }), 0);
       }),
     );
 }

@@ -10,7 +10,7 @@ const restore = { volume: 'text', to: 'text', volumes: 'texts?' } as const;
 const phaseTexts: Readonly<Record<string, string>> = {
   pending: 'waiting for a controller',
   preparing: 'checking the space and pulling the images',
-  checking: 'checking the outdated copy',
+  checking: 'checking the copy there',
   stopping: 'stopping its services',
   finishing: 'copying the rest and comparing',
   starting: 'starting its services',
@@ -73,10 +73,21 @@ export const moveReasons = {
     { ...restore, from: 'text?', backup_at: 'text?', bytes: 'number?', problem: 'text?' },
     ({ backup_at: at, from, problem, to, volume, volumes }) => {
       const how = problem === undefined ? 'restored' : `only partly restored (${problem})`;
-      const kept = from === undefined ? '' : `; the previous data stays on ${from}, as an outdated copy`;
+      const kept = from === undefined ? '' : `; any previous data stays on ${from}`;
       return `${volume} is ${how} on ${to}${volumes ? ` as ${volumes.join(', ')}` : ''}, from the backup${at ? ` of ${at}` : ''}${kept}`;
     },
   ),
+  /** `volume`: its name or path. */
+  copy_diverged: row(
+    { volume: 'text', node: 'text' },
+    ({ node, volume }) =>
+      `the copy of ${volume} on node ${node} is diverged: its service continued on older data while the node was lost, so this copy may have writes that no other has`,
+  ),
+  /** `volume`: the name or path of a marked copy; `name`: that of the new volume. */
+  cloning: row({ volume: 'text', name: 'text', to: 'text', phase: 'text', problem: 'text?' }, ({ name, phase, problem, to, volume }) => {
+    const verb = phase === 'done' ? 'copied' : phase === 'failed' || phase === 'cancelled' ? 'could not copy' : 'copying';
+    return `${verb} ${volume} on ${to} into the volume ${name}${problem === undefined ? '' : `: ${problem}`}`;
+  }),
   /** `slots`: all whose records bind the instance to the node. */
   data_on_deleted_node: row(
     { volume: 'text', node: 'text', slots: 'texts' },

@@ -199,6 +199,8 @@ export const operationRules = {
   startEmpty: { role: 'operator', changes: true },
   releaseVolumes: { role: 'operator', forStacks: true, changes: true },
   deleteVolume: { role: 'operator', forStacks: true, changes: true },
+  chooseVolume: { role: 'operator', changes: true },
+  copyVolume: { role: 'operator', changes: true },
   moveVolume: { role: 'operator', changes: true },
   cancelMove: { role: 'operator', changes: true },
   listMoves: { role: 'viewer', forStacks: true },

@@ -8,7 +8,7 @@ import { type Reason, reasonOf } from '#model/reasons.ts';
 import { mountsOf, usesCopy } from '#plan/shared/mounts.ts';
 
 /** The marks of a node by `markName`. `source` is absent if the file of the mark is damaged. */
-export type MarkViews = ReadonlyMap<string, { state: MarkState; source?: string }>;
+export type MarkViews = ReadonlyMap<string, { state: MarkState; source?: string; is_diverged?: true }>;
 
 /** Names the file of a mark, so that the mark holds even if its content is lost. */
 export function markName(source: string): string {
@@ -28,4 +28,13 @@ export function whyMarked({ marks }: { marks?: MarkViews }, assignment: Assignme
 export function reportedMarks({ marks }: { marks?: MarkViews }): Pick<NodeReport, 'marked_volumes'> {
   const sources = [...(marks?.values() ?? [])].flatMap(({ source }) => source ?? []);
   return sources.length > 0 ? { marked_volumes: sources.sort().slice(0, 256) } : {};
+}
+
+/** Returns a reason for each of the first diverged copies. The others appear as an operator resolves these. */
+export function divergedCopies({ marks, nodeId: node }: { marks?: MarkViews; nodeId: string }): Reason[] {
+  const sources = [...(marks?.values() ?? [])].flatMap(({ is_diverged: isDiverged, source }) => (isDiverged && source) || []);
+  return sources
+    .sort()
+    .slice(0, 16)
+    .map((volume) => reasonOf('copy_diverged', { volume, node }));
 }

@@ -54,7 +54,7 @@ import { isAlmostFull } from './images/unused-images.ts';
 import { localCallsProblem } from './packet-filter/local-path.ts';
 import { filterProblem, isFilterBroken } from './packet-filter/packet-filter.ts';
 import { trustedHere } from './certificates/trust-bundle.ts';
-import { reportedMarks } from './marks.ts';
+import { divergedCopies, reportedMarks } from './marks.ts';
 
 /** How long an app may answer while its sidecar does not serve it before the agent reports the reason. */
 const sidecarPatienceMs = 10_000;
@@ -286,6 +286,7 @@ export const agentConditions = [
   'disk_low',
   'disk_read_only',
   'pool_unmounted',
+  'copy_diverged',
   'caddy_off',
   'caddy_unreachable',
   'caddy_refused',
@@ -329,6 +330,7 @@ export function conditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionV
   for (const { path, problem } of snapshot.unusableDisks ?? [])
     if (problem === 'full') add('disk_full', reasonOf('no_space', { path }));
     else add('disk_read_only', reasonOf('disk_read_only', { path }));
+  for (const reason of divergedCopies(snapshot)) add('copy_diverged', reason);
   const lost = snapshot.identity && identityProblem(snapshot.nodeId, snapshot.identity);
   if (lost) add('identity_lost', reasonOf('identity_lost', { problem: lost.message, advice: lost.next }));
   const here = new Set([identityKey, ...[...snapshot.assignments, ...snapshot.leaving].map(({ service }) => meshKey(service))]);

@@ -56,6 +56,7 @@ const severityByReason: ReadonlyMap<string, Severity> = new Map<ReasonCode, Seve
   ['node_failed', 'critical'],
   ['suspended', 'critical'],
   ['data_on_failed_node', 'critical'],
+  ['copy_diverged', 'critical'],
   ['https_expired', 'critical'],
   ['canary_waiting', 'notice'],
   ['draining', 'notice'],

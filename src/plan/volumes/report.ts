@@ -14,7 +14,7 @@ export interface NodeVolume {
   size_bytes?: number;
   measured_at?: string;
   /** Set if no app starts on this copy. */
-  mark?: MarkState;
+  mark?: MarkState | 'diverged';
 }
 
 const longestSource = 1024;
@@ -29,7 +29,7 @@ export function parseNodeVolume({
   source,
 }: Readonly<Record<string, unknown>>): NodeVolume | undefined {
   if (typeof source !== 'string' || source === '' || source.length > longestSource) return undefined;
-  const state = markStates.find((one) => one === mark);
+  const state = [...markStates, 'diverged' as const].find((one) => one === mark);
   const isSize = typeof size_bytes === 'number' && Number.isFinite(size_bytes) && size_bytes >= 0;
   return {
     source,

@@ -69,13 +69,18 @@ export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly
   const backupsBySlot = new Map(recordsIn(tables.backups).map((one) => [`${one.service}/${one.slot}`, one]));
   for (const row of rows.values()) {
     // A service without a record may start beside any other copy.
-    if (row.mark === 'outdated' && row.data_of.length === 0) row.services = [];
+    if (isLeftBehind(row) && row.data_of.length === 0) row.services = [];
     row.services.sort();
     row.data_of.sort();
     const backups = row.data_of.flatMap((id) => backupsBySlot.get(id) ?? []);
     Object.assign(row, agesOf(backups.filter(({ sources }) => sources.includes(row.volume))));
   }
   return [...rows.values()].sort((a, b) => compare(a.volume, b.volume) || compare(a.node_id, b.node_id));
+}
+
+/** Returns whether a move or a restore has replaced this copy. */
+export function isLeftBehind({ mark }: VolumeRow): boolean {
+  return mark === 'outdated' || mark === 'diverged';
 }
 
 function withoutSlot(source: string): string {

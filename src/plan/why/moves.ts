@@ -2,7 +2,7 @@
 import type { Move } from '#model/generated.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { describeStep, isOpen, type RebalanceStep } from '#plan/cluster/rebalance/step.ts';
-import { explainMove, failedMoves, hasEnded, isBeforeSwitch, movesOf, slotName } from '#plan/volumes/moves/move.ts';
+import { explainMove, failedMoves, hasEnded, isBeforeSwitch, movesOf, slotName, usesOldCopy } from '#plan/volumes/moves/move.ts';
 import type { Why } from './parts.ts';
 
 /** Adds the moves that are under way, and those that have failed. */
@@ -12,7 +12,7 @@ export function explainMoves(why: Why, isMeant: (move: Move) => boolean): void {
   for (const move of moves.filter((one) => isMeant(one) && !hasEnded(one))) {
     const slots = (move.slots ?? [move]).map(slotName).join(', ');
     answer.actual.push(explainMove(tables, move).message);
-    if (move.trigger === 'revert') continue;
+    if (usesOldCopy(move) || move.copy_as !== undefined) continue;
     if (move.stopped_at === undefined) why.follow(`the controller stops ${slots} for the last pass`, 'when the difference is small');
     if (isBeforeSwitch(move)) why.follow(`the controller starts ${slots} on node ${move.to}`, 'when the copies are equal');
   }

@@ -54,7 +54,7 @@ function actionOf(one: Volume) {
 }
 
 function stateOf({ in_use: isUsed, mark }: Volume) {
-  if (mark) return <Status tone={mark === 'outdated' ? 'idle' : 'busy'}>{wordsOf(mark)}</Status>;
+  if (mark) return <Status tone={mark === 'outdated' ? 'idle' : mark === 'diverged' ? 'bad' : 'busy'}>{wordsOf(mark)}</Status>;
   return <Status tone={isUsed ? 'good' : 'idle'}>{isUsed ? 'In use' : 'Unused'}</Status>;
 }
 

@@ -5,7 +5,7 @@ import { encodeRecord } from '#model/entry.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { Volume } from '#model/generated.ts';
 import { machineOf } from '#plan/cluster/nodes/node-health.ts';
-import type { VolumeRow } from '#plan/volumes/rows.ts';
+import { isLeftBehind, type VolumeRow } from '#plan/volumes/rows.ts';
 import { type Agents, type AgentsContext, withAgents } from '#ops/agents/context.ts';
 import { changeOf, commitAudited } from '#ops/audit/commit.ts';
 import { refuseNewerCluster } from '#store/format-guard.ts';
@@ -50,7 +50,7 @@ async function deleteThrough(context: OpContext, agents: Agents, { force, name, 
   if (rows.length === 0) throw new PhotonError('not_found', `there is no volume ${name} on ${node}`);
   // Several agents may use the engine of one machine.
   const machines = new Set(rows.map((row) => machineOf(found.tables, row.node_id)));
-  const outdated = named.find((row) => row.mark === 'outdated' && row.services.length === 0);
+  const outdated = named.find((row) => isLeftBehind(row) && row.services.length === 0);
   if (node === undefined && outdated && named.some((row) => row.services.length > 0))
     stopAt(
       outdated,
@@ -62,7 +62,8 @@ async function deleteThrough(context: OpContext, agents: Agents, { force, name, 
   if (force !== true) {
     const what = rows.map((row) => `${row.size_bytes === undefined ? 'its data' : bytesText(row.size_bytes)} on ${row.node_id}`).join(', ');
     const only = node === undefined ? '' : ` --node ${node}`;
-    throw new PhotonError('unsupported', `this deletes ${what} for good`, {
+    const unique = rows.some(({ mark }) => mark === 'diverged') ? ', with writes that no other copy or backup may have' : '';
+    throw new PhotonError('unsupported', `this deletes ${what} for good${unique}`, {
       where: `volume ${name}`,
       next: `To confirm: photoncloud-ctl volume delete ${name}${only} --force`,
     });

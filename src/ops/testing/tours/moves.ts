@@ -53,6 +53,13 @@ export const tour: Tour = async (ops, context) => {
   assert.deepEqual(await ops.startEmpty(context, { slots: 'mail' }), { node_id: 'n3', volumes: ['mails'] });
   assert.match((await context.store.get(keyOf('demo', 'volume', 'mail', '0'))).kv?.value ?? '', /"copies":\s*\{\s*"keys":\s*"b"\s*\}/);
 
+  const old = { name: 'mails', node: 'n2' };
+  await assert.rejects(ops.chooseVolume(context, old), /n2 reports no diverged or outdated copy/);
+  await putAs(context, keyOf('demo', 'node', 'n2'), { node_id: 'n2', ip: '10.0.0.2', api_port: 9102, marked_volumes: ['mails'] });
+  assert.equal((await ops.chooseVolume(context, old)).move.from, 'n3');
+  await assert.rejects(ops.copyVolume(context, { ...old, as: 'keys' }), /the volume keys exists/);
+  assert.equal((await ops.copyVolume(context, { ...old, as: 'rescued' })).move.copy_as, 'rescued');
+
   const back = { name: 'data', to: 'n2', machineIsOff: true };
   await assert.rejects(ops.moveVolume(context, back), /n1, which has newer data, still reports/);
   await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'liveness', 'n1') }]);

@@ -30,7 +30,7 @@ export interface Step {
 }
 
 /** How long services stay stopped for a last pass that meets a problem, and for any last pass besides ten times the expected time. */
-const stopLimitsMs = { troubled: 60_000, any: 600_000 };
+export const stopLimitsMs = { troubled: 60_000, any: 600_000 };
 /** A move is done after this time, also if its services are not ready. */
 const startLimitMs = 120_000;
 
@@ -200,7 +200,7 @@ export function end(step: Step, phase: 'cancelled' | 'failed', problem: string):
   return write(step, { ...step.move, phase, problem, ended_at: timestamp(step.context.snapshot.nowMs) }, lastSteps(step, 'abort'));
 }
 
-function lastSteps({ context, move }: Step, step: 'abort' | 'commit'): RecordWrite[] {
+export function lastSteps({ context, move }: Step, step: 'abort' | 'commit'): RecordWrite[] {
   return ordersOf(context.snapshot.tables, move).map((entry) => replace(entry, { ...entry.record, step }));
 }
 

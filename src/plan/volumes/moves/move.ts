@@ -24,6 +24,11 @@ export function isBeforeSwitch(move: Move): boolean {
   return !hasEnded(move) && move.phase !== 'starting';
 }
 
+/** Returns whether it copies nothing, and makes the marked copy on its target current. */
+export function usesOldCopy({ trigger }: Move): boolean {
+  return trigger === 'revert' || trigger === 'choose';
+}
+
 export function concerns(move: Move, slot: SlotId): boolean {
   return [move, ...(move.slots ?? [])].some((one) => one.service === slot.service && one.slot === slot.slot);
 }
@@ -113,6 +118,7 @@ export function explainMove(tables: Tables, move: Move): Explained {
   const view = { ...move, ...figuresOf(tables, move) };
   const { bytes, bytes_per_s, copied_bytes, expected_stop_s, from, pass, phase = 'pending', problem, stop_s, to } = view;
   const about = { volume: slotName(move), from, to };
+  if (move.copy_as !== undefined) return explain('cloning', { volume: move.volumes?.[0] ?? '', name: move.copy_as, to, phase, problem });
   if (move.restore) {
     const { as, held_revision: held, holds, revision, snapshot } = move.restore;
     const own = { volume: about.volume, to, volumes: as === undefined ? undefined : move.volumes };
@@ -125,6 +131,6 @@ export function explainMove(tables: Tables, move: Move): Explained {
   }
   if (phase === 'done') return explain('move_done', { ...about, bytes, stop_s });
   if (phase === 'failed' || phase === 'cancelled') return explain(`move_${phase}`, { ...about, problem });
-  if (move.trigger === 'revert' && phase === 'preparing') return explain('moving', { ...about, phase: 'checking', problem });
+  if (usesOldCopy(move) && phase === 'preparing') return explain('moving', { ...about, phase: 'checking', problem });
   return explain('moving', { ...about, phase, pass, bytes, copied_bytes, bytes_per_s, expected_stop_s, problem });
 }

@@ -9,10 +9,10 @@ import { planAction, type PlanContext, remove, replace } from '#plan/cluster/con
 import { missingCopies } from '#plan/volumes/copies.ts';
 import { advanceMove } from './advance.ts';
 import { drainData } from './drains.ts';
-import { explainMove, hasEnded, isBeforeSwitch, movesOf, ownerOf } from './move.ts';
+import { explainMove, hasEnded, isBeforeSwitch, movesOf, ownerOf, usesOldCopy } from './move.ts';
 import { recoverData } from './recover.ts';
 import { advanceRestore } from './restore.ts';
-import { advanceRevert } from './revert.ts';
+import { advanceClone, advanceRevert } from './revert.ts';
 
 const keptMs = 86_400_000;
 
@@ -23,8 +23,8 @@ export function planMoves(context: PlanContext): void {
   for (const entry of movesOf(context.snapshot.tables)) {
     if (hasEnded(entry.record)) cleanUp(context, entry);
     else {
-      const { restore, trigger } = entry.record;
-      const other = trigger === 'revert' ? advanceRevert : undefined;
+      const { copy_as: name, restore } = entry.record;
+      const other = usesOldCopy(entry.record) ? advanceRevert : name === undefined ? undefined : advanceClone;
       const next = advanceMove(context, entry, underWay, restore ? (step) => advanceRestore(step, restore) : other);
       context.moves.underWay.push(entry.record);
       // In the plan of its switch, no record says yet that its target has the volumes.

@@ -167,7 +167,8 @@ function sourcesToRestore(tables: ClusterTables, service: Service, slot: number,
   );
 }
 
-function takenName({ nodes, services, volumes }: ClusterTables, names: readonly string[]): Obstacle | undefined {
+/** Returns why a new volume can't have one of these names. */
+export function takenName({ nodes, services, volumes }: ClusterTables, names: readonly string[]): Obstacle | undefined {
   const known = new Set([
     ...[...nodes.values()].flatMap(({ record }) => record.volumes ?? []),
     ...[...volumes.values()].flatMap((row) => [...row.values()].flatMap(({ record }) => record.sources)),

@@ -20,7 +20,7 @@ import type { RecordWrite } from '#plan/cluster/state/actions.ts';
 import { runningUsers } from '#plan/volumes/holds.ts';
 import { mostSources } from '#model/slot-volumes.ts';
 import { desiredDisks } from '#plan/volumes/pools.ts';
-import { withNewCopies } from '#plan/volumes/copies.ts';
+import { expectedOn, withNewCopies } from '#plan/volumes/copies.ts';
 import { awaitStart, end, orderWrite, type Step, write } from './advance.ts';
 import type { Group } from './group.ts';
 import { concerns, orderIdOf, ordersOf, ownerOf, problemOf, slotName } from './move.ts';
@@ -165,7 +165,7 @@ function recordAfter({ context, move }: Pick<Step, 'context' | 'move'>, { servic
   if (before?.node_id === move.to) return { ...before, sources: [...new Set([...before.sources, ...sources])].slice(-mostSources) };
   const { disks: _disks, ...rest } = before ?? { service, slot: String(slot), created_at: timestamp(nowMs) };
   const disks = desiredDisks(tables, { ...before, ...rest, node_id: move.to, sources });
-  return { ...rest, node_id: move.to, sources, ...(disks && { disks }) };
+  return { ...rest, node_id: move.to, sources, ...(before && { previous_node_id: before.node_id }), ...(disks && { disks }) };
 }
 
 function switchOver(step: Step, restore: Restore, group: Group, orders: readonly Entry<VolumeOrder>[]): Move {
@@ -187,7 +187,8 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
     writes.push({ key: context.key('volume', service, String(slot)), record, expect: before?.modRevision ?? 0 });
   }
   if (from !== undefined && from !== to) {
-    const copies = restore.parts.flatMap(({ service, sources }) => sources.map((source) => ({ source, service })));
+    const left = restore.parts.flatMap(({ service, sources }) => sources.map((source) => ({ source, service })));
+    const copies = restore.is_source_off ? expectedOn(tables, from, left) : left;
     writes.push(
       ...orderWrite(context, { node_id: from, order_id: id, owner: ownerOf(move), task: 'outdate', step: 'mark', volumes: copies }),
     );

@@ -36,7 +36,7 @@ export function transferOrders(tables: ClusterTables, move: Move, group: Group):
 }
 
 /** The volumes of a group, each with a service that has written it, and its pool on another node. */
-function volumesOf(tables: ClusterTables, { records, volumes }: Group): OrderVolume[] {
+export function volumesOf(tables: ClusterTables, { records, volumes }: Group): OrderVolume[] {
   return volumes.flatMap((source) => {
     const isSame = (other: string): boolean => (other.startsWith('/') ? normalizePath(other) : other) === source;
     const owners = records.map(({ record }) => record).filter(({ sources }) => sources.some(isSame));

@@ -1,4 +1,4 @@
-// Reads the identity of a copy from the disk (ADR 27).
+// Reads the identity of a copy from the disk (ADR 28).
 // Guarantees: writes nothing into a volume, and nothing at all for a path of the machine. No identity changes with a boot.
 import { randomBytes } from 'node:crypto';
 import { mkdir, open, readFile, rm, stat, statfs, writeFile } from 'node:fs/promises';

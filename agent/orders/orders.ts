@@ -83,7 +83,8 @@ export class Orders implements Part {
   marks(): MarkViews {
     const due = this.#read().valid.filter(({ record }) => record.step === 'mark' && !this.#isOver(record));
     const sources = due.flatMap(({ record }) => record.volumes.map(({ source }) => source));
-    return new Map([...sources.map((source) => [markName(source), { source, state: 'outdated' }] as const), ...this.#options.marks.view()]);
+    const coming: MarkViews = new Map(sources.map((source) => [markName(source), { source, state: 'outdated' }]));
+    return new Map([...coming, ...this.#options.marks.view()]);
   }
 
   follow(pass: PassResult): void {

@@ -1,4 +1,4 @@
-// Checks that this node has the copies that an app or an order needs, and identifies the copies on which apps have started (ADR 27).
+// Checks that this node has the copies that an app or an order needs, and identifies the copies on which apps have started (ADR 28).
 // Guarantees: each report of a started app names its copies, as `any` until their identities are read. No pass waits for a disk.
 import { isMachineFile, runOfSlot } from '#model/defaults.ts';
 import { PhotonError } from '#model/errors.ts';

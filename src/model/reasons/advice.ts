@@ -156,7 +156,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   restore_failed: 'fix that, and run the restore command again; the data in use has not changed',
   restore_done: 'nothing',
   copy_diverged: (_, { node, volume }) =>
-    `copy it into a volume that a service can mount: photoncloud-ctl volume copy ${volume} NAME --node ${node}; or continue with it, without the writes since the restore: photoncloud-ctl volume choose ${volume} --node ${node}; or give it up: photoncloud-ctl volume delete ${volume} --node ${node}`,
+    `copy it into a volume that a service can mount: photoncloud-ctl volume copy ${volume} NAME --node ${node}; or continue with it, without the writes since the restore: photoncloud-ctl volume choose ${volume} --node ${node}; or discard it: photoncloud-ctl volume delete ${volume} --node ${node}`,
   cloning: 'if it has failed, remove the cause, and run the command again',
   data_on_deleted_node: (_, { slots, volume }) =>
     `let the machine join again; or make sure that it is off, and restore a backup: ${restoreCommand(volume)} --machine-is-off; or start empty: ${releaseVolumeCommand(...slots)}`,

@@ -1,5 +1,5 @@
 // Lets a service start although its node lacks its data.
-// Guarantees: changes no file, and gives up only the copies that an instance reports as missing.
+// Guarantees: changes no file, and abandons only the copies that an instance reports as missing.
 import { PhotonError } from '#model/errors.ts';
 import { encodeRecord } from '#model/entry.ts';
 import { keyOf } from '#model/keys.ts';

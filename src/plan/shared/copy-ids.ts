@@ -1,4 +1,4 @@
-// The identity of a copy of a volume, and whether the copy on a disk is the expected one (ADR 27). Pure.
+// The identity of a copy of a volume, and whether the copy on a disk is the expected one (ADR 28). Pure.
 // Guarantees: a copy whose identity can't be read counts as the expected one, because a false "missing" is an outage.
 
 /** Identities by name or path. */

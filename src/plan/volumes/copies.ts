@@ -1,4 +1,4 @@
-// Which copies of volumes a node must have: records them, and passes them to assignments and orders (ADR 27). Pure.
+// Which copies of volumes a node must have: records them, and passes them to assignments and orders (ADR 28). Pure.
 // Guarantees: no report changes or removes a recorded identity, or records one for another node. Only a move, a restore or an operator does.
 import { isMachineFile } from '#model/defaults.ts';
 import type { Assignment, ServiceInstance, Volume } from '#model/generated.ts';
@@ -82,7 +82,7 @@ export function withReportedCopies(tables: Tables, record: Volume, assignment: A
   const { sources: before = [] } = tables.volumes.get(record.service)?.get(record.slot)?.record ?? {};
   for (const [source, id] of open) {
     const recorded = shared.get(source);
-    // Otherwise an operator has given up the copy on which this instance started.
+    // Otherwise an operator has abandoned the copy on which this instance started.
     const isCurrent = !before.includes(source) || assigned.get(source) === undefined || assigned.get(source) === recorded;
     if (isIdentified(recorded)) own.set(source, recorded);
     else if (isCurrent) own.set(source, id);

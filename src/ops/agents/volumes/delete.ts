@@ -14,6 +14,7 @@ import { nameOf } from '#ops/records/kinds.ts';
 import { bytesText } from '#model/bytes.ts';
 import { checkExists } from '#ops/records/read.ts';
 import { withoutCopies } from '#plan/volumes/copies.ts';
+import { releaseVolumeCommand } from '#model/reasons/commands.ts';
 import { readVolumes, rowsNamed, type Volumes } from './read.ts';
 
 /** Selects the volume, and confirms its deletion. */
@@ -109,7 +110,9 @@ function refuse(row: VolumeRow, { problems, tables }: Volumes): void {
     stopAt(
       row,
       `nothing was deleted, because the node can't be asked: ${problem}`,
-      `Run the command again when that is fixed. To see the cause: photoncloud-ctl why node/${node}`,
+      tables.nodes.has(node)
+        ? `Run the command again when that is fixed. To see the cause: photoncloud-ctl why node/${node}`
+        : `If the node is deleted, release its data: ${releaseVolumeCommand(...row.data_of)}`,
     );
   if (isOwn === false && !(row.mark && volume.startsWith('/')))
     stopAt(row, 'PhotonCloud did not create it, so it does not delete it', `Delete it on ${node}: docker volume rm ${volume}`);

@@ -1,0 +1,70 @@
+// Which copies the records, assignments and orders expect.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Assignment, Volume } from '#model/generated.ts';
+import type { CopyIds } from '#plan/shared/copy-ids.ts';
+import { withoutCopies } from './copies.ts';
+import { MovingCluster, serviceWith } from './moves/testing/moving-cluster.ts';
+import { reportedDataWrites } from './placement.ts';
+
+const recordOf = ({ tables }: MovingCluster): Volume => tables.volumes.get('db')?.get('0')?.record ?? assert.fail();
+const expectedBy = (cluster: MovingCluster, service: string): Assignment['copies'] => cluster.assignments(service)[0]?.copies;
+
+function report(cluster: MovingCluster, copies: CopyIds): void {
+  const { tables } = cluster;
+  const [[assignment], [before]] = [tables.assignments.get('db')?.values() ?? [], tables.instances.get('db')?.values() ?? []];
+  assert.ok(assignment && before);
+  const writes = reportedDataWrites(tables, { assignment, before, after: { ...before.record, copies } }, cluster.nowMs);
+  if (writes.length > 0) cluster.apply({ kind: 'report_copy', key: before.key, reason: 'reported', writes, guards: [] });
+}
+
+/** db has started on node a. */
+function started(): MovingCluster {
+  const cluster = new MovingCluster(['a', 'b']);
+  cluster.deploy(serviceWith('db', ['data']));
+  for (const id of ['any', 'first']) report(cluster, { data: id });
+  cluster.open();
+  return cluster;
+}
+
+test('no report changes a recorded identity, or records one for a volume that the instance does not use', () => {
+  const cluster = started();
+  report(cluster, { data: 'second', foreign: 'x' });
+  assert.deepEqual([recordOf(cluster).copies, expectedBy(cluster, 'db')], [{ data: 'first' }, { data: 'first' }]);
+});
+
+test('an instance that still runs on a copy that an operator has abandoned does not record it again', () => {
+  const cluster = started();
+  cluster.put('volume', withoutCopies(recordOf(cluster), ['data']), 'db', '0');
+  report(cluster, { data: 'first' });
+  assert.equal(recordOf(cluster).copies, undefined);
+});
+
+test('a service that shares the volume needs the same copy, and a change in place keeps it', () => {
+  const cluster = started();
+  cluster.deploy(serviceWith('cron', ['data']), { ...serviceWith('db', ['data']), drain_s: 7 });
+  for (const service of ['cron', 'db']) assert.deepEqual(expectedBy(cluster, service), { data: 'first' });
+});
+
+test('a move sends only the recorded copy, and the target must have one afterwards', () => {
+  const cluster = started();
+  cluster.request('db', 'b');
+  cluster.reach('preparing');
+  assert.equal(cluster.orders()[0]?.volumes[0]?.copy, 'first');
+  cluster.settle();
+  assert.deepEqual([cluster.homeOf('db'), expectedBy(cluster, 'db')], ['b', { data: 'any' }]);
+  report(cluster, { data: 'second' });
+  assert.deepEqual(recordOf(cluster).copies, { data: 'second' });
+});
+
+test('a chosen copy becomes current only after the app has stopped on the other one', () => {
+  const cluster = started();
+  cluster.put('volume', { ...recordOf(cluster), previous_node_id: 'b' }, 'db', '0');
+  cluster.asleep.add('a');
+  cluster.request('db', 'b', { trigger: 'choose' });
+  cluster.settle();
+  assert.deepEqual([cluster.moves()[0]?.phase, cluster.homeOf('db')], ['stopping', 'a']);
+  cluster.asleep.clear();
+  cluster.reach('starting');
+  assert.equal(cluster.homeOf('db'), 'b');
+});

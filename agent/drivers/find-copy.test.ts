@@ -1,6 +1,6 @@
 // Identities of copies on a real disk.
 import assert from 'node:assert/strict';
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { test, type TestContext } from 'node:test';
 import { isSameCopy } from '#plan/shared/copy-ids.ts';
 import { copyFinder, identityBeside, replaceIfMissing } from './find-copy.ts';
@@ -34,11 +34,7 @@ test('a directory of the machine is found even if it is empty; another one only 
   assert.deepEqual([await isFound(), await isFound('reinstalled')], [true, true]);
   renameSync(path, `${path}.old`);
   assert.equal(await isFound(), false);
-  // The clock of a file system ticks only every few milliseconds.
-  do {
-    rmSync(path, { recursive: true, force: true });
-    mkdirSync(`${path}/sub`, { recursive: true });
-  } while (statSync(path).ctimeMs <= statSync(`${path}.old`).ctimeMs + 10);
+  mkdirSync(`${path}/sub`, { recursive: true });
   writeFileSync(`${path}/.gitignore`, '*');
   assert.equal(await isFound(), false);
   writeFileSync(`${path}/sub/row`, 'row');

@@ -11,7 +11,7 @@ import type { VolumeStore } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { type OpenPath, withHostPath } from './host-paths.ts';
 
-/** The file systems that keep the time at which a directory was created. On others, such as FUSE, it may differ after each mount. */
+/** The file systems that keep the inode and the birth time of a directory. On others, such as FUSE, these may differ after each mount. */
 const withBirthTimes = Object.values({
   ext4: 0xef53,
   xfs: 0x58465342,
@@ -44,7 +44,8 @@ async function describe({ held, stats }: OpenPath, machineId: string): Promise<F
   if (type === tmpfs) return { id: uncheckedCopy };
   // Editors replace a file.
   if (!stats.isDirectory()) return { id: anyCopy };
-  const birth = withBirthTimes.includes(type) ? stats.birthtimeMs : 0;
+  // A new directory may get the inode of a deleted one, and a mount point the birth time of its source.
+  const birth = withBirthTimes.includes(type) ? `${stats.ino} ${stats.birthtimeMs}` : '';
   const search = ['-mindepth', '1', '-name', '.*', '-prune', '-o', '-type', 'f', '-size', '+0', '-print', '-quit'];
   const { out, status } = await runTool('find', [`${held}/`, ...search]);
   return { id: `${sha256Hex(machineId).slice(0, 8)}.${sha256Hex(`${type} ${birth}`).slice(0, 12)}`, hasFiles: out !== '' || status !== 0 };

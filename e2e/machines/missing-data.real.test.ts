@@ -130,14 +130,14 @@ test('the machine returns: its copy is diverged, a service mounts a copy of it, 
   await second.boot();
   await second.must(await joinCommand(cluster.admin, `--node=${second.name}`));
   const follow = await critical(`node/${second.name}`, 'copy_diverged');
-  assert.match((await first.run('photoncloud-ctl volume list')).stdout, /^db +node-2 .* diverged/m);
+  await waitFor('the list to show it', async () => /^db +node-2 .* diverged/m.test(await ctl('volume list')));
   await follow('volume copy');
   await cluster.admin.apply([serverOf('rescued')]);
   await ctl(`volume bind rescued/0 ${second.name}`);
   assert.equal(await tablesOf(second, 'rescued'), 'saved unsaved');
   await follow('volume choose');
   assert.equal(await tablesOf(second, 'db'), 'saved unsaved');
-  assert.match(await ctl('volume list'), /^db +node-1 .* outdated/m);
+  await waitFor('the mark of the other copy', async () => /^db +node-1 .* outdated/m.test(await ctl('volume list')));
   await waitFor('the end of the problem', async () => (await problems()).every(({ reason }) => reason !== 'copy_diverged'));
 });
 

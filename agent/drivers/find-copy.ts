@@ -76,7 +76,11 @@ async function writeIdentity(file: string): Promise<void> {
   await writeFile(file, randomBytes(8).toString('hex'), { flag: 'wx' }).catch(() => undefined);
   for (const path of [file, dirname(file)]) {
     const handle = await open(path);
-    await handle.sync().finally(() => handle.close());
+    try {
+      await handle.sync();
+    } finally {
+      await handle.close();
+    }
   }
 }
 

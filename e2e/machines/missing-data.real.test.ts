@@ -128,6 +128,7 @@ test('after node delete --force, the service waits until a restore', async () =>
 
 test('the machine returns: its copy is diverged, a service mounts a copy of it, and the operator chooses it', async () => {
   await second.boot();
+  await second.must('systemctl stop photoncloud-agent');
   await second.must(await joinCommand(cluster.admin, `--node=${second.name}`));
   const follow = await critical(`node/${second.name}`, 'copy_diverged');
   await waitFor('the list to show it', async () => /^db +node-2 .* diverged/m.test(await ctl('volume list')));

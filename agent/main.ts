@@ -99,9 +99,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     credentials,
     clock: systemClock,
   };
-  const forgotten = await starter.endForgotten();
-  if (forgotten.length > 0)
-    log.warn({ processes: forgotten }, 'stopped processes whose state is missing in data_dir; the agent restarts those that it needs');
+  warnOfForgotten(await starter.endForgotten(), log);
   if (caddy.mode !== 'off') await handOnWaiting(log);
   const sidecarUser =
     config.mesh.enabled && process.getuid?.() === 0 ? await findSidecarUser(config, await starter.list(), log) : undefined;
@@ -112,17 +110,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
   const usage = usageMeterOf(config, facts, drivers);
   const api = asking && (await openApi(config, { ...own, asking, credentials, drivers, engines, log, outputs, policy, usage }));
   const findCopy = copyFinder(storeOf(engines, 'volumes'), facts.machineId);
-  const forOrders = {
-    findCopy,
-    ...handlerPartsOf(config, drivers, asking),
-    ...ids,
-    ...own,
-    ...facts,
-    api: api?.api,
-    credentials,
-    files,
-    log,
-  };
+  const forOrders = { ...handlerPartsOf(config, drivers, asking), ...ids, ...own, ...facts, api: api?.api, credentials, files, log };
   return {
     ...own,
     ...api,
@@ -142,7 +130,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     policy,
     engines,
     findCopy,
-    openHandlers: (tools) => openHandlers(forOrders, tools),
+    openHandlers: (tools) => openHandlers({ ...forOrders, findCopy }, tools),
     processes: starter,
     prober: createProber(),
     reboot: rebootMachine,
@@ -162,6 +150,11 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     sidecarProgram: await installedProgram(config.mesh.command),
     environment: Object.fromEntries(passedOn.flatMap((name) => (process.env[name] === undefined ? [] : [[name, process.env[name]]]))),
   };
+}
+
+function warnOfForgotten(processes: readonly string[], log: Log): void {
+  if (processes.length > 0)
+    log.warn({ processes }, 'stopped processes whose state is missing in data_dir; the agent restarts those that it needs');
 }
 
 const isInMesh = ({ data_dir }: AgentConfig): boolean => existsSync(pathsOf(data_dir).wireguard);

@@ -156,7 +156,7 @@ function ownerOfCopy(tables: ClusterTables, { name, node }: MarkedCopyInput): { 
       next: 'List the copies: photoncloud-ctl volume list',
     });
   const records = recordsNamed(tables, name.replace(outdatedSuffix, ''));
-  const { node_id: from, service, slot } = records.find((one) => one.previous_node_id === node) ?? records[0];
+  const { node_id: from, service, slot } = records.reduce((found, one) => (found.previous_node_id === node ? found : one));
   return { service, slot: Number(slot), from };
 }
 

@@ -6,8 +6,9 @@ import type { CopyIds } from '#plan/shared/copy-ids.ts';
 import { withoutCopies } from './copies.ts';
 import { MovingCluster, serviceWith } from './moves/testing/moving-cluster.ts';
 import { reportedDataWrites } from './placement.ts';
+import { RestoringCluster } from './moves/testing/restoring-cluster.ts';
 
-const recordOf = ({ tables }: MovingCluster): Volume => tables.volumes.get('db')?.get('0')?.record ?? assert.fail();
+const recordOf = ({ tables }: Pick<MovingCluster, 'tables'>): Volume => tables.volumes.get('db')?.get('0')?.record ?? assert.fail();
 const expectedBy = (cluster: MovingCluster, service: string): Assignment['copies'] => cluster.assignments(service)[0]?.copies;
 
 function report(cluster: MovingCluster, copies: CopyIds): void {
@@ -67,4 +68,20 @@ test('a chosen copy becomes current only after the app has stopped on the other 
   cluster.asleep.clear();
   cluster.reach('starting');
   assert.equal(cluster.homeOf('db'), 'b');
+});
+
+test('after a restore, the app still needs its copy of a volume that the backup lacks', () => {
+  const cluster = new RestoringCluster([serviceWith('db', ['data'])]);
+  cluster.put('service', serviceWith('db', ['data', 'media']));
+  cluster.settle();
+  cluster.put('volume', { ...recordOf(cluster), copies: { data: 'first', media: 'films' } }, 'db', '0');
+  cluster.ends = () => undefined;
+  cluster.restore();
+  cluster.settle();
+  const order = cluster.orders().find(({ task }) => task === 'restore') ?? assert.fail();
+  const backup = cluster.tables.backups.get('db')?.get('0')?.record ?? assert.fail();
+  cluster.put('backup', { ...backup, saved_sources: ['data'] }, 'db', '0');
+  cluster.put('volume-order', { ...order, status: { step: 'prepare', state: 'done', problem: 'it lacks media' } }, 'n0', order.order_id);
+  cluster.settle();
+  assert.deepEqual(recordOf(cluster).copies, { data: 'any', media: 'films' });
 });

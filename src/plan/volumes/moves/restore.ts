@@ -178,12 +178,18 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
     slot: Number(slot),
     sources: sources.filter((source) => volumes.includes(source)),
   }));
+  const problem = lackOf(orders);
+  // A volume that the backup lacks keeps its identity: an empty mount point must not pass for it.
+  const restored = restore.parts.flatMap((part) => (problem !== undefined && backupOf(tables, part)?.saved_sources) || part.sources);
   for (const parts of Map.groupBy(restore.as === undefined ? [...restore.parts, ...sharing] : [], slotName).values()) {
     const [{ service, slot }] = parts as [RestorePart];
     const sources = [...new Set(parts.flatMap((part) => part.sources))].slice(0, mostSources);
     const before = tables.volumes.get(service)?.get(String(slot));
     if (sources.length === 0) continue;
-    const { is_lost: _lost, ...record } = withNewCopies(recordAfter(step, { service, slot, sources }), sources);
+    const { is_lost: _lost, ...record } = withNewCopies(
+      recordAfter(step, { service, slot, sources }),
+      restored.filter((source) => sources.includes(source)),
+    );
     writes.push({ key: context.key('volume', service, String(slot)), record, expect: before?.modRevision ?? 0 });
   }
   if (from !== undefined && from !== to) {
@@ -194,7 +200,6 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
     );
   }
   const { snapshot, total_bytes: bytes } = orders[0]?.record.status ?? {};
-  const problem = lackOf(orders);
   const next: Move = {
     ...move,
     ...(problem !== undefined && { problem }),

@@ -157,7 +157,7 @@ function unitHandlers(context: ApplyContext): Pick<Handlers<NodeAction>, UnitAct
       const id = unit ?? created.get(name);
       if (id === undefined) throw new PhotonError('internal', `could not start ${name}: no container or process was created for it`);
       await requireCopies(interfaces.findCopy, context.config.node.node_id, copies);
-      await engine(driver).start(id);
+      await engine(driver).start(id, Object.keys(copies ?? {}));
       if (restart) restarts.set(name, (restarts.get(name) ?? 0) + 1);
     },
     pre_stop: ({ service, instance, unit, target }) => Promise.resolve(hooks.begin(`${service}/${instance}`, unit, target)),

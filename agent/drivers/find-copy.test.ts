@@ -1,8 +1,12 @@
 // Identities of copies on a real disk.
 import assert from 'node:assert/strict';
+import { EventEmitter, once } from 'node:events';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { test, type TestContext } from 'node:test';
+import { StartedCopies } from '#agent/state/copy-ids.ts';
+import type { LocalInstance } from '#plan/node/local-instances.ts';
 import { isSameCopy } from '#plan/shared/copy-ids.ts';
+import type { Log } from '#platform/ports.ts';
 import { copyFinder, identityBeside, replaceIfMissing } from './find-copy.ts';
 
 /** /tmp may be in memory. */
@@ -40,3 +44,33 @@ test('a directory of the machine is found even if it is empty; another one only 
   writeFileSync(`${path}/sub/row`, 'row');
   assert.deepEqual([await isFound(), await isFound('reinstalled')], [true, false]);
 });
+
+for (const kind of ['directory', 'named volume'])
+  test(`a ${kind} in which the app creates a database is missing once it is emptied`, async (t) => {
+    const path = `${scratch(t)}/_data`;
+    const source = kind === 'directory' ? path : 'db';
+    mkdirSync(`${path}/18/docker`, { recursive: true });
+    const list = async () => [{ name: 'db', isOwn: true, path }];
+    const find = copyFinder(
+      { list, identityOf: (_, identifies) => identityBeside(path, identifies), withData: async () => [], remove: async () => false },
+      'one',
+    );
+    const events = new EventEmitter();
+    const started = new StartedCopies({ find, log: {} as Log, onFound: () => void events.emit('found') });
+    const assignment = { run: { volumes: [{ source, target: '/data' }] } };
+    const work = [
+      { name: 'db', assignment, unit: { known: true, value: { state: 'running', startedAt: 1 } } },
+    ] as unknown as LocalInstance[];
+    const idAt = async (ms: number): Promise<string> => {
+      started.follow(work, ms);
+      await once(events, 'found');
+      return started.follow(work, ms).get('db')?.[source] ?? assert.fail();
+    };
+    const asSpool = await idAt(0);
+    writeFileSync(`${path}/18/docker/PG_VERSION`, '18');
+    const asDatabase = await idAt(5000);
+    assert.equal(isSameCopy(asDatabase, await find(source, false)), true);
+    rmSync(`${path}/18`, { recursive: true });
+    const emptied = await find(source, false);
+    assert.deepEqual([isSameCopy(asSpool, emptied), isSameCopy(asDatabase, emptied)], [true, false]);
+  });

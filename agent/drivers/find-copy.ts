@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 import type { FindCopy } from '#agent/state/copy-ids.ts';
 import { sha256Hex } from '#model/digest.ts';
 import type { PhotonError } from '#model/errors.ts';
-import { anyCopy, type FoundCopy, uncheckedCopy } from '#plan/shared/copy-ids.ts';
+import { anyCopy, databaseSuffix, type FoundCopy, uncheckedCopy } from '#plan/shared/copy-ids.ts';
 import type { VolumeStore } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { type OpenPath, withHostPath } from './host-paths.ts';
@@ -27,28 +27,47 @@ const isAbsent = (error: unknown): boolean => (error as NodeJS.ErrnoException | 
 export function copyFinder(named: VolumeStore | undefined, machineId: string): FindCopy {
   return async (source, identifies) => {
     if (source.startsWith('/'))
-      return withHostPath({ kind: 'read', path: source, field: 'volumes' }, undefined, (found) => describe(found, machineId)).catch(
-        (error: PhotonError) => {
-          if (error.code === 'mount_missing') throw error;
-          // The driver explains a path that can't be opened, and may have more rights than the agent.
-          return isAbsent(error.cause) ? undefined : { id: anyCopy };
-        },
-      );
+      return withHostPath({ kind: 'read', path: source, field: 'volumes' }, undefined, (found) =>
+        describe(found, machineId, identifies),
+      ).catch((error: PhotonError) => {
+        if (error.code === 'mount_missing') throw error;
+        // The driver explains a path that can't be opened, and may have more rights than the agent.
+        return isAbsent(error.cause) ? undefined : { id: anyCopy };
+      });
     const id = await named?.identityOf?.(source, identifies);
-    return id === undefined ? undefined : { id };
+    if (id === undefined) return undefined;
+    const path = id === anyCopy ? undefined : (await named?.list(new Set([source])))?.find(({ name }) => name === source)?.path;
+    return path === undefined ? { id } : withContent(id, path, identifies);
   };
 }
 
-async function describe({ held, stats }: OpenPath, machineId: string): Promise<FoundCopy> {
+async function describe({ held, stats }: OpenPath, machineId: string, identifies: boolean): Promise<FoundCopy> {
   const { type } = await statfs(held);
   if (type === tmpfs) return { id: uncheckedCopy };
   // Editors replace a file.
   if (!stats.isDirectory()) return { id: anyCopy };
   // A new directory may get the inode of a deleted one, and a mount point the birth time of its source.
   const birth = withBirthTimes.includes(type) ? `${stats.ino} ${stats.birthtimeMs}` : '';
+  return withContent(`${sha256Hex(machineId).slice(0, 8)}.${sha256Hex(`${type} ${birth}`).slice(0, 12)}`, held, identifies);
+}
+
+async function withContent(id: string, directory: string, identifies: boolean): Promise<FoundCopy> {
+  if (identifies) return { id: (await holdsDatabase(directory)) ? id + databaseSuffix : id };
   const search = ['-mindepth', '1', '-name', '.*', '-prune', '-o', '-type', 'f', '-size', '+0', '-print', '-quit'];
-  const { out, status } = await runTool('find', [`${held}/`, ...search]);
-  return { id: `${sha256Hex(machineId).slice(0, 8)}.${sha256Hex(`${type} ${birth}`).slice(0, 12)}`, hasFiles: out !== '' || status !== 0 };
+  return { id, hasFiles: (await hasMatch(directory, search)) ?? true };
+}
+
+/** Returns whether a directory has files of PostgreSQL, MariaDB, MySQL or MongoDB near its top; undefined if that is unknown. */
+export function holdsDatabase(directory: string): Promise<boolean | undefined> {
+  const names = ['PG_VERSION', 'ibdata1', 'aria_log_control', 'WiredTiger'].flatMap((name) => ['-o', '-name', name, '-print', '-quit']);
+  // PostgreSQL 18 keeps its data two directories below the volume.
+  return hasMatch(directory, ['-mindepth', '1', '-maxdepth', '3', '-name', '.*', '-prune', ...names]);
+}
+
+async function hasMatch(path: string, search: readonly string[]): Promise<boolean | undefined> {
+  const found = await runTool('find', ['-H', path, ...search]).catch(() => undefined);
+  if (found?.out) return true;
+  return found?.status === 0 ? false : undefined;
 }
 
 /** Beside the directory of a named volume: no container sees it, and it is deleted and copied with the volume. */

@@ -3,7 +3,17 @@
 import { isMachineFile, runOfSlot } from '#model/defaults.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { LocalInstance } from '#plan/node/local-instances.ts';
-import { anyCopy, copiesOf, type CopyIds, type FoundCopy, isIdentified, isSameCopy, uncheckedCopy } from '#plan/shared/copy-ids.ts';
+import {
+  anyCopy,
+  copiesOf,
+  type CopyIds,
+  databaseSuffix,
+  type FoundCopy,
+  isIdentified,
+  isSameCopy,
+  refines,
+  uncheckedCopy,
+} from '#plan/shared/copy-ids.ts';
 import { harmlessFiles } from '#plan/access/host-access.ts';
 import { volumesWithData } from '#plan/volumes/unrecorded.ts';
 import type { Log } from '#platform/ports.ts';
@@ -16,7 +26,7 @@ export async function requireCopies(find: FindCopy | undefined, node: string, co
   const volumes: string[] = [];
   for (const [source, id] of Object.entries(copies)) if (find && !isSameCopy(id, await find(source, false))) volumes.push(source);
   if (volumes.length === 0) return;
-  const problem = `the data of ${volumes.join(', ')} is missing on node ${node}: it was deleted, or its disk is replaced or not mounted`;
+  const problem = `the data of ${volumes.join(', ')} is missing on node ${node}, or is not the copy that the app last used`;
   throw new PhotonError('copy_missing', problem, { facts: { volumes }, ...(next !== undefined && { next }) });
 }
 
@@ -27,17 +37,20 @@ interface StartedCopiesOptions {
   onFound: () => void;
 }
 
+/** An app creates its database after its start. For this long, the agent reads its copies again, with growing pauses. */
+const watchMs = 600_000;
+
 export class StartedCopies {
   readonly #options: StartedCopiesOptions;
   /** By instance and volume. An entry is absent after a failure, so that the next pass retries. */
-  #read = new Map<string, Map<string, string>>();
+  #read = new Map<string, { read: Map<string, string>; sinceMs: number; readAtAgeMs: number }>();
 
   constructor(options: StartedCopiesOptions) {
     this.#options = options;
   }
 
   /** Returns the copies of each instance whose app has started, by its name. */
-  follow(work: readonly LocalInstance[]): Map<string, CopyIds> {
+  follow(work: readonly LocalInstance[], monotonicMs: number): Map<string, CopyIds> {
     const [before, copies] = [this.#read, new Map<string, CopyIds>()];
     this.#read = new Map();
     for (const { assignment, name, unit: observed } of work) {
@@ -46,16 +59,29 @@ export class StartedCopies {
       const mounted = volumesWithData(runOfSlot(assignment.run, assignment.slot)).map(({ source }) => source);
       const sources = [...mounted, ...(unit.imageVolumes ?? [])].filter((one) => !isMachineFile(one) && !harmlessFiles.includes(one));
       if (sources.length === 0) continue;
-      const [assigned, read] = [copiesOf(assignment), before.get(name) ?? new Map<string, string>()];
-      this.#read.set(name, read);
-      for (const source of sources) {
-        const id = assigned.get(source);
-        if (isIdentified(id)) read.set(source, id);
-        else if (!read.has(source)) void this.#identify(read, source, unit.state === 'running');
-      }
+      const { read = new Map<string, string>(), readAtAgeMs = 0, sinceMs = monotonicMs } = before.get(name) ?? {};
+      const [ageMs, isRunning] = [monotonicMs - sinceMs, unit.state === 'running'];
+      const isDue = isRunning && readAtAgeMs < watchMs && ageMs > 2 * readAtAgeMs + 1000;
+      this.#read.set(name, { read, sinceMs, readAtAgeMs: isDue ? ageMs : readAtAgeMs });
+      for (const source of sources) this.#followCopy(read, source, copiesOf(assignment).get(source), { isDue, isRunning });
       copies.set(name, Object.fromEntries(read));
     }
     return copies;
+  }
+
+  #followCopy(read: Map<string, string>, source: string, assigned: string | undefined, when: { isDue: boolean; isRunning: boolean }): void {
+    if (isIdentified(assigned) && !refines(read.get(source) ?? '', assigned)) read.set(source, assigned);
+    const id = read.get(source);
+    if (id === undefined) void this.#identify(read, source, when.isRunning);
+    else if (when.isDue && isIdentified(id) && id !== uncheckedCopy && !id.endsWith(databaseSuffix))
+      void this.#findDatabase(read, source, id);
+  }
+
+  async #findDatabase(read: Map<string, string>, source: string, id: string): Promise<void> {
+    const found = await this.#options.find(source, true).catch(() => undefined);
+    if (!found?.id.endsWith(databaseSuffix)) return;
+    read.set(source, id + databaseSuffix);
+    this.#options.onFound();
   }
 
   async #identify(read: Map<string, string>, source: string, isRunning: boolean): Promise<void> {

@@ -118,7 +118,7 @@ export class NodeReports implements Part {
       snapshot,
       plan,
       work: this.#written?.follow(work) ?? work,
-      copies: this.#copies?.follow(work),
+      copies: this.#copies?.follow(work, snapshot.monotonicMs),
       ...(this.#written && { written: this.#written.found }),
       node,
       facts: {

@@ -98,6 +98,14 @@ test('a deleted directory, an unmounted disk and a new disk of a pool start noth
   for (const name of names) await ctl(`delete service ${name}`);
 });
 
+test('a database whose volume was emptied waits until a restore', async () => {
+  await waitFor('the record of the database', async () => /"db": ?"[0-9a-f]{16}\.db"/.test(await ctl('get volume -o json')));
+  await behindTheAgent('kill', ['db'], 'find "$(docker volume inspect --format {{.Mountpoint}} db)" -mindepth 1 -delete');
+  const follow = await critical('service/db', 'copy_missing');
+  await follow('backup restore');
+  assert.equal(await tablesOf(second, 'db'), 'saved');
+});
+
 test('after docker volume rm, nothing starts, moves or is backed up until a restore', async () => {
   await behindTheAgent('rm --force', ['db'], 'docker volume rm db');
   const follow = await critical('service/db', 'copy_missing');

@@ -5470,6 +5470,10 @@ export interface VolumeOrder {
      */
     copy?: string;
     /**
+     * A user has excluded it from backups, so a restore is complete without it.
+     */
+    is_excluded?: boolean;
+    /**
      * For `restore` of a directory to another machine: it must be empty there, or a marked copy.
      */
     must_be_empty?: boolean;

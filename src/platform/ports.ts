@@ -134,7 +134,8 @@ export interface Engine {
   alive?(): Promise<ReadonlySet<string> | undefined>;
   /** Returns the id of the new unit, or of the instance's existing one. */
   create(spec: UnitSpec): Promise<string>;
-  start(id: string): Promise<void>;
+  /** Starts the unit. `usedCopies`: the volumes and paths on which an app of the cluster has already run. */
+  start(id: string, usedCopies?: readonly string[]): Promise<void>;
   /** Sends a signal to the main process of the app, if it runs. */
   signal(id: string, signal: string): Promise<void>;
   /** Sends the signal, waits up to timeoutS, then kills. Without a signal: that of the image, or else SIGTERM. */

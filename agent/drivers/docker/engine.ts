@@ -457,7 +457,7 @@ class DockerEngine implements ContainerEngine {
     return true;
   }
 
-  async start(id: string): Promise<void> {
+  async start(id: string, usedCopies?: readonly string[]): Promise<void> {
     if (this.#stuck.has(id))
       throw new PhotonError('process_failed', `Docker does not answer about container ${id.slice(0, 12)}: its last start may hang`, {
         next: 'On its machine, end the process "runc init" if there is one, or restart Docker',
@@ -467,15 +467,16 @@ class DockerEngine implements ContainerEngine {
     if (found.State.Running) return;
     if (lacksLimits(found.Config.Labels, missingLimits(await this.#asked())))
       throw new PhotonError('unit_broken', `could not start container ${id.slice(0, 12)}: it lacks limits that the machine now enforces`);
-    await (isAttached(found) ? this.held.hold(id, () => this.#startInTurn(id, found)) : this.#startInTurn(id, found));
+    const start = (): Promise<void> => this.#startInTurn(id, found, usedCopies);
+    await (isAttached(found) ? this.held.hold(id, start) : start());
   }
 
-  async #startInTurn(id: string, found: Docker.ContainerInspectInfo): Promise<void> {
+  async #startInTurn(id: string, found: Docker.ContainerInspectInfo, usedCopies: readonly string[] = []): Promise<void> {
     await holdOpen(this.#options.sharedFiles ?? []);
     const { Labels: labels } = found.Config;
     this.#changing.add(id);
     try {
-      const start = (): Promise<void> => this.#targets.forStart(found, () => this.#start(found));
+      const start = (): Promise<void> => this.#targets.forStart(found, () => this.#start(found, usedCopies));
       await this.#starts.run(() => this.#mounts.forStart(labelsOf(labels).instance, labels, start));
     } finally {
       this.#changing.delete(id);
@@ -483,11 +484,12 @@ class DockerEngine implements ContainerEngine {
     }
   }
 
-  async #start(found: Docker.ContainerInspectInfo): Promise<void> {
+  async #start(found: Docker.ContainerInspectInfo, usedCopies: readonly string[]): Promise<void> {
     const short = found.Id.slice(0, 12);
     await checkPortsFree(found.HostConfig);
     // A second writer must not also prevent the backup of an app that runs.
-    if (!orderOf(found.Config.Labels)) await this.foreign.refuseWriters(writtenBy(found));
+    if (!orderOf(found.Config.Labels))
+      await this.foreign.refuseWriters(writtenBy(found), labelsOf(found.Config.Labels).service, usedCopies);
     this.#oomKills.delete(found.Id);
     try {
       await this.#work.getContainer(found.Id).start();

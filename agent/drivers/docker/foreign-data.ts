@@ -2,6 +2,7 @@
 // Guarantees: changes nothing, reads no file, and reports nothing beyond the node's policy.
 import { opendir } from 'node:fs/promises';
 import type Docker from 'dockerode';
+import { holdsDatabase } from '#agent/drivers/find-copy.ts';
 import { type Ceiling, withHostPath } from '#agent/drivers/host-paths.ts';
 import { PhotonError } from '#model/errors.ts';
 import { normalizePath } from '#model/path.ts';
@@ -63,15 +64,25 @@ export class ForeignDataFinder {
     return mounts.some(({ use }) => use.project === name) || volumes.some(({ Labels }) => Labels?.[`${compose}.project`] === name);
   }
 
-  /** Throws `process_failed` if a container of another program may write to one of these places, and engine_*. */
-  async refuseWriters(places: readonly DataPlace[]): Promise<void> {
+  /**
+   * Throws `process_failed` if a container of another program may write to one of these places, and engine_*. On `usedCopies`, the app has
+   * already run, and a file server must not keep it down: without a database there, only its predecessor of Docker Compose counts.
+   */
+  async refuseWriters(places: readonly DataPlace[], service: string, usedCopies: readonly string[]): Promise<void> {
     if (places.length === 0) return;
-    const writersOf = await findWriters(places, await this.#mounts(false));
-    const place = places.find((one) => writersOf(one).length > 0);
-    if (!place) return;
-    const writers = writersOf(place);
-    const problem = `the container ${writers.join(', ')}, which is not of the cluster, writes to ${place.source}`;
-    throw new PhotonError('process_failed', problem, { next: howToStop(writers) });
+    const mounts = await this.#mounts(false);
+    const writersOf = await findWriters(places, mounts);
+    const isPredecessor = (container: string): boolean =>
+      mounts.some(
+        ({ use }) => use.container === container && `-${service}`.endsWith(`-${use.service.toLowerCase().replaceAll(/[_.]+/g, '-')}`),
+      );
+    const used = new Set(usedCopies.map((source) => (source.startsWith('/') ? normalizePath(source) : source)));
+    for (const place of places.filter((one) => writersOf(one).length > 0)) {
+      const mayShare = used.has(place.source) && (await holdsDatabase(place.path)) === false;
+      const writers = writersOf(place).filter((one) => !mayShare || isPredecessor(one));
+      const problem = `the container ${writers.join(', ')}, which is not of the cluster, writes to ${place.source}`;
+      if (writers.length > 0) throw new PhotonError('process_failed', problem, { next: howToStop(writers) });
+    }
   }
 
   /** Returns undefined if it is missing, a socket or a device. What can't be opened, as on a disk that is not mounted, may have data. */

@@ -93,7 +93,7 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
   const volumes = await directoriesAmong(run.order.volumes);
   const pathOf = pathsIn(snapshot, volumes);
   const absent = volumes.filter((volume) => !snapshot.paths.includes(pathOf(volume)));
-  const names = absent.map(({ from, source }) => from ?? source).join(', ');
+  const names = absent.flatMap(({ from, is_excluded: isExcluded, source }) => (isExcluded ? [] : (from ?? source))).join(', ');
   if (absent.length === volumes.length) throw new PhotonError('not_found', `the backup ${snapshot.id} has none of the volumes ${names}`);
   for (const image of imagesOfOrder(run.order)) await pullImage(run, image);
   const filled = [];
@@ -104,7 +104,7 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
     filled.push({ volume, path: pathOf(volume) });
   }
   const { result } = await fill(context, run, session, snapshot, filled);
-  const problems = [result.problem ?? [], absent.length > 0 ? `the backup ${snapshot.id} does not have ${names}` : []].flat();
+  const problems = [result.problem ?? [], names !== '' ? `the backup ${snapshot.id} does not have ${names}` : []].flat();
   return { ...result, ...(problems.length > 0 && { problem: problems.join('; ') }) };
 }
 

@@ -128,6 +128,12 @@ test('the agent starts no app while another container writes to its data, even t
   await assertRows(first, 'blog', ['relative', 'named']);
 });
 
+test('a file server that starts later does not keep an app from restarting', async () => {
+  await cluster.first.must(`docker run -d -v /srv/inbox:/share ${busyboxImage}`);
+  const { code, stderr, stdout } = await cluster.admin.ctl(['rollout', 'restart', 'blog-tool', wait]);
+  assert.equal(code, 0, stdout + stderr);
+});
+
 test('a backup is restored into a volume that Docker Compose has created', async () => {
   const { first } = cluster;
   const { ctl } = databaseCommands(cluster);

@@ -335,7 +335,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   rebooting: ({ node }) => `wait for the machine; if it is up, see photoncloud-ctl why node/${node}`,
   copy_marked: 'wait for the move or the restore; if there is none, see which node has the current copy: photoncloud-ctl volume list',
   copy_missing: ({ service }) =>
-    `mount the disk that has the data; or restore a backup: ${restoreCommand(service)}; or start without the data: photoncloud-ctl volume start-empty ${service}`,
+    `mount the disk that has the data; or restore a backup: ${restoreCommand(service)}; or start with the files that are there now, if any, which stay unchanged: photoncloud-ctl volume start-empty ${service}`,
   mount_missing: 'mount it on the node; the agent then starts the app',
   store_outage: 'restore the store for its node: the agent then starts the instance again',
   unhealthy: ({ output }) => `read ${output}`,

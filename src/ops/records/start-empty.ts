@@ -1,19 +1,24 @@
 // Lets a service start although its node lacks its data.
 // Guarantees: changes no file, and abandons only the copies that an instance reports as missing.
 import { PhotonError } from '#model/errors.ts';
-import { encodeRecord } from '#model/entry.ts';
+import { encodeRecord, type Entry } from '#model/entry.ts';
+import type { Assignment, Volume } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
+import { timestamp } from '#model/time.ts';
 import { changeOf, commitAudited } from '#ops/audit/commit.ts';
 import { readSnapshot } from '#ops/records/snapshot.ts';
 import { slotsNamed } from '#ops/backups/backups.ts';
 import type { OpContext } from '#ops/context.ts';
-import { copiesOf } from '#plan/shared/copy-ids.ts';
-import { missingCopies, withoutCopies } from '#plan/volumes/copies.ts';
+import { copiesOf, uncheckedCopy } from '#plan/shared/copy-ids.ts';
+import { isOnlyRead, missingCopies, withoutCopies } from '#plan/volumes/copies.ts';
+import { backupOf } from '#plan/volumes/moves/restore-request.ts';
 
 /** The volumes that are no longer expected on a node. */
 export interface StartedEmpty {
   node_id: string;
   volumes: string[];
+  /** The id of the last backup with that data. Later backups lack it. */
+  last_backup?: string;
 }
 
 /** `slots`: `SERVICE` or `SERVICE/SLOT`. Throws `invalid_argument` unless exactly one of these slots waits for missing data. */
@@ -32,16 +37,26 @@ export async function startEmpty(context: OpContext, { slots }: { slots: string 
       expected: `SERVICE/SLOT, such as ${service}/${first.slot}`,
     });
   const { instance_id: id, node_id: node } = first;
-  const assignment = tables.assignments.get(service)?.get(keyOf(context.clusterId, 'assignment', node, service, id))?.record;
-  const volumes = missingCopies(first).filter((source) => copiesOf(assignment).has(source));
+  const assignment = tables.assignments.get(service)?.get(keyOf(context.clusterId, 'assignment', node, service, id));
+  const volumes = missingCopies(first).filter((source) => copiesOf(assignment?.record).has(source));
+  const change = ({ key, modRevision, record }: Entry<Assignment | Volume>, next: Assignment | Volume) => ({
+    record,
+    write: { key, expect: modRevision, value: encodeRecord(next) },
+  });
+  // With the new time, an overdue backup waits for the schedule, and does not at once save the empty volume.
   const changes = [...tables.volumes.values()]
     .flatMap((row) => [...row.values()])
     .filter(({ record }) => record.node_id === node && volumes.some((source) => copiesOf(record).has(source)))
-    .map(({ key, modRevision, record }) => ({
-      record,
-      write: { key, expect: modRevision, value: encodeRecord(withoutCopies(record, volumes)) },
-    }));
+    .map((entry) => change(entry, { ...withoutCopies(entry.record, volumes), created_at: timestamp(context.clock.now()) }));
+  const read = volumes.filter((source) => assignment && isOnlyRead(tables, assignment.record, source));
+  if (assignment && read.length > 0) {
+    // The next report would add a removed identity again.
+    const copies = { ...assignment.record.copies, ...Object.fromEntries(read.map((source) => [source, uncheckedCopy])) };
+    changes.push(change(assignment, { ...assignment.record, copies }));
+  }
   const audited = changes.map(({ record, write }) => changeOf(context, write, encodeRecord(record)));
   if (changes.length > 0) await commitAudited(context, { writes: changes.map(({ write }) => write) }, audited);
-  return { node_id: node, volumes };
+  const backup = backupOf(tables, { service, slot: first.slot ?? 0 });
+  const last = (backup?.saved_sources ?? backup?.sources)?.some((source) => volumes.includes(source)) && backup?.snapshots[0];
+  return { node_id: node, volumes, ...(last && { last_backup: last.id }) };
 }

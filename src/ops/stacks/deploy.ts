@@ -64,8 +64,10 @@ async function* planStack(
   const converted = yield* convertRecords(context, { bundle, stack, environment }, services, async function* (first) {
     const { project, relative, services: desired } = first;
     const given = { stack, present: services, machineId: bundle.machine_id, dataOn, ignoreDataOn };
-    const facts = { ...given, desired, project, relative, ...(await readFacts(context, first)) };
-    const { desired: confined, notes, places, taken } = await findExisting(context, facts);
+    const readImages = Object.keys(bundle.image_volumes ?? {});
+    const facts = { ...given, desired, project, readImages, relative, ...(await readFacts(context, first)) };
+    const { desired: confined, notes, places, taken, warnings } = await findExisting(context, facts);
+    for (const message of warnings) yield { type: 'warning', message };
     for (const message of notes) yield { type: 'note', message };
     for (const twin of notes.length === 0 ? twinsOf(facts, others) : []) {
       const message = `The stack ${twin} has the same services and images. ${stack} gets new volumes, without its data`;

@@ -1,6 +1,7 @@
 // What a deployment does with the data that nodes report.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { PhotonError } from '#model/errors.ts';
 import type { Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { GrantNeeded } from '#ops/grants/requests.ts';
@@ -47,7 +48,8 @@ async function cluster(volumes: string[], found: Record<string, ForeignData[]>, 
     const record = { service: 'shop-db', slot: '0', node_id: 'b', sources: [source], created_at: at };
     return putAs(context, keyOf('demo', 'volume', 'shop-db', '0'), { ...record, ...(origin && { origins: { [origin]: source } }) });
   };
-  return { agents, deploy, placeOnB, remove: () => collect(deleteStack(context, { stack: 'shop', force: true })) };
+  const release = () => context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'volume', 'shop-db', '0') }]);
+  return { agents, deploy, placeOnB, release, remove: () => collect(deleteStack(context, { stack: 'shop', force: true })) };
 }
 
 const kinds = { shop_data: ['data:/data'], '/srv/media': ['/srv/media:/data'], '/srv/shop/pg': ['./pg:/data'], [anonymous]: [] };
@@ -143,4 +145,32 @@ test('the same files under a new name cause one warning, if the first stack has 
   await placeOnB(volume);
   assert.match((await deploy({ stack: 'store' })).said, /The stack shop has the same services/);
   assert.doesNotMatch((await deploy({ stack: 'store' })).said, /same services/);
+});
+
+for (const [source, volumes] of Object.entries(kinds))
+  test(`once ${source.slice(0, 12)} was ignored, --data-on is refused until the stack is deleted and released`, async () => {
+    const { deploy, placeOnB, release, remove } = await cluster(volumes, { a: [data(source, { uses })], b: [] });
+    await placeOnB((await deploy({ ignoreDataOn: ['a'] })).volume ?? { source: 'shop_db.at.data' });
+    await assert.rejects(deploy({ dataOn: ['a'] }), { message: /would not use/, next: /stack delete shop.*volume release shop-db\/0/ });
+    await remove();
+    await release();
+    for (const time of ['first', 'second']) assert.equal((await deploy({ dataOn: ['a'] })).volume?.source, source, time);
+  });
+
+test('the advice to ignore a volume says to rename it only if the agent would refuse its name', async () => {
+  const { deploy } = await cluster(['data:/data'], { a: [], b: [data('shop_data')] });
+  await assert.rejects(deploy(), { next: /without it, rename the volume/ });
+  await assert.rejects(deploy({ stack: 'staging' }), { next: /without it, add --ignore/ });
+});
+
+test('a node without an answer causes only a warning if no volume is known, or its configuration refuses', async () => {
+  const stateless = await cluster([], { a: [] });
+  await assert.rejects(stateless.deploy(onB), /could not ask b/);
+  assert.match((await stateless.deploy()).said, /could not ask b/);
+  await assert.rejects((await cluster(['/data'], { a: [] })).deploy(), /could not ask b/);
+  for (const code of ['policy_refused', 'unsupported'] as const) {
+    const { agents, deploy } = await cluster(['data:/data'], {});
+    agents.findData = () => Promise.reject(new PhotonError(code, 'turned off'));
+    assert.match((await deploy()).said, /could not ask b/);
+  }
 });

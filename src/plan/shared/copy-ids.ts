@@ -9,16 +9,24 @@ export const anyCopy = 'any';
 /** The copy is in memory, or the agent does not see it, so it never counts as missing. */
 export const uncheckedCopy = 'unchecked';
 
+/** Ends the identity of a copy that has held a database. Unlike a spool directory, it is missing if it is empty. */
+export const databaseSuffix = '.db';
+
 /** What an agent finds under a name or at a path. */
 export interface FoundCopy {
   /** For a directory of the machine: `MACHINE.BIRTH`. */
   id: string;
-  /** For a directory of the machine: whether it has a file that is neither hidden nor empty. */
+  /** Whether it has a file that is neither hidden nor empty. */
   hasFiles?: boolean;
 }
 
 export function isIdentified(id: string | undefined): id is string {
   return id !== undefined && id !== anyCopy;
+}
+
+/** Returns whether an identity may replace the known one: it is the first, or adds that the same copy holds a database. */
+export function refines(id: string, known: string | undefined): boolean {
+  return !isIdentified(known) || (!known.endsWith(databaseSuffix) && id === known + databaseSuffix);
 }
 
 /** Returns the identities as a map, because a volume may be named like a property of every object. */
@@ -30,6 +38,7 @@ export function copiesOf(record: { copies?: CopyIds } | undefined): Map<string, 
 export function isSameCopy(expected: string, found: FoundCopy | undefined): boolean {
   if (expected === uncheckedCopy) return true;
   if (!found) return false;
+  if (expected.endsWith(databaseSuffix)) return found.hasFiles !== false && isSameCopy(expected.slice(0, -databaseSuffix.length), found);
   if (expected === anyCopy || found.id === anyCopy || found.id === expected) return true;
   const [[machine, birth], [machineNow, birthNow]] = [expected.split('.'), found.id.split('.')];
   // A disk may outlive its system, and operators replace directories by copies and checkouts.

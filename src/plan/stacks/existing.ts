@@ -6,6 +6,7 @@ import { dataVolumes, replicasOf } from '#model/defaults.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Node, Run, Service } from '#model/generated.ts';
 import { normalizePath } from '#model/path.ts';
+import { releaseVolumeCommand } from '#model/reasons/commands.ts';
 import { volumePrefixOf } from '#model/slot-volumes.ts';
 import { escapeInvisible } from '#plan/access/describe-access.ts';
 import { type ForeignData, howToStop, isSystemPath } from '#plan/volumes/foreign.ts';
@@ -30,6 +31,8 @@ export interface DataChoice {
 export interface ExistingFacts extends PlaceFacts, DataChoice {
   project: ComposeProject;
   relative: readonly RelativePath[];
+  /** The images whose volumes the client has read. Any other may have none. */
+  readImages: readonly string[];
 }
 
 /** A mount of the compose files. Without `source`, it is an anonymous volume. */
@@ -85,16 +88,24 @@ export function ignoring(nodes: readonly Node[]): string {
   return [...new Set(nodes)].map(({ node_id: id }) => `--ignore-data-on ${id}`).join(' ');
 }
 
-/** Returns what the nodes are asked about, and the nodes whose answer is needed. Without `services`, the cluster knows all mounts. */
-export function searchFor(facts: ExistingFacts): { services: Service[]; sources: string[]; needed: Node[] } {
-  const isNew = (service: Service): boolean =>
-    namedMounts(service, facts).some((mount) => !isKnown(mount, facts)) || (hasAnonymous(service) && !hasRun(service, facts));
+/**
+ * Returns what the nodes are asked about, the nodes whose answer is `relevant`, and those of them whose answer is `needed`, because a
+ * service is known to have volumes. Without `services`, the cluster knows all mounts.
+ */
+export function searchFor(facts: ExistingFacts): { services: Service[]; sources: string[]; relevant: Node[]; needed: Node[] } {
+  const { dataOn = [], readImages } = facts;
+  const hasNewMount = (service: Service): boolean => namedMounts(service, facts).some((mount) => !isKnown(mount, facts));
+  const declaresAnonymous = ({ run = {} }: Service): boolean =>
+    readImages.includes(run.image ?? '') || !!run.volume_paths || !!run.volumes?.some(({ source }) => volumePrefixOf(source) !== undefined);
+  const isNew = (service: Service): boolean => hasNewMount(service) || (hasAnonymous(service) && !hasRun(service, facts));
   // Docker Compose may have been started again after `stack delete`.
   const isBack = (service: Service): boolean => !storedOf(service, facts) && hasRun(service, facts);
-  const services = facts.desired.filter((one) => isNew(one) || isBack(one));
+  const services = facts.desired.filter((one) => isNew(one) || isBack(one) || dataOn.length > 0);
   const sources = services.flatMap((one) => namedMounts(one, facts)).flatMap((mount) => namesOf(mount, facts));
-  const needed = services.filter((one) => one.mode !== 'global' && isNew(one)).flatMap((one) => allowedFor(one, facts));
-  return { services, sources: [...new Set(sources)], needed };
+  const added = services.filter((one) => one.mode !== 'global' && isNew(one));
+  const relevant = added.flatMap((one) => allowedFor(one, facts));
+  const needed = added.filter((one) => hasNewMount(one) || declaresAnonymous(one)).flatMap((one) => allowedFor(one, facts));
+  return { services, sources: [...new Set(sources)], relevant, needed };
 }
 
 /** Decides on the answers to `searchFor`. Throws `invalid_argument` if the user must stop a container, or say where the data is. */
@@ -121,6 +132,7 @@ export function decideExisting(facts: ExistingFacts, answers: Answers): Existing
         `the data of ${service.name} is on several machines: ${listed(chosen)}`,
         'Copy it to one of them, and add --data-on NODE',
       );
+    refuseUnused(mounts, taken, facts, answers);
     existing.taken.set(service.name, taken);
     if (chosen[0] && machinesOf(facts.nodes) > 1) homes.set(service, chosen[0].node);
   }
@@ -137,6 +149,32 @@ export function decideExisting(facts: ExistingFacts, answers: Answers): Existing
       `Deploy in the directory of the project on ${other.node.node_id}. To start with an empty ${lost.name}, create it here`,
     );
   return existing;
+}
+
+/** Throws if `--data-on` names a node with data for a mount to which an earlier deployment has given other data. */
+function refuseUnused(mounts: readonly Mount[], taken: Taken, facts: ExistingFacts, answers: Answers): void {
+  for (const mount of mounts.filter((one) => facts.dataOn?.length && isKnown(one, facts))) {
+    const { isExternal, service, target } = mount;
+    const isUsed = ({ data: { source }, node }: Finding): boolean => {
+      if (!isPath(source) && !isExternal && taken.volumes.get(target)?.source !== source) return false;
+      const homes = facts.nodes.filter(({ node_id: id }) =>
+        facts.volumes.some((one) => one.node_id === id && one.sources.includes(source)),
+      );
+      if (homes.length > 0) return homes.some((one) => machineOf(one) === machineOf(node));
+      const stored = storedOf(service, facts);
+      return !!stored?.run?.volumes?.some((one) => one.source === source) && machinesOf([node, ...allowedFor(stored, facts)]) === 1;
+    };
+    const named = candidatesFor(mount, facts, reported(mount, facts, answers)).filter(
+      ({ data, node }) => !data.is_empty && facts.dataOn?.includes(node.node_id),
+    );
+    if (named.length === 0 || named.some(isUsed)) continue;
+    const slots = facts.desired.flatMap((one) => recordsOf(one, facts)).map((one) => `${one.service}/${one.slot}`);
+    const commands = [`photoncloud-ctl stack delete ${facts.stack} --wait`, ...(slots.length > 0 ? [releaseVolumeCommand(...slots)] : [])];
+    throw refusal(
+      `${service.name} would not use ${listed(named)}: an earlier deployment has given it other data for ${target}`,
+      `To keep its current data, leave out --data-on. To leave the stack's current data behind, run ${commands.join(', then ')}, and deploy again`,
+    );
+  }
 }
 
 /** Returns the services that must run on the same node: they join each other, or share a volume to which one of them writes. */
@@ -325,13 +363,12 @@ function recorded(mount: Mount, facts: ExistingFacts): Finding[] {
 }
 
 /** Returns the findings between which only the user can choose. */
-function candidatesFor(mount: Mount, facts: ExistingFacts, answers: Answers): Finding[] {
+function candidatesFor(mount: Mount, facts: ExistingFacts, findings: readonly Finding[]): Finding[] {
   const { isExternal, isWritten, service, source } = mount;
   if (service.mode === 'global') return [];
   const allowed = allowedFor(service, facts);
-  let found = isKnown(mount, facts) ? recorded(mount, facts) : reported(mount, facts, answers);
   // An empty volume counts if the agent would refuse to start beside it, or without it.
-  found = found.filter(({ data }) => !data.is_empty || (data.source === source && !isPath(source)));
+  let found = findings.filter(({ data }) => !data.is_empty || (data.source === source && !isPath(source)));
   found = preferring(found, ({ data }) => !data.is_empty);
   const isEverywhere = allowed.every((node) => found.some((one) => one.node === node && one.isExact));
   const isUnused = found.every(({ data }) => data.uses.length === 0 && (!isWritten || data.is_empty));
@@ -344,7 +381,7 @@ function candidatesFor(mount: Mount, facts: ExistingFacts, answers: Answers): Fi
 
 function choose(mount: Mount, facts: ExistingFacts, answers: Answers): Finding | undefined {
   const { service, source, target } = mount;
-  const all = candidatesFor(mount, facts, answers);
+  const all = candidatesFor(mount, facts, isKnown(mount, facts) ? recorded(mount, facts) : reported(mount, facts, answers));
   const [found] = all;
   const allowed = allowedFor(service, facts);
   if (!found) {
@@ -354,7 +391,9 @@ function choose(mount: Mount, facts: ExistingFacts, answers: Answers): Finding |
   const { data, isExact, node } = found;
   const nodes = all.map((one) => one.node);
   const has = `${service.name} has existing data for ${target}: ${listed(all)}`;
-  const without = `To deploy without it, add ${ignoring(nodes)}`;
+  // The agent refuses a volume of this name that the cluster did not create.
+  const isInWay = !isPath(source) && !mount.isExternal && all.some((one) => one.data.source === source && allowed.includes(one.node));
+  const without = `To deploy without it, ${isInWay ? 'rename the volume in the compose file, and ' : ''}add ${ignoring(nodes)}`;
   if (machinesOf(nodes) > 1) throw refusal(has, `Name the node with the current data: --data-on NODE. ${without}`);
   if (all.length > 1 || !fits(mount, data.source))
     throw refusal(has, `To use it, mount it by this name in the compose file, a volume with external: true. ${without}`);

@@ -3,13 +3,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Assignment, Volume } from '#model/generated.ts';
 import type { CopyIds } from '#plan/shared/copy-ids.ts';
-import { withoutCopies } from './copies.ts';
+import { awaitsAbandonedCopy, withoutCopies } from './copies.ts';
 import { MovingCluster, serviceWith } from './moves/testing/moving-cluster.ts';
 import { reportedDataWrites } from './placement.ts';
 import { RestoringCluster } from './moves/testing/restoring-cluster.ts';
 
 const recordOf = ({ tables }: Pick<MovingCluster, 'tables'>): Volume => tables.volumes.get('db')?.get('0')?.record ?? assert.fail();
-const expectedBy = (cluster: MovingCluster, service: string): Assignment['copies'] => cluster.assignments(service)[0]?.copies;
+const expectedBy = (cluster: Pick<MovingCluster, 'assignments'>, service: string): Assignment['copies'] =>
+  cluster.assignments(service)[0]?.copies;
 
 function report(cluster: MovingCluster, copies: CopyIds): void {
   const { tables } = cluster;
@@ -84,4 +85,45 @@ test('after a restore, the app still needs its copy of a volume that the backup 
   cluster.put('volume-order', { ...order, status: { step: 'prepare', state: 'done', problem: 'it lacks media' } }, 'n0', order.order_id);
   cluster.settle();
   assert.deepEqual(recordOf(cluster).copies, { data: 'any', media: 'films' });
+});
+
+test('a report adds that the recorded copy holds a database, and none takes that back', () => {
+  const cluster = started();
+  for (const id of ['second.db', 'first.db', 'first', 'first.db.db']) report(cluster, { data: id });
+  assert.deepEqual([recordOf(cluster).copies, expectedBy(cluster, 'db')], [{ data: 'first.db' }, { data: 'first.db' }]);
+});
+
+test('an instance waits for a directory that it only reads until an operator abandons it', () => {
+  const cluster = started();
+  const [[assignment], [instance]] = [cluster.assignments('db'), cluster.tables.instances.get('db')?.values() ?? []];
+  assert.ok(assignment && instance);
+  const isReplaced = (source: string, id: string): boolean =>
+    awaitsAbandonedCopy(
+      cluster.tables,
+      { ...instance.record, reason_code: 'copy_missing', reason_details: { problem: 'missing', volumes: [source] } },
+      { ...assignment, run: { image: 'app', volumes: [{ source, target: '/in', read_only: true }] }, copies: { [source]: id } },
+    );
+  assert.deepEqual(
+    [isReplaced('/srv/media', 'a.b'), isReplaced('/srv/media', 'unchecked'), isReplaced('/var/log', 'a.b')],
+    [false, true, true],
+  );
+});
+
+test('a move does not need the volume of an earlier revision', () => {
+  const cluster = started();
+  cluster.put('volume', { ...recordOf(cluster), sources: ['data', 'old'], copies: { data: 'first', old: 'pruned' } }, 'db', '0');
+  cluster.request('db', 'b');
+  cluster.reach('preparing');
+  assert.deepEqual(
+    cluster.orders()[0]?.volumes.map(({ copy }) => copy),
+    ['first', undefined],
+  );
+});
+
+test('after a restore on another node, an excluded volume starts empty', () => {
+  const cluster = new RestoringCluster([{ ...serviceWith('db', ['data', 'cache']), backup: { exclude: ['cache'] } }]);
+  cluster.put('volume', { ...recordOf(cluster), copies: { data: 'first', cache: 'warm' } }, 'db', '0');
+  assert.equal(cluster.restore({ to: 'n1' }), undefined);
+  cluster.settle();
+  assert.deepEqual([cluster.homeOf(), expectedBy(cluster, 'db')], ['n1', { data: 'any' }]);
 });

@@ -1,13 +1,14 @@
 // Which copies of volumes a node must have: records them, and passes them to assignments and orders (ADR 28). Pure.
-// Guarantees: no report changes or removes a recorded identity, or records one for another node. Only a move, a restore or an operator does.
+// Guarantees: no report replaces or removes a recorded identity, or records one for another node. Only a move, a restore or an operator does.
 import { isMachineFile } from '#model/defaults.ts';
 import type { Assignment, ServiceInstance, Volume } from '#model/generated.ts';
 import type { OrderVolume } from '#model/orders.ts';
 import { normalizePath } from '#model/path.ts';
 import { readReason } from '#model/reasons.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
-import { anyCopy, copiesOf, isIdentified } from '#plan/shared/copy-ids.ts';
+import { anyCopy, copiesOf, isIdentified, refines, uncheckedCopy } from '#plan/shared/copy-ids.ts';
 import { usesCopy } from '#plan/shared/mounts.ts';
+import { isSystemPath } from './foreign.ts';
 
 type Tables = Pick<ClusterTables, 'volumes'>;
 
@@ -17,7 +18,7 @@ function copiesOn({ volumes }: Tables, node: string): Map<string, string> {
   const copies = new Map<string, string>();
   for (const { record } of entries.sort((a, b) => (a.key < b.key ? -1 : 1)))
     for (const [source, id] of copiesOf(record))
-      if (record.sources.includes(source) && !isIdentified(copies.get(source))) copies.set(source, id);
+      if (record.sources.includes(source) && refines(id, copies.get(source))) copies.set(source, id);
   return copies;
 }
 
@@ -66,7 +67,7 @@ export function withoutCopies(record: Volume, sources: readonly string[]): Volum
 /** Returns the assignment with the reported identities that it lacks, so that they hold for each restart, even without the store. */
 export function withSeenCopies(assignment: Assignment, instance: ServiceInstance): Assignment {
   const known = copiesOf(assignment);
-  const seen = [...copiesOf(instance)].filter(([source]) => !isIdentified(known.get(source)) && usesCopy(assignment, source));
+  const seen = [...copiesOf(instance)].filter(([source, id]) => refines(id, known.get(source)) && usesCopy(assignment, source));
   // A node could otherwise add names with each report.
   return withCopies(assignment, [...new Map([...known, ...seen])].slice(0, Math.max(known.size, mostSeen)));
 }
@@ -76,7 +77,7 @@ const mostSeen = 64;
 /** Returns the record of a slot with the identities that it lacks, from the report of its instance. */
 export function withReportedCopies(tables: Tables, record: Volume, assignment: Assignment, instance: ServiceInstance): Volume {
   const [own, assigned] = [copiesOf(record), copiesOf(assignment)];
-  const open = [...copiesOf(instance)].filter(([source]) => record.sources.includes(source) && !isIdentified(own.get(source)));
+  const open = [...copiesOf(instance)].filter(([source, id]) => record.sources.includes(source) && refines(id, own.get(source)));
   if (open.length === 0) return record;
   const shared = copiesOn(tables, record.node_id);
   const { sources: before = [] } = tables.volumes.get(record.service)?.get(record.slot)?.record ?? {};
@@ -84,7 +85,7 @@ export function withReportedCopies(tables: Tables, record: Volume, assignment: A
     const recorded = shared.get(source);
     // Otherwise an operator has abandoned the copy on which this instance started.
     const isCurrent = !before.includes(source) || assigned.get(source) === undefined || assigned.get(source) === recorded;
-    if (isIdentified(recorded)) own.set(source, recorded);
+    if (isIdentified(recorded)) own.set(source, refines(id, recorded) ? id : recorded);
     else if (isCurrent) own.set(source, id);
   }
   return withCopies(record, [...own]);
@@ -96,10 +97,21 @@ export function missingCopies({ reason_code: code, reason_details: details }: Se
   return reason?.code === 'copy_missing' ? (reason.details.volumes ?? []) : [];
 }
 
+/** Returns whether only the assignment has the identity of a copy: the app reads data of the machine to which no service writes. */
+export function isOnlyRead({ volumes }: Tables, { node_id: node, run }: Assignment, source: string): boolean {
+  const mounts = (run?.volumes ?? []).filter((one) => one.source === source);
+  const isOfMachine = mounts.some(({ external }) => external === true || (source.startsWith('/') && !isSystemPath(source)));
+  const records = [...volumes.values()].flatMap((row) => [...row.values()].map(({ record }) => record));
+  return (
+    isOfMachine && mounts.every((one) => one.read_only) && !records.some((one) => one.node_id === node && one.sources.includes(source))
+  );
+}
+
 /** Returns whether an instance waits for a copy that the records no longer expect. */
 export function awaitsAbandonedCopy(tables: Tables, instance: ServiceInstance, assignment: Assignment | undefined): boolean {
   return missingCopies(instance).some((source) => {
     const awaited = copiesOf(assignment).get(source);
+    if (assignment && isOnlyRead(tables, assignment, source)) return awaited === uncheckedCopy;
     return awaited !== undefined && awaited !== copiesOn(tables, instance.node_id).get(source);
   });
 }

@@ -39,18 +39,31 @@ export const tour: Tour = async (ops, context) => {
     { service: 'mail', instance_id: 'mail-0', node_id: 'n3', slot: 0 },
     { mails: 'a', keys: 'b' },
   ];
-  const reason = { reason_code: 'copy_missing', reason_details: { problem: 'missing', volumes: ['mails', 'foreign'] } };
+  const reason = { reason_code: 'copy_missing', reason_details: { problem: 'missing', volumes: ['mails', 'foreign', '/srv/lists'] } };
   await putAs(context, keyOf('demo', 'volume', 'mail', '0'), {
     ...record,
     service: 'mail',
     node_id: 'n3',
     sources: ['mails', 'keys'],
+    created_at: '2020-01-01T00:00:00Z',
     copies,
   });
   await putAs(context, keyOf('demo', 'instance', 'mail', 'mail-0'), { ...ids, ip: '10.0.0.3', port: 25, state: 'unhealthy', ...reason });
   const assignment = { ...ids, managed: false, desired: 'running', health: { type: 'none' }, mesh: { mode: 'none' }, copies };
-  await putAs(context, keyOf('demo', 'assignment', 'n3', 'mail', 'mail-0'), assignment);
-  assert.deepEqual(await ops.startEmpty(context, { slots: 'mail' }), { node_id: 'n3', volumes: ['mails'] });
+  await putAs(context, keyOf('demo', 'assignment', 'n3', 'mail', 'mail-0'), {
+    ...assignment,
+    run: { image: 'mail', volumes: [{ source: '/srv/lists', target: '/lists', read_only: true }] },
+    copies: { ...copies, '/srv/lists': 'c' },
+  });
+  const saved = { repository: 'demo/_/mail/0', snapshots: [{ id: '4bba301e', target: 'far', at: record.created_at }] };
+  await putAs(context, keyOf('demo', 'backup', 'mail', '0'), { ...record, ...saved, service: 'mail', sources: ['mails'] });
+  assert.deepEqual(await ops.startEmpty(context, { slots: 'mail' }), {
+    node_id: 'n3',
+    volumes: ['mails', '/srv/lists'],
+    last_backup: '4bba301e',
+  });
+  assert.match((await context.store.get(keyOf('demo', 'assignment', 'n3', 'mail', 'mail-0'))).kv?.value ?? '', /lists":\s*"unchecked"/);
+  assert.doesNotMatch((await context.store.get(keyOf('demo', 'volume', 'mail', '0'))).kv?.value ?? '', /2020-01-01/);
   assert.match((await context.store.get(keyOf('demo', 'volume', 'mail', '0'))).kv?.value ?? '', /"copies":\s*\{\s*"keys":\s*"b"\s*\}/);
 
   const old = { name: 'mails', node: 'n2' };

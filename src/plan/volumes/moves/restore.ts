@@ -11,6 +11,7 @@ import { withVersionsOf } from '#model/secrets.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 import { appOf } from '#plan/backups/dumps.ts';
 import { isRemote, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
+import { coverageOf } from '#plan/backups/settings.ts';
 import { whyNotLoaded } from '#plan/backups/subject.ts';
 import { absent, replace } from '#plan/cluster/context.ts';
 import { isAbsent, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
@@ -20,7 +21,7 @@ import type { RecordWrite } from '#plan/cluster/state/actions.ts';
 import { runningUsers } from '#plan/volumes/holds.ts';
 import { mostSources } from '#model/slot-volumes.ts';
 import { desiredDisks } from '#plan/volumes/pools.ts';
-import { expectedOn, withNewCopies } from '#plan/volumes/copies.ts';
+import { expectedOn, withNewCopies, withoutCopies } from '#plan/volumes/copies.ts';
 import { awaitStart, end, orderWrite, type Step, write } from './advance.ts';
 import type { Group } from './group.ts';
 import { concerns, orderIdOf, ordersOf, ownerOf, problemOf, slotName } from './move.ts';
@@ -128,6 +129,7 @@ function orderOf({ context, move }: Step, { as, at, revision }: Restore, part: R
     service: service.name,
     ...(as === undefined ? { source } : { source: newNameOf(as, source, sources), from: source }),
     ...(as === undefined && isOfMachine(source) && move.from !== move.to && { must_be_empty: true }),
+    ...(startsEmpty({ context, move }, source) && { is_excluded: true }),
     ...(disks?.[source]?.pool !== undefined && { pool: disks[source].pool }),
   }));
   const run = resolveRun(withVersionsOf(known.spec.run, service.run));
@@ -146,6 +148,18 @@ function orderOf({ context, move }: Step, { as, at, revision }: Restore, part: R
     app: appOf({ ...known, ...known.spec, ...ids, slot, run, ...backupCommandsOf(service) }),
     ...(chosen === undefined ? at !== undefined && { at } : { snapshot: chosen }),
   };
+}
+
+/** Returns whether all services that write to a volume of the cluster exclude it from backups, as they do a cache. */
+function startsEmpty({ context, move }: Pick<Step, 'context' | 'move'>, source: string): boolean {
+  const { tables } = context.snapshot;
+  const writers = groupOfRestore(tables, move, move.from).records.filter(({ record }) => record.sources.includes(source));
+  const excludes = ({ record }: Entry<Volume>): boolean => {
+    const service = tables.services.get(record.service)?.record;
+    const isExternal = service?.run?.volumes?.some((one) => one.external && one.source === source);
+    return !!service && !isExternal && coverageOf(source, service, tables) === 'excluded';
+  };
+  return !source.startsWith('/') && writers.length > 0 && writers.every(excludes);
 }
 
 /** Chooses by the controller's times, because a node can forge those in the repository. A restored record may lack the newest backups. */
@@ -181,6 +195,7 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
   const problem = lackOf(orders);
   // A volume that the backup lacks keeps its identity: an empty mount point must not pass for it.
   const restored = restore.parts.flatMap((part) => (problem !== undefined && backupOf(tables, part)?.saved_sources) || part.sources);
+  const excluded = orders.flatMap(({ record }) => record.volumes.flatMap((one) => (one.is_excluded ? one.source : [])));
   for (const parts of Map.groupBy(restore.as === undefined ? [...restore.parts, ...sharing] : [], slotName).values()) {
     const [{ service, slot }] = parts as [RestorePart];
     const sources = [...new Set(parts.flatMap((part) => part.sources))].slice(0, mostSources);
@@ -190,7 +205,11 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
       recordAfter(step, { service, slot, sources }),
       restored.filter((source) => sources.includes(source)),
     );
-    writes.push({ key: context.key('volume', service, String(slot)), record, expect: before?.modRevision ?? 0 });
+    writes.push({
+      key: context.key('volume', service, String(slot)),
+      record: withoutCopies(record, excluded),
+      expect: before?.modRevision ?? 0,
+    });
   }
   if (from !== undefined && from !== to) {
     const left = restore.parts.flatMap(({ service, sources }) => sources.map((source) => ({ source, service })));

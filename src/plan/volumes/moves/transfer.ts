@@ -3,6 +3,7 @@ import type { Move, VolumeOrder } from '#model/generated.ts';
 import { type OrderVolume, statusOfStep } from '#model/orders.ts';
 import { normalizePath } from '#model/path.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import { usesCopy } from '#plan/shared/mounts.ts';
 import { desiredDisks } from '#plan/volumes/pools.ts';
 import { expectedOn } from '#plan/volumes/copies.ts';
 import type { Group } from './group.ts';
@@ -22,7 +23,7 @@ export function transferOrders(tables: ClusterTables, move: Move, group: Group):
   const sender: VolumeOrder = {
     ...(send ?? {
       task: 'send',
-      volumes: expectedOn(tables, group.node, volumesOf(tables, group)).map(({ pool: _pool, ...volume }) => volume),
+      volumes: volumesToSend(tables, group),
     }),
     ...between(group.node, move.to),
     step: move.phase === 'preparing' ? 'prepare' : move.phase === 'finishing' ? 'final' : 'copy',
@@ -33,6 +34,15 @@ export function transferOrders(tables: ClusterTables, move: Move, group: Group):
   if (measured?.state !== 'done') return [sender];
   const needs = { volumes: volumesOf(tables, group), needed_bytes: measured.total_bytes ?? 0, images: imagesOf(tables, group) };
   return [sender, { ...between(move.to, group.node), task: 'receive', step: 'prepare', ...needs }];
+}
+
+/** Returns the volumes of the sender. Only those that something mounts must exist: users prune the volumes of earlier revisions. */
+function volumesToSend(tables: ClusterTables, group: Group): OrderVolume[] {
+  const desired = group.slots.map(({ service, slot }) => ({ ...tables.services.get(service)?.record, slot }));
+  const consumers = [...group.assignments, ...group.jobs, ...desired];
+  return expectedOn(tables, group.node, volumesOf(tables, group)).map(({ copy, pool: _pool, ...volume }) =>
+    copy !== undefined && consumers.some((one) => usesCopy(one, volume.source)) ? { ...volume, copy } : volume,
+  );
 }
 
 /** The volumes of a group, each with a service that has written it, and its pool on another node. */

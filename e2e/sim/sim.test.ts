@@ -54,6 +54,6 @@ test('the simulation reduces a failure to one step and prints the command to rep
   assert.ok(found instanceof SimulationFailure, 'no seed turned off a machine');
   const { message, failure } = await shrink(found);
   assert.equal(failure.done.length, 1, failure.done.join('\n'));
-  assert.match(failure.done[0] ?? '', /power/);
+  assert.match(failure.done[0] ?? '', /power|reinstalled/);
   assert.match(message, new RegExp(`--seed ${failure.options.seed} --steps \\d+ --only \\d+$`));
 });

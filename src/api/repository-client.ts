@@ -17,7 +17,10 @@ const idleMs = 10_000;
 /** Returns the server of the order's repository. Idle connections close by themselves, the others after `signal`. */
 export function reachRepository(options: SignerOptions, orderId: string, signal: AbortSignal): RestServer {
   const agent = new Agent({ keepAlive: true, timeout: idleMs });
-  agent.createConnection = (_, done = () => undefined) => void callbackify(connect)(options, orderId, done);
+  agent.createConnection = (_, done = () => undefined) => {
+    callbackify(connect)(options, orderId, done);
+    return undefined;
+  };
   return (request) => sendRest({ agent, signal }, request);
 }
 

@@ -6,6 +6,7 @@ import type { Controller } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
 import { timestamp } from '#model/time.ts';
 import { readBackupKeys } from '#pki/ca/recovery-file.ts';
+import { whyReadOnly } from '#plan/backups/settings.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import {
   type Backup,
@@ -128,8 +129,9 @@ async function check(
   }
 }
 
-/** The basis of a backup in these records. */
-export function basisIn(tables: ClusterTables, caIds: string[]): Omit<BackupBasis, 'recipient'> {
+/** The basis of a backup in these records. A drill has none, so it writes and copies no backup. */
+export function basisIn(tables: ClusterTables, caIds: string[]): Omit<BackupBasis, 'recipient'> | undefined {
+  if (whyReadOnly(tables.meta?.record)) return undefined;
   const { masterKeys, nodes, revoked } = tables;
   const certificates = [...revoked].flatMap(([fingerprint, { record }]) => (record.reason === 'service_removed' ? [] : fingerprint));
   const keyIds = masterKeys ? keysInUse(masterKeys.record) : [];

@@ -131,15 +131,19 @@ test('the controller and cluster backup save the cluster in the target, where re
   assert.equal(file.toString('base64'), await first.must('base64 -w0 /tmp/prod.age'));
 });
 
-async function restoreCluster(machine: Machine, flags = ''): Promise<void> {
+async function restoreCluster(machine: Machine, flags = ''): Promise<string> {
   await machine.write('/tmp/prod.age', file);
-  await machine.must(`photoncloud-ctl install --no-ingress --restore /tmp/prod.age ${flags}`, { input: recoveryKey });
+  return machine.must(`photoncloud-ctl install --no-ingress --restore /tmp/prod.age ${flags}`, { input: recoveryKey });
 }
 
-test('a machine that never had the data restores it from the file and the recovery key, with backups that are newer than the file', async () => {
+test('a drill restores the data from the file and the recovery key, names a backup that is newer than the file, and writes none', async () => {
   await save(first, 'notes', 'newer');
+  const output = await restoreCluster(nas, '--drill');
   await Promise.all([first.cutPower(), second.cutPower()]);
-  await restoreCluster(nas, '--machines-are-off');
+  assert.equal(await inside(nas, 'notes', 'cat /data/row'), 'schema-1\n');
+  for (const line of ['backup run notes', 'cluster backup /tmp/drill.age --target nas'])
+    assert.match((await nas.run(`photoncloud-ctl ${line} 2>&1`)).stdout, /is a drill/);
+  await ctl(`backup restore notes/0 ${/notes\/0: .*unconfirmed backups: (\w+)/.exec(output)?.[1] ?? assert.fail(output)}`, nas);
   assert.equal(await inside(nas, 'notes', 'cat /data/row'), 'newer\n');
   await nas.must('systemctl stop photoncloud-controller photoncloud-agent');
 });

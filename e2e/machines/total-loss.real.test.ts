@@ -97,12 +97,14 @@ test('while a previous machine runs, the restored cluster starts nothing', async
   await second.cutPower();
   await spare.must(`ip addr del ${spare.ip}/24 dev eth0; ip addr add ${second.ip}/24 dev eth0
     ip route replace default via ${cluster.net.gateway}`);
-  assert.match(await restore(4), /an agent still runs on node\/node-1/);
+  assert.match(await restore(4), /an agent still runs on node\/node-1.*--drill/s);
   assert.equal(await spare.must('docker ps --all --quiet'), '');
 });
 
 test('after all machines are lost, the command continues after a kill, restores all backups, and names what is in none', async () => {
   await first.cutPower();
+  // As a mount point without its disk.
+  await spare.must('mkdir /srv/films');
   await spare.write('/root/keys', keys + recoveryKey, 0o600);
   await spare.must(`${command()} </root/keys >/root/log 2>&1 &
     until grep -qs '^restoring' /root/log; do kill -0 $! || { cat /root/log >&2; exit 1; }; sleep 0.2; done; kill -9 $!`);
@@ -120,7 +122,7 @@ test('after all machines are lost, the command continues after a kill, restores 
 
 test('with the missing directory the command succeeds, and keeps what apps have written since', async () => {
   await inside(spare, 'shop-web', 'echo newer >/notes/a');
-  await spare.must('mkdir /srv/films');
+  await spare.must('touch /srv/films/a');
   assert.match(await restore(0), /All services and volumes are restored.*is ready/s);
   assert.equal(await inside(spare, 'shop-web', 'cat /notes/a'), 'newer\n');
   await waitFor('the route', async () => (await call({ host: second.ip, port: 80 }, 'films.example', '/healthz')).body === 'ok\n');

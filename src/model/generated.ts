@@ -2124,6 +2124,10 @@ export interface ClusterMeta {
        */
       paths: string[];
     };
+    /**
+     * The original cluster still owns the backups, so this one only reads them. `install --restore --drill` sets it.
+     */
+    is_drill?: boolean;
   };
   /**
    * Format version of the cluster's records and protocols. A program that supports only older formats freezes. `init` sets it, and `upgrade --finish` raises it; `apply` and `edit` do not change it.
@@ -3414,6 +3418,10 @@ export interface Move {
        * The short id of a snapshot of restic.
        */
       snapshot?: string;
+      /**
+       * Names snapshots that no controller has recorded: the restored one, or newer ones.
+       */
+      warning?: string;
     }[];
     /**
      * Later backups are ignored.
@@ -4137,7 +4145,7 @@ export interface OrderStatus {
   expected_stop_s?: number;
   snapshot?: SavedSnapshot1;
   /**
-   * After a backup: the snapshots in the repository, the newest first.
+   * After a backup: the snapshots in the repository, the newest first. After a restore: some that are newer than the restored one.
    *
    * @maxItems 100
    */
@@ -5606,7 +5614,7 @@ export interface OrderStatus1 {
   expected_stop_s?: number;
   snapshot?: SavedSnapshot1;
   /**
-   * After a backup: the snapshots in the repository, the newest first.
+   * After a backup: the snapshots in the repository, the newest first. After a restore: some that are newer than the restored one.
    *
    * @maxItems 100
    */

@@ -37,7 +37,7 @@ export async function verify(context: BackupContext, run: OrderRun): Promise<Pro
   const session = await Session.open(context, run, 'read');
   if (!session.isAppendOnly) await session.restic.unlock();
   await session.restic.check();
-  const snapshot = await chosen(session, run);
+  const { snapshot } = await chosen(session, run);
   const pathOf = pathsIn(snapshot, run.order.volumes);
   // Also the volumes that the app no longer has.
   const known = run.order.volumes.filter((volume) => snapshot.paths.includes(pathOf(volume)));
@@ -89,7 +89,7 @@ async function restoreSqlite(shown: readonly Shown[], signal: AbortSignal): Prom
 export async function prepareRestore(context: BackupContext, run: OrderRun): Promise<Progress> {
   const { marks, pullImage } = context;
   const session = await Session.open(context, run, 'read');
-  const snapshot = await chosen(session, run);
+  const { newer, snapshot } = await chosen(session, run);
   const volumes = await directoriesAmong(run.order.volumes);
   const pathOf = pathsIn(snapshot, volumes);
   const absent = volumes.filter((volume) => !snapshot.paths.includes(pathOf(volume)));
@@ -105,7 +105,11 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
   }
   const { result } = await fill(context, run, session, snapshot, filled);
   const problems = [result.problem ?? [], names !== '' ? `the backup ${snapshot.id} does not have ${names}` : []].flat();
-  return { ...result, ...(problems.length > 0 && { problem: problems.join('; ') }) };
+  return {
+    ...result,
+    ...(newer.length > 0 && { snapshots: newer.map(savedOf) }),
+    ...(problems.length > 0 && { problem: problems.join('; ') }),
+  };
 }
 
 /** Throws if a restore must not, or cannot, set aside what the node has under this name. Another program's volume needs a grant. */
@@ -127,10 +131,22 @@ async function checkMovable({ source }: OrderVolume, { held, real }: OpenCopy): 
     throw unusable(source, 'a restore renames it, and it is a mount point or a link. Restore to a new volume instead');
 }
 
-async function chosen({ app, restic }: Session, { order: { at, snapshot: id } }: OrderRun): Promise<Snapshot> {
+/** A forged time must not make the report invalid. */
+const latestMs = Date.UTC(9999, 0);
+
+/** Returns the snapshot with the id, else the newest one until `at`, and some newer ones. An id without `at` has no substitute. */
+export function chooseSnapshot(all: readonly Snapshot[], id: string | undefined, at: string | undefined) {
   // People see times in whole seconds.
   const beforeMs = at === undefined ? Number.POSITIVE_INFINITY : (parseTimestamp(at) ?? 0) + 1000;
-  const found = (await restic.snapshots(id)).filter(isFinished).find((one) => (id === undefined ? one.atMs < beforeMs : one.id === id));
+  const byTime = id === undefined || at !== undefined ? all.find((one) => one.atMs < beforeMs) : undefined;
+  const snapshot = all.find((one) => one.id === id) ?? byTime;
+  if (!snapshot) return undefined;
+  const newer = all.filter(({ atMs }) => atMs > snapshot.atMs).slice(0, 3);
+  return { snapshot, newer: newer.map((one) => ({ ...one, atMs: Math.min(one.atMs, latestMs) })) };
+}
+
+async function chosen({ app, restic }: Session, { order: { at, snapshot: id } }: OrderRun) {
+  const found = chooseSnapshot((await restic.snapshots(id)).filter(isFinished), id, at);
   if (found) return found;
   const which = id ?? (at && `of ${at} or earlier`) ?? 'yet';
   throw new PhotonError('not_found', `${app.service}/${app.slot} has no backup ${which}`, { next: 'See: photoncloud-ctl backup list' });

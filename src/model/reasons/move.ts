@@ -54,7 +54,10 @@ export const moveReasons = {
       : `it does not run on the restored data until ${service} has returned to revision ${revision}`,
   ),
   data_not_restored: row({ volume: 'text' }, ({ volume }) => `the data of ${volume} was lost with its machine, and is not restored yet`),
-  path_not_restored: row({ path: 'text', node: 'text' }, ({ node, path }) => `${path} is in no backup, and node ${node} lacks it`),
+  path_not_restored: row(
+    { path: 'text', node: 'text' },
+    ({ node, path }) => `${path} is in no backup, and is missing or empty on node ${node}`,
+  ),
   restoring: row(
     { ...restore, phase: 'text', bytes: 'number?', copied_bytes: 'number?', problem: 'text?', revision: 'text?' },
     ({ bytes, copied_bytes: copied, phase, problem, revision, to, volume, volumes }) => {

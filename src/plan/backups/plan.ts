@@ -16,7 +16,7 @@ import { minRetentionDaysOf, type Snapshot, surplusSnapshots } from './keep.ts';
 import { planPrunes } from './prune.ts';
 import { repositoryOf, repositoryPathOf } from './repository.ts';
 import { endRequests, openRequests, resultWrites } from './requests.ts';
-import { backupSettingsOf } from './settings.ts';
+import { backupSettingsOf, whyReadOnly } from './settings.ts';
 import { type Approach, approachOf, assignmentOf, type Obstacle, sourcesOf, type Subject, whyNotLoaded } from './subject.ts';
 
 type Task = BackupRequest['task'];
@@ -139,6 +139,7 @@ function plannedRecord(context: PlanContext, { service, settings, volume }: Subj
   // The backups may have stayed on the previous node.
   if (record.saved_sources && before?.node_id !== volume.node_id && settings.target?.storage.type === 'directory')
     record.saved_sources = [];
+  if (whyReadOnly(tables.meta?.record)) return record;
   const [newest] = record.snapshots;
   const checked = record.snapshots
     .flatMap((one) => one.readable_at ?? [])
@@ -194,6 +195,8 @@ function startOf(
   asked: { task: Task; snapshot: string | undefined },
 ): Start | Obstacle {
   const { settings } = subject;
+  const refusal = whyReadOnly(context.snapshot.tables.meta?.record);
+  if (refusal) return { problem: refusal };
   const snapshot = asked.task === 'verify' ? record.snapshots.find(({ id }) => id === (asked.snapshot ?? id)) : undefined;
   if (asked.task === 'verify' && !snapshot) return { problem: `it has no backup ${asked.snapshot ?? 'yet'}` };
   const target = snapshot ? context.snapshot.tables.backupTargets.get(snapshot.target)?.record : settings.target;

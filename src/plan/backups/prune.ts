@@ -6,6 +6,7 @@ import type { Backup } from '#model/generated.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { planAction, type PlanContext, replace } from '#plan/cluster/context.ts';
 import { isRemote, repositoryOf } from './repository.ts';
+import { whyReadOnly } from './settings.ts';
 import { isMoving } from './subject.ts';
 
 const longestMs = 6 * 3_600_000;
@@ -25,7 +26,8 @@ export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>
     if (prune.since < (tables.meta?.record.restore?.restored_at ?? '')) end('the repository has changed since this record', record);
     else if (result) end('the deletion of old backups has ended', recordAfter(record, prune, result));
     // A restore takes no lock, and may read an old backup.
-    else if (!target || !isRemote(target) || isMoving(context, record)) end('old backups stay until the next one', record);
+    else if (!target || !isRemote(target) || isMoving(context, record) || whyReadOnly(tables.meta?.record))
+      end('old backups stay until the next one', record);
     else if (!busy.has(record.node_id)) {
       busy.add(record.node_id);
       context.prunes.set(id, { ...prune, repository: repositoryOf(record, target) });

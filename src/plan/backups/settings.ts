@@ -97,3 +97,8 @@ export function copiesChangingFiles(service: Service, tables: SettingsTables): b
   const hasData = dataVolumes(run).some(({ source }) => coverageOf(source, service, tables) === 'included');
   return kind !== 'job' && hasData && schedule !== undefined && !stops && !hasDump;
 }
+
+/** Returns why the cluster must neither write nor delete backups, if it is a drill. */
+export function whyReadOnly(meta: ClusterMeta | undefined): string | undefined {
+  return meta?.restore?.is_drill ? 'this cluster is a drill, and only reads the backups of the original one' : undefined;
+}

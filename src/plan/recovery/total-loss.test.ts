@@ -1,13 +1,24 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Service } from '#model/generated.ts';
+import type { Backup, Service } from '#model/generated.ts';
 import { timestamp } from '#model/time.ts';
+import { planBackups } from '#plan/backups/plan.ts';
 import { createContext } from '#plan/cluster/context.ts';
 import { serviceOf } from '#plan/cluster/testing/model-cluster.ts';
 import { jobOf, marker, serverOf } from '#plan/databases/records.ts';
 import { RestoringCluster, withData } from '#plan/volumes/moves/testing/restoring-cluster.ts';
 import { clusterTargetOf, restoredContent } from './backups.ts';
-import { emptyLostNodes, lossWrites, missingData, planRestores, unsavedPaths } from './total-loss.ts';
+import type { Restore } from './restore.ts';
+import {
+  emptyLostNodes,
+  lossWrites,
+  missingData,
+  planRestores,
+  type Rerun,
+  restoreWarnings,
+  unsavedPaths,
+  whyNotContinued,
+} from './total-loss.ts';
 
 /** Five machines, whose services run on n0. */
 class LostCluster extends RestoringCluster {
@@ -30,10 +41,19 @@ class LostCluster extends RestoringCluster {
     this.settle();
   }
 
-  lack(paths: string[]): void {
+  lack(paths: string[], more: Partial<Restore> = {}): void {
     const at = timestamp(this.nowMs);
-    const restore = { backup_at: at, restored_at: at, confirmed: true, missing: { node_id: this.successor, paths } };
+    const restore = { backup_at: at, restored_at: at, confirmed: true, missing: { node_id: this.successor, paths }, ...more };
     this.put('cluster', { ...(this.tables.meta?.record ?? assert.fail()), restore });
+  }
+
+  changeBackup(service: string, more: Partial<Backup>): void {
+    this.put('backup', { ...(this.tables.backups.get(service)?.get('0')?.record ?? assert.fail()), ...more }, service, '0');
+  }
+
+  useBucket(): void {
+    const storage = { type: 's3', location: 'https://s3.example/b' } as const;
+    this.put('backup-target', { name: 'far', storage, created_at: timestamp(this.nowMs) }, 'far');
   }
 
   /** Returns the number of new restores. */
@@ -89,6 +109,22 @@ for (const [successor, which] of [
     assert.deepEqual([cluster.run(), cluster.placesOf(), cluster.missing()], [1, [successor], []]);
   });
 
+  test(`on ${which}, excluded volumes and those of jobs start empty, with a warning`, () => {
+    const backup = { exclude: ['tmp', 'cache'] };
+    const cluster = new LostCluster(successor, [withData('db', { backup }, ['data', 'tmp']), withData('web', { backup }, ['cache'])]);
+    cluster.delete(cluster.tables.backups.get('web')?.get('0')?.key ?? '');
+    cluster.put('service', withData('report', { kind: 'job' }, ['out']));
+    cluster.lose();
+    cluster.run();
+    cluster.wait(600);
+    assert.deepEqual([cluster.placesOf(), cluster.placesOf('web'), cluster.missing()], [[successor], [successor], []]);
+    assert.equal(cluster.assignments('db')[0]?.copies?.['tmp'], undefined);
+    assert.deepEqual(
+      restoreWarnings(cluster.tables).map((text) => /volume (\w+) .* starts empty/.exec(text)?.[1]),
+      ['tmp', 'cache', 'out'],
+    );
+  });
+
   test(`on ${which}, a service waits for a bind mount that is in no backup, but not for a socket`, () => {
     const cluster = new LostCluster(successor, [withData('db')]);
     const mounts = { db: ['data', '/srv/media'], films: ['/srv/films'], proxy: ['/run/docker.sock'] };
@@ -110,6 +146,112 @@ for (const [successor, which] of [
     assert.deepEqual([cluster.run(), places(), cluster.missing()], [0, [successor, successor, successor], []]);
   });
 }
+
+test('a drill starts no backup, even on request, and does not continue a prune', () => {
+  const planned = [false, true].map((isDrill) => {
+    const cluster = new LostCluster(
+      'new',
+      ['due', 'asked', 'pruned'].map((name) => withData(name, {}, [name])),
+    );
+    cluster.useBucket();
+    cluster.lose();
+    cluster.run();
+    cluster.wait(600);
+    cluster.lack([], { is_drill: isDrill });
+    const now = timestamp(cluster.nowMs + 2 * 86_400_000);
+    cluster.changeBackup('pruned', { prune: { target: 'far', saved: '4bba301e', forget: [], since: now } });
+    cluster.put('backup-request', { service: 'asked', request_id: 'a', task: 'backup', created_at: now }, 'asked', 'a');
+    const context = createContext({ ...cluster.snapshot(), nowMs: Date.parse(now) });
+    planBackups(context);
+    return [context.actions.some(({ writes }) => writes.some(({ key }) => key.includes('/orders/'))), context.prunes.size];
+  });
+  assert.deepEqual(planned, [
+    [true, 1],
+    [false, 0],
+  ]);
+});
+
+test('the recorded backup is ordered, and a newer one or a substitute is named', () => {
+  const at = '2099-01-01T00:00:00Z';
+  const [recorded, other] = [{ id: '4bba301e', at, content: 'files' } as const, { id: 'ffffffff', at, content: 'files' } as const];
+  for (const [found, expected] of [
+    [{ snapshot: recorded }, /^$/],
+    [{ snapshot: recorded, snapshots: Array.of(other) }, /^db\/0: the target has newer, unconfirmed backups: ffffffff of 2099/],
+    [{ snapshot: other }, /the unconfirmed ffffffff .* is restored$/],
+  ] as const) {
+    const cluster = new LostCluster('new', [withData('db')]);
+    cluster.useBucket();
+    cluster.pass(1);
+    cluster.lose();
+    cluster.ends = ({ step }) => (step === 'prepare' ? undefined : 'done');
+    cluster.run();
+    const order = cluster.orders()[0] ?? assert.fail();
+    assert.deepEqual([order.snapshot, order.at], [recorded.id, cluster.moves()[0]?.created_at]);
+    cluster.put('volume-order', { ...order, status: { step: 'prepare', state: 'done', ...found } }, order.node_id, order.order_id);
+    cluster.settle();
+    assert.match(restoreWarnings(cluster.tables).join(), expected);
+  }
+});
+
+test('a shared volume is restored from the slot that backs it up', () => {
+  for (const isOff of [false, true]) {
+    const a = withData('a', { backup: { exclude: ['up'] } }, ['own', 'up']);
+    const cluster = new LostCluster('new', [
+      a,
+      withData('b', { backup: { enabled: !isOff } }, ['up']),
+      withData('c', { backup: { exclude: ['tmp'] } }, ['up', 'tmp']),
+    ]);
+    if (isOff) cluster.delete(cluster.tables.backups.get('b')?.get('0')?.key ?? '');
+    cluster.lose();
+    cluster.run();
+    const parts = cluster.moves().flatMap(({ restore }) => restore?.parts.map(({ service, sources }) => `${service}:${sources.join()}`));
+    assert.deepEqual([parts, cluster.missing()], [['a:own', isOff ? 'c:up,tmp' : 'b:up'], []]);
+  }
+});
+
+test('a removable disk is awaited, and so is a path that only a deleted service or a released slot has backed up', () => {
+  for (const isDeleted of [true, false]) {
+    const cluster = new LostCluster('new', [withData('db')]);
+    const [volume, sources] = [cluster.tables.volumes.get('db')?.get('0') ?? assert.fail(), ['/srv/a']];
+    for (const [name, source] of Object.entries({ db: '/srv/a', web: '/srv/a', films: '/run/media/me/disk' }))
+      cluster.put('service', serviceOf(name, { run: { image: 'app:1', volumes: [{ source, target: '/v' }] } }));
+    cluster.put('volume', { ...volume.record, sources }, 'db', '0');
+    cluster.changeBackup('db', { sources });
+    assert.deepEqual(unsavedPaths(cluster.tables), ['/run/media/me/disk']);
+    cluster.delete(isDeleted ? (cluster.tables.services.get('db')?.key ?? '') : volume.key);
+    assert.deepEqual(unsavedPaths(cluster.tables), ['/run/media/me/disk', '/srv/a']);
+  }
+});
+
+test('a later run continues only a restore that has not ended, and deletes no node that has failed since', () => {
+  const cluster = new LostCluster('new', [withData('db')]);
+  const why = (days: number, more: Partial<Rerun> = {}): string => {
+    const nowMs = cluster.nowMs + days * 86_400_000;
+    const rerun = { backupAt: timestamp(nowMs), mode: 'loss', isLossRecorded: true, ...more } as const;
+    return /ended|drill|older/.exec(whyNotContinued(createContext({ ...cluster.snapshot(), nowMs }), 'new', rerun) ?? '')?.[0] ?? '';
+  };
+  cluster.lose();
+  assert.deepEqual([why(90), why(0, { isLossRecorded: false }), why(0, { mode: 'drill' })], ['', 'ended', 'drill']);
+  cluster.run();
+  assert.deepEqual([why(0), why(90)], ['', 'ended']);
+  cluster.addNode('later', { last_heartbeat: timestamp(cluster.nowMs) });
+  cluster.settle();
+  cluster.die('later');
+  cluster.wait(600);
+  assert.deepEqual([cluster.tables.nodes.get('later')?.record.state, emptyLostNodes(cluster.tables).includes('later')], ['failed', false]);
+  cluster.lack([], { confirmed: false });
+  assert.deepEqual([why(0, { mode: 'drill' }), why(90)], ['', 'older']);
+  cluster.lack([], { is_drill: true });
+  assert.deepEqual([why(0, { mode: 'drill' }), why(0)], ['', 'drill']);
+});
+
+test('the data of a lost node without an agent API is restored', () => {
+  const cluster = new LostCluster('new', [withData('db')]);
+  cluster.lose();
+  const { api_port: _port, ...node } = cluster.tables.nodes.get('n0')?.record ?? assert.fail();
+  cluster.putText(cluster.tables.nodes.get('n0')?.key ?? '', JSON.stringify(node));
+  assert.deepEqual([cluster.run(), cluster.placesOf()], [1, ['new']]);
+});
 
 test('a database that is newer than the backup of its server is named until its job runs again', () => {
   const main = withData('main', { metadata: { [marker]: 'server' } }, ['data'], 'postgres:17');

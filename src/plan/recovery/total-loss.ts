@@ -1,23 +1,26 @@
 // Decides how a restored cluster continues on one new machine after all previous ones are lost. Pure.
 // Guarantees: no slot starts before its data is restored, and no app beside a missing bind mount. Each step can be repeated.
 import { nodeIdLabel, parseConstraint } from '#model/constraints.ts';
-import { isGlobal, isMachineFile } from '#model/defaults.ts';
+import { isGlobal, isMachineFile, shareableVolumes } from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
 import type { Grant, Move, Service, Volume } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
 import { sentenceOf, reasonOf } from '#model/reasons.ts';
 import { releaseVolumeCommand, restoreCommand } from '#model/reasons/commands.ts';
+import { parseTimestamp } from '#model/time.ts';
 import { harmlessFiles } from '#plan/access/host-access.ts';
+import { dataOf } from '#plan/backups/subject.ts';
 import { type PlanContext, remove, replace } from '#plan/cluster/context.ts';
 import { allows } from '#plan/cluster/placement/rules.ts';
 import type { RecordWrite } from '#plan/cluster/state/actions.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
-import { databasesOn, jobNameOf, serverOf, sqlNameOf, usersOf } from '#plan/databases/records.ts';
+import { databasesOn, jobNameOf, marker, serverOf, sqlNameOf, usersOf } from '#plan/databases/records.ts';
+import { isOneOff } from '#plan/stacks/one-off.ts';
 import { withoutCopies } from '#plan/volumes/copies.ts';
 import type { SlotId } from '#plan/volumes/holds.ts';
 import type { Obstacle } from '#plan/volumes/moves/group.ts';
 import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/moves/move.ts';
-import { backupOf, groupOfRestore, isUnsavedPath, requestRestore } from '#plan/volumes/moves/restore-request.ts';
+import { backupOf, groupOfRestore, isExcluded, isUnsaved, isUnsavedPath, requestRestore } from '#plan/volumes/moves/restore-request.ts';
 
 /** The machine that has restored the cluster. */
 export interface Successor {
@@ -66,10 +69,15 @@ export function lossWrites(tables: ClusterTables, lost: ReadonlySet<string>, suc
 /** Data on a failed node keeps its slot waiting by itself. A slot with nothing to restore waits only for its bind mounts. */
 function volumeWrite(tables: ClusterTables, entry: Entry<Volume>, nodeId: string): RecordWrite | undefined {
   const { node_id: home, service, sources } = entry.record;
-  const unsaved = sources.filter((source) => isUnsavedPath(tables, source));
-  const [isBare, record] = [unsaved.length === sources.length, withoutCopies(entry.record, unsaved)];
   const owner = tables.services.get(service)?.record;
-  if (sources.every(isMachineFile) || (isBare && (!owner || isGlobal(owner)))) return remove(entry);
+  // A deleted service gets its backups once it is applied again.
+  const unsaved =
+    !owner && tables.backups.has(service)
+      ? []
+      : sources.filter((source) => isUnsavedPath(tables, source) || isExcluded(tables, owner, source));
+  const [isBare, record] = [unsaved.length === sources.length, withoutCopies(entry.record, unsaved)];
+  if (sources.every((source) => isMachineFile(source) || isExcluded(tables, owner, source)) || (isBare && (!owner || isGlobal(owner))))
+    return remove(entry);
   // Replicas on several machines must not meet in one directory.
   if (isBare && (home === nodeId || tables.volumes.get(service)?.size === 1)) return replace(entry, { ...record, node_id: nodeId });
   return home === nodeId ? replace(entry, { ...record, is_lost: true }) : undefined;
@@ -106,8 +114,10 @@ export function unsavedPaths(tables: ClusterTables): string[] {
   return [...new Set(sources)].filter((one) => isUnsavedPath(tables, one) && !isMachineFile(one) && !harmlessFiles.includes(one)).sort();
 }
 
+/** Returns whether `lossWrites` has failed a node. One that has failed since has a heartbeat, and no operator has said that it is off. */
 function isFailed({ liveness, nodes }: ClusterTables, id: string): boolean {
-  return (!nodes.has(id) || nodes.get(id)?.record.state === 'failed') && !liveness.has(id);
+  const node = nodes.get(id)?.record;
+  return (!node || (node.state === 'failed' && node.last_heartbeat === undefined)) && !liveness.has(id);
 }
 
 /** Of slots that share a volume, perhaps only one has its backups: those come first. */
@@ -164,7 +174,9 @@ export function missingData(context: PlanContext, nodeId: string): Shortfall[] {
   const ofPaths = (tables.meta?.record.restore?.missing?.paths ?? []).flatMap((path) => {
     const services = here.filter(({ run }) => run?.volumes?.some(({ source }) => source === path)).map(({ name }) => name);
     const problem = sentenceOf(reasonOf('path_not_restored', { node: nodeId, path }));
-    return services.length > 0 ? { name: services.join(', '), services, problem, advice: 'copy, mount or create it' } : [];
+    return services.length > 0
+      ? { name: services.join(', '), services, problem, advice: 'copy or mount it; the next run also accepts an empty directory' }
+      : [];
   });
   return [...ofVolumes, ...ofPaths, ...newerDatabases(tables)];
 }
@@ -186,6 +198,48 @@ function newerDatabases(tables: ClusterTables): Shortfall[] {
       };
     });
   });
+}
+
+/** Returns what the operator must know of data that no service waits for: volumes that start empty, and unconfirmed backups. */
+export function restoreWarnings(tables: ClusterTables): string[] {
+  const awaited = new Set(lostVolumes(tables).flatMap(({ sources }) => sources));
+  const empty = [...tables.services.values()].flatMap(({ record }) => {
+    // The jobs of `run` and `db upgrade` use the volumes of a service.
+    if (record.kind === 'job' && (isOneOff(record) || record.metadata?.[marker])) return [];
+    return [...new Set([...shareableVolumes(record.run), ...dataOf(record, tables)])]
+      .filter((source) => !source.startsWith('/') && !awaited.has(source) && isUnsaved(tables, source))
+      .map((source) => `${record.name}: the volume ${source} is in no backup, and starts empty on a new machine`);
+  });
+  const since = tables.meta?.record.restore?.restored_at ?? '';
+  const parts = movesOf(tables).flatMap(({ record }) => (record.created_at >= since && record.switched_at && record.restore?.parts) || []);
+  const last = new Map(parts.map((part) => [slotName(part), part.warning]));
+  return [...empty, ...[...last].flatMap(([name, warning]) => (warning ? `${name}: ${warning}` : []))];
+}
+
+/** A run of `install --restore` on a machine whose store is from an earlier one. */
+export interface Rerun {
+  /** Of the backup that this run has read. */
+  backupAt: string;
+  /** Absent: it restores no volumes, or continues as the earlier run. */
+  mode?: 'drill' | 'loss' | undefined;
+  isLossRecorded: boolean;
+}
+
+const dayMs = 86_400_000;
+
+/** Returns why a run is no continuation of the restore that has created the store. */
+export function whyNotContinued(context: PlanContext, nodeId: string, { backupAt, isLossRecorded, mode }: Rerun): string | undefined {
+  const { nowMs, tables } = context.snapshot;
+  const { restore } = tables.meta?.record ?? {};
+  if (!restore) return 'its restore has ended';
+  const isOld = (at: string, atMs = 0): boolean => atMs - (parseTimestamp(at) ?? 0) > dayMs;
+  if (restore.is_drill && mode === 'loss') return 'it is that of a drill';
+  if (!restore.confirmed)
+    return isOld(restore.backup_at, parseTimestamp(backupAt)) ? `it is from the older backup of ${restore.backup_at}` : undefined;
+  if (!restore.is_drill && mode === 'drill') return 'its cluster is no drill';
+  const isLate = isOld(restore.restored_at, nowMs);
+  const isOver = isLossRecorded ? isLate && missingData(context, nodeId).length === 0 : isLate || mode !== undefined;
+  return isOver ? `its restore of ${restore.restored_at} has ended` : undefined;
 }
 
 /** Returns the failed nodes that no data is recorded on. */

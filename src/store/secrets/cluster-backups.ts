@@ -8,6 +8,7 @@ import { PhotonError } from '#model/errors.ts';
 import type { BackupStorage, BackupTarget, ClusterMeta } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { folderOf, repositoryOf, resticLocation } from '#plan/backups/repository.ts';
+import { whyReadOnly } from '#plan/backups/settings.ts';
 import { surplusBackups } from '#plan/recovery/backups.ts';
 import type { Store } from '#platform/ports.ts';
 import { Restic } from '#platform/system/restic.ts';
@@ -31,7 +32,7 @@ interface Sending {
   daily?: { keep: number; onKept(error: unknown): void };
 }
 
-/** Returns the command that prints the file again. Throws `not_found`, and as `Restic`. */
+/** Returns the command that prints the file again. Throws `not_found`, `conflict` in a drill, and as `Restic`. */
 export async function sendClusterBackup({ clusterId, daily, signal, store, target, vault }: Sending, file: string): Promise<string> {
   const read = async (key: string): Promise<unknown> => {
     const { kv } = await store.get(key);
@@ -39,7 +40,9 @@ export async function sendClusterBackup({ clusterId, daily, signal, store, targe
     if (parsed?.ok) return parsed.entry.record;
     throw new PhotonError('not_found', 'is missing or invalid', { where: key, next: 'See: photoncloud-ctl backup target list' });
   };
-  const cluster = clusterTag + folderOf((await read(keyOf(clusterId, 'cluster'))) as ClusterMeta);
+  const meta = (await read(keyOf(clusterId, 'cluster'))) as ClusterMeta;
+  const [cluster, refusal] = [clusterTag + folderOf(meta), whyReadOnly(meta)];
+  if (refusal) throw new PhotonError('conflict', refusal, { next: 'Omit --target' });
   const repository = repositoryOf({ repository: path }, (await read(keyOf(clusterId, 'backup-target', target))) as BackupTarget);
   const restic = new Restic(repository, { ...(await targetKeysOf(vault, target)), password }, { signal });
   await restic.open('write');
@@ -70,13 +73,13 @@ export async function* readClusterBackups(
   storage: BackupStorage,
   keys: TargetKeys,
   signal: AbortSignal,
-): AsyncGenerator<{ file: Buffer; target: string }> {
+): AsyncGenerator<{ cluster: string; file: Buffer; target: string }> {
   const restic = new Restic({ target: storage.location, storage, path }, { ...keys, password }, { signal });
   await restic.open('read');
   const seen = new Set<string>();
   for (const { id, tags } of await restic.snapshots()) {
     const [cluster = '', target = ''] = [clusterTag, targetTag].map((key) => tags.find((tag) => tag.startsWith(key))?.slice(key.length));
-    if (!seen.has(cluster)) yield { file: await restic.read(id, name), target };
+    if (!seen.has(cluster)) yield { cluster, file: await restic.read(id, name), target };
     seen.add(cluster);
   }
 }

@@ -43,6 +43,12 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
     .option('--service-range <cidr>', "IPv4 network of the services' virtual addresses (default: a free one)")
     .option('--restore <source>', 'restore the cluster from a file, or from the location of a target, instead of creating one')
     .option('--machines-are-off', 'with --restore: confirm that all previous machines are off, and restore their services and volumes here')
+    .addOption(
+      new Option(
+        '--drill',
+        'with --restore: practise while the cluster runs; restore everything here, and never write to its backups',
+      ).conflicts('machinesAreOff'),
+    )
     .option('--region <region>', 'with --restore: region of the bucket')
     .option('--host-key <key>', 'with --restore: public key of the SFTP server')
     .option('--recovery-key-file <file>', 'file with the key for --restore (default: ask, or read standard input)')

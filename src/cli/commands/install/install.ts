@@ -37,7 +37,7 @@ import { linkToPrint } from '#cli/commands/credentials.ts';
 import { outputOf, readMachine } from './facts.ts';
 import { changeMachine, printTroubles, requireRelease, requireRoot, requireSystemd } from './machine.ts';
 import { type FoundBackup, openBackup, readUnfinished, restoreCluster, type RestoreOptions, saveUnfinished } from './restore.ts';
-import { restoreServices } from './restore-services.ts';
+import { checkRerun, restoreServices } from './restore-services.ts';
 import { readOwnPlace, startWireguard } from './wireguard.ts';
 import { defaultWireguardRange, isInRange } from '#model/wireguard.ts';
 import { apiInMesh, type MeshPlace } from '#plan/install/wireguard.ts';
@@ -68,6 +68,7 @@ interface Installation extends InstallRequest {
   user: SudoUser | undefined;
   backup: FoundBackup | undefined;
   machinesAreOff?: boolean;
+  drill?: boolean;
 }
 
 /** Becomes the store's directory once the cluster in it is complete. */
@@ -84,7 +85,10 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
   const [facts, user, cluster] = [await readMachine(), await findSudoUser(host.env), await clusterOf(options, backup?.head)];
   const backupAt = continues ? undefined : backup?.head.created_at;
   const run: Installation = { ...options, ...cluster, host, release, facts, user, backup, backupAt, isIngress: options.ingress };
-  const { changes, troubles } = planInstall(facts, await readClusterFiles(run), run);
+  const files = await readClusterFiles(run);
+  if (run.drill && (continues ?? files).hasJoined)
+    throw new PhotonError('invalid_argument', 'this machine is a node of a cluster', { next: 'Use a new machine for a drill' });
+  const { changes, troubles } = planInstall(facts, files, run);
   if (printTroubles(terminal, troubles)) {
     terminal.err('Nothing was changed.\n');
     return exitCodes.failed;
@@ -101,20 +105,27 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
     terminal.err(`[${at + 1}/${changes.length}] ${describeChange(change, run).split(/[,;:] /)[0]}\n`);
     await apply(run, change);
   }
-  if (backup && (await areMachinesOff(run))) {
-    const node = await insist(host.signal, 'the record of this node', () => ownNode(host));
-    const code = await restoreServices(host, backup, { nodeId: node.node_id, isIngress: run.isIngress });
-    if (code !== exitCodes.done) return code;
-  }
+  const restored = backup ? await restoreRest(run, backup, !!continues) : exitCodes.done;
+  if (restored !== exitCodes.done) return restored;
   const code = await finish(run);
   if (backup && code === exitCodes.done && !(await isFrozen(host))) await saveUnfinished(undefined);
   return code;
 }
 
-/** Returns whether the operator has confirmed the loss of all machines: by the flag, in an earlier run, or now. */
-async function areMachinesOff({ backup, host, machinesAreOff }: Installation): Promise<boolean> {
-  if (machinesAreOff || (backup && (await readUnfinished(backup))?.isLossRecorded)) return true;
-  const question = 'Are all previous machines off, so that their services and volumes can be restored here? [y/N] ';
+/** Restores the services and their volumes if the operator asks for that, or did in an earlier run. Returns the exit code. */
+async function restoreRest(run: Installation, backup: FoundBackup, continues: boolean): Promise<number> {
+  const { drill = false, host, isIngress } = run;
+  const isLossRecorded = !!(await readUnfinished(backup))?.isLossRecorded;
+  const mode = drill ? 'drill' : run.machinesAreOff || (!isLossRecorded && (await areMachinesOff(run))) ? 'loss' : undefined;
+  if (!mode && !continues) return exitCodes.done;
+  const { node_id: nodeId } = await insist(host.signal, 'the record of this node', () => ownNode(host));
+  if (continues) await checkRerun(host, nodeId, { backupAt: backup.head.created_at, isLossRecorded, mode });
+  return mode || isLossRecorded ? restoreServices(host, backup, { nodeId, isIngress }, drill) : exitCodes.done;
+}
+
+async function areMachinesOff({ backup, host }: Installation): Promise<boolean> {
+  const question =
+    'Are all previous machines off, so that their services and volumes can be restored here? To practise, use --drill. [y/N] ';
   return !!backup?.target && /^y(es)?$/i.test((await host.terminal.ask?.(question))?.trim() ?? '');
 }
 
@@ -264,7 +275,8 @@ async function apply(run: Installation, change: InstallChange): Promise<void> {
         restoreCluster(run.host, run.backup, {
           ip: run.ip,
           hasJoined: change.hasJoined,
-          staysFrozen: !!(run.machinesAreOff ?? run.backup.target),
+          staysFrozen: !!(run.machinesAreOff ?? run.drill ?? run.backup.target),
+          isDrill: !!run.drill,
         })
       );
     case 'create_recovery_key': {
@@ -381,6 +393,7 @@ async function finish({ backup, clusterId, host, mesh }: Installation): Promise<
 The cluster ${clusterId} is restored, and frozen: apps on its nodes continue, and nothing is started or stopped. Next:
   photoncloud-ctl cluster reconnect   point the nodes at this machine over SSH, and compare them with the backup
 No volume is restored. If all previous machines are lost, run install --restore again with --machines-are-off.
+To practise while they run, use --drill instead, and do not reconnect.
 `);
     return backup?.target ? exitCodes.failed : exitCodes.done;
   }

@@ -1,12 +1,10 @@
-// install --restore --machines-are-off: restores the volumes of all lost machines, and waits for all services.
-// Guarantees: the exit code is 0 only if all data is restored and all services are ready. A later run restores no volume a second time.
-import { once } from 'node:events';
-import { existsSync } from 'node:fs';
-import { connect } from 'node:net';
+// install --restore with --machines-are-off or --drill: restores the volumes of all lost machines, and waits for all services.
+// Guarantees: the exit code is 0 only if no service waits for data, and all services are ready. A later run restores no volume a second time.
+import { existsSync, readdirSync, statSync } from 'node:fs';
 import { count } from '#model/count.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
-import type { Node } from '#model/generated.ts';
+import { installPaths } from '#model/installation.ts';
 import { keyOf } from '#model/keys.ts';
 import { commitAudited, retryOnConflict } from '#ops/audit/commit.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
@@ -24,9 +22,12 @@ import {
   lossWrites,
   missingData,
   planRestores,
+  type Rerun,
+  restoreWarnings,
   type Shortfall,
   type Successor,
   unsavedPaths,
+  whyNotContinued,
 } from '#plan/recovery/total-loss.ts';
 import { deleteNodeKeys } from '#store/node-keys.ts';
 import type { DirectContext } from '#cli/context.ts';
@@ -34,20 +35,46 @@ import { visible } from '#cli/output/table.ts';
 import { showWait } from '#cli/output/wait.ts';
 import { adminEnvironment, insist } from './admin.ts';
 import type { InstallHost } from './command.ts';
-import { type FoundBackup, readUnfinished, saveUnfinished } from './restore.ts';
+import { type FoundBackup, readUnfinished, runningAmong, saveUnfinished, type Unfinished } from './restore.ts';
 
 const servicesMs = 600_000;
 const writesAtOnce = 20;
 
 const snapshotOf = async (context: DirectContext): Promise<ClusterSnapshot> => (await readSnapshot(context)).snapshot;
 
-/** Returns the exit code. Throws `conflict` if a previous machine still runs, and `aborted`. */
-export async function restoreServices(host: InstallHost, backup: FoundBackup, successor: Successor): Promise<number> {
+const isEmpty = (path: string): boolean => existsSync(path) && statSync(path).isDirectory() && readdirSync(path).length === 0;
+
+async function withCluster<T>(host: InstallHost, use: (context: DirectContext) => Promise<T>): Promise<T> {
   const context = await host.open({ timeout: '3m' }, { env: adminEnvironment, terminal: host.terminal });
   try {
+    return await use(context);
+  } finally {
+    await context.audit.close();
+    await context.store.close();
+  }
+}
+
+/** Throws `conflict` unless this run continues the restore that has created this machine's store. */
+export async function checkRerun(host: InstallHost, nodeId: string, rerun: Rerun): Promise<void> {
+  const why = whyNotContinued(createContext(await withCluster(host, snapshotOf)), nodeId, rerun);
+  if (why !== undefined)
+    throw new PhotonError('conflict', `nothing was restored: this machine has a store in ${installPaths.store}, and ${why}`, {
+      next: 'To keep it, omit --restore; photoncloud-ctl backup restore restores a volume. To delete it and all volumes here: photoncloud-ctl uninstall --purge',
+    });
+}
+
+/** Returns the exit code. Throws `conflict` if a previous machine still runs, and `aborted`. */
+export function restoreServices(host: InstallHost, backup: FoundBackup, successor: Successor, isDrill: boolean): Promise<number> {
+  return withCluster(host, async (context) => {
     const state = await readUnfinished(backup);
+    // An earlier run may have created the store without the flag.
+    if (isDrill)
+      await changeRecord(context, 'cluster', [], (meta) => ({
+        ...meta,
+        ...(meta.restore && { restore: { ...meta.restore, is_drill: true } }),
+      }));
     if (state && !state.isLossRecorded) {
-      await retryOnConflict(() => recordLoss(context, successor, state.hasJoined));
+      await retryOnConflict(() => recordLoss(context, successor, state));
       await saveUnfinished({ ...state, isLossRecorded: true });
     }
     await context.ops.confirmRestore();
@@ -55,26 +82,33 @@ export async function restoreServices(host: InstallHost, backup: FoundBackup, su
     // The keys in the backup may be revoked, and the target may have another address.
     const { target } = backup;
     if (target && (await snapshotOf(context)).tables.backupTargets.has(target.name)) await context.ops.addBackupTarget(target);
+    const { tables } = await snapshotOf(context);
+    const held = unsavedPaths(tables).filter((path) => tables.meta?.record.restore?.missing?.paths.includes(path));
+    const accepted = state?.acceptsEmpty ? held.filter(isEmpty) : [];
+    await holdMissing(
+      context,
+      successor.nodeId,
+      held.filter((path) => !accepted.includes(path)),
+    );
     const missing = await restoreData(context, successor.nodeId);
     missing.push(...(await awaitServices(context, missing)));
     // Only services on other nodes mount the remaining paths, and no later run would end their holds.
     if (missing.length === 0) await holdMissing(context, successor.nodeId, []);
-    return report(context, missing);
-  } finally {
-    await context.audit.close();
-    await context.store.close();
-  }
+    if (state) await saveUnfinished({ ...state, isLossRecorded: true, acceptsEmpty: true });
+    if (tables.meta?.record.restore?.is_drill)
+      context.terminal.out('This cluster is a drill, and makes no backups. To end it: photoncloud-ctl uninstall --purge\n');
+    const empty = accepted.map((path) => `${path} is in no backup, and starts empty`);
+    return report(context, missing, [...empty, ...restoreWarnings((await snapshotOf(context)).tables)]);
+  });
 }
 
-async function recordLoss(context: DirectContext, successor: Successor, hasData: boolean): Promise<void> {
+async function recordLoss(context: DirectContext, successor: Successor, { hasJoined: hasData, replaced }: Unfinished): Promise<void> {
   const { tables } = await snapshotOf(context);
   const others = [...tables.nodes].flatMap(([id, { record }]) => (id === successor.nodeId || tables.liveness.has(id) ? [] : record));
-  const running = (
-    await Promise.all(others.map(async (node) => ((await hasAgent(node)) ? `node/${node.node_id} at ${node.ip}` : [])))
-  ).flat();
+  const running = tables.meta?.record.restore?.is_drill ? [] : await runningAmong(others.concat(replaced ?? []));
   if (running.length > 0)
     throw new PhotonError('conflict', `could not restore the volumes: an agent still runs on ${running.join(', ')}, with newer data`, {
-      next: 'To keep these machines: photoncloud-ctl cluster reconnect. Otherwise turn them off, and run the same command again',
+      next: 'To keep these machines: photoncloud-ctl cluster reconnect. To practise, use --drill instead. Otherwise turn them off, and run the same command again',
     });
   const lost = new Set(others.map(({ node_id: id }) => id));
   // The controller would copy their reports into the records again.
@@ -92,24 +126,12 @@ async function recordLoss(context: DirectContext, successor: Successor, hasData:
     ]);
 }
 
-/** A refused connection does not count: a new machine may have the address. */
-function hasAgent({ api_port: port, ip: host }: Node): Promise<boolean> {
-  if (port === undefined) return Promise.resolve(false);
-  const socket = connect({ host, port, signal: AbortSignal.timeout(5000) });
-  return once(socket, 'connect')
-    .then(
-      () => true,
-      () => false,
-    )
-    .finally(() => socket.destroy());
-}
-
-/** Records which of these paths this machine lacks. By default, checks those that were missing before. */
-async function holdMissing(context: DirectContext, nodeId: string, needed?: readonly string[]): Promise<void> {
+/** Records which of these paths are missing or empty on this machine. */
+async function holdMissing(context: DirectContext, nodeId: string, needed: readonly string[]): Promise<void> {
   await changeRecord(context, 'cluster', [], (meta) => {
     if (!meta.restore) return meta;
-    const { missing, ...restore } = meta.restore;
-    const paths = (needed ?? missing?.paths ?? []).filter((path) => !existsSync(path));
+    const { missing: _missing, ...restore } = meta.restore;
+    const paths = needed.filter((path) => !existsSync(path) || isEmpty(path));
     return { ...meta, restore: { ...restore, ...(paths.length > 0 && { missing: { node_id: nodeId, paths } }) } };
   });
 }
@@ -129,7 +151,6 @@ async function awaitNode(context: DirectContext, nodeId: string): Promise<void> 
 }
 
 async function restoreData(context: DirectContext, nodeId: string): Promise<Shortfall[]> {
-  await holdMissing(context, nodeId);
   const { running: moves, start } = planRestores(createContext(await snapshotOf(context)), nodeId);
   for (const move of start) moves.push((await createMove(context, move)).move);
   if (moves.length > 0) context.terminal.out(`restoring ${count(moves.flatMap(({ volumes = [] }) => volumes).length, 'volume')}\n`);
@@ -196,9 +217,10 @@ async function awaitAll(context: DirectContext, { rows, watched }: Rows, timeout
   return [...last].filter(([, { state }]) => state !== 'done');
 }
 
-function report({ terminal }: DirectContext, shortfalls: readonly Shortfall[]): number {
+function report({ terminal }: DirectContext, shortfalls: readonly Shortfall[], warnings: readonly string[]): number {
+  if (warnings.length > 0) terminal.out(`\nCheck this data:\n${warnings.map((text) => `  ${visible(text)}\n`).join('')}`);
   if (shortfalls.length === 0) {
-    terminal.out('All services and volumes are restored.\n');
+    terminal.out(`All services and ${warnings.length > 0 ? 'all other ' : ''}volumes are restored.\n`);
     return exitCodes.done;
   }
   const lines = shortfalls.map(({ advice, name, problem }) => `  ${name}: ${visible(problem)}\n    do: ${visible(advice)}\n`);

@@ -1,11 +1,14 @@
 // install --restore: creates the CA and the store of this machine from a backup.
 // Guarantees: no node reaches the store before it is complete and marked as restored, which freezes the cluster. Deletes no store.
 import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
 import { existsSync, statSync } from 'node:fs';
 import { readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { connect } from 'node:net';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
+import type { Node } from '#model/generated.ts';
 import { installPaths, installPorts } from '#model/installation.ts';
 import { timestamp } from '#model/time.ts';
 import type { NewBackupTarget } from '#ops/backups/targets.ts';
@@ -18,6 +21,7 @@ import { caIdOf, readPrivateKey } from '#pki/x509/keys.ts';
 import { keysOf, storageOf } from '#plan/backups/targets.ts';
 import { atAddress, lostNodeId, nodeToTakeOver, type Restore, restoreRisks } from '#plan/recovery/restore.ts';
 import { storeFilesDir } from '#plan/store/store-tls.ts';
+import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { diskFiles, fileError } from '#platform/system/files.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
 import { systemctl } from '#platform/system/systemd.ts';
@@ -46,6 +50,7 @@ export interface RestoreOptions {
   region?: string;
   hostKey?: string;
   machinesAreOff?: boolean;
+  drill?: boolean;
 }
 
 export interface FoundBackup extends OpenedBackup {
@@ -62,6 +67,10 @@ export interface Unfinished {
   hasJoined: boolean;
   /** The records say that the previous machines are lost. */
   isLossRecorded?: true;
+  /** The node that this machine has taken over, at its previous address. */
+  replaced?: Node | undefined;
+  /** A run has listed the missing bind mounts. Until then, an empty directory may be a mount point without its disk. */
+  acceptsEmpty?: true;
 }
 
 /** In the store's directory, so that it never describes another store. */
@@ -80,10 +89,10 @@ export function saveUnfinished(state: Unfinished | undefined, dir: string = inst
 
 /** Reads the backup that the options name, with keys that it asks for or finds on standard input. Writes nothing. Throws `invalid_argument`, and as `Restic`. */
 export async function openBackup(host: InstallHost, options: RestoreOptions): Promise<FoundBackup | undefined> {
-  const { hostKey, machinesAreOff, recoveryKeyFile: keyFile, region, restore: location } = options;
+  const { drill, hostKey, machinesAreOff, recoveryKeyFile: keyFile, region, restore: location } = options;
   if (location === undefined) {
-    if ((machinesAreOff ?? keyFile ?? region ?? hostKey) === undefined) return undefined;
-    throw new PhotonError('invalid_argument', '--machines-are-off, --recovery-key-file, --region and --host-key need --restore');
+    if ((machinesAreOff ?? drill ?? keyFile ?? region ?? hostKey) === undefined) return undefined;
+    throw new PhotonError('invalid_argument', '--machines-are-off, --drill, --recovery-key-file, --region and --host-key need --restore');
   }
   let piped: string | undefined;
   const input = async (): Promise<string> => (piped ??= Buffer.from(await host.stdin()).toString());
@@ -102,11 +111,11 @@ export async function openBackup(host: InstallHost, options: RestoreOptions): Pr
   const [keys, recoveryKey] = [keysOf(storage.type, given), await readKey()];
   host.terminal.err(`reading the backup of the cluster from ${storage.location}\n`);
   const refusals: PhotonError[] = [];
-  for await (const { file, target: name } of readClusterBackups(storage, keys, host.signal)) {
+  for await (const { cluster, file, target: name } of readClusterBackups(storage, keys, host.signal)) {
     const opened = await openBackupFile(file, storage.location, recoveryKey).catch(
       (thrown: unknown) => void refusals.push(asPhotonError(thrown)),
     );
-    if (opened) return { ...opened, source: opened.head.cluster_id, target: { ...given, name } };
+    if (opened) return { ...opened, source: cluster, target: { ...given, name } };
   }
   throw (
     refusals[0] ??
@@ -129,6 +138,7 @@ interface NewMachine {
   hasJoined: boolean;
   /** The restore of services and volumes may follow. */
   staysFrozen: boolean;
+  isDrill: boolean;
 }
 
 /** Creates the CA and the store. */
@@ -149,7 +159,6 @@ export async function restoreCluster(host: InstallHost, backup: FoundBackup, mac
     await context.store.close();
   }
   await pointSettings(head.cluster_id, machine.ip, true);
-  await saveUnfinished({ source: backup.source, hasJoined: machine.hasJoined }, restoring);
   await setAside(installPaths.store);
   await rename(restoring, installPaths.store);
 }
@@ -166,7 +175,7 @@ async function saveCa({ authorities, cluster_id: clusterId, master_keys: masterK
   for (const pem of masterKeys) await new MasterKeyFiles(ca.dir).save(readMasterKey(pem));
 }
 
-async function fillStore(context: DirectContext, { head, store }: OpenedBackup, machine: NewMachine): Promise<void> {
+async function fillStore(context: DirectContext, { head, source, store }: FoundBackup, machine: NewMachine): Promise<void> {
   const withAdmin = (act: (admin: DirectContext) => Promise<unknown>): Promise<unknown> =>
     asAdministrator(context, ca, ({ admin }) => {
       if (!admin) throw new PhotonError('store_unreachable', 'the new store does not answer', { next: 'Run the command again' });
@@ -176,7 +185,8 @@ async function fillStore(context: DirectContext, { head, store }: OpenedBackup, 
   await writeFile(file, store, { mode: 0o600 });
   await withAdmin(async (admin) => {
     await importStore(admin, file, false);
-    await markRestored(admin, head, machine);
+    const replaced = await markRestored(admin, head, machine);
+    await saveUnfinished({ source, hasJoined: machine.hasJoined, replaced }, restoring);
     const logins = await new Credentials(admin).endRestored(admin.operator);
     if (logins.length > 0)
       admin.terminal.err(
@@ -191,7 +201,27 @@ async function fillStore(context: DirectContext, { head, store }: OpenedBackup, 
   });
 }
 
-async function markRestored(admin: DirectContext, head: BackupHead, { hasJoined, ip, staysFrozen }: NewMachine): Promise<void> {
+/** Returns those of these nodes whose agent answers on another machine. A refused connection does not count: a new machine may have the address. */
+export async function runningAmong(nodes: readonly Node[]): Promise<string[]> {
+  const probes = nodes.map(async ({ api_port: port, ip: host, node_id: id }) => {
+    if (port === undefined || (await isOwnAddress(host))) return [];
+    const socket = connect({ host, port, signal: AbortSignal.timeout(5000) });
+    return once(socket, 'connect')
+      .then(
+        () => [`node/${id} at ${host}`],
+        () => [],
+      )
+      .finally(() => socket.destroy());
+  });
+  return (await Promise.all(probes)).flat();
+}
+
+/** Returns the previous record of the node that this machine takes over. */
+async function markRestored(
+  admin: DirectContext,
+  head: BackupHead,
+  { hasJoined, ip, isDrill, staysFrozen }: NewMachine,
+): Promise<Node | undefined> {
   const [restored, machineId] = [await readRestore(admin), await readMachineId()];
   const writerId = restored.nodes.find((node) => node.machine_id === head.machine_id)?.node_id;
   const own = nodeToTakeOver(restored.nodes, { hostname: hostname(), ip, machineId }, writerId);
@@ -203,7 +233,10 @@ async function markRestored(admin: DirectContext, head: BackupHead, { hasJoined,
     restored_at: timestamp(admin.clock.now()),
     ...(lostId !== undefined && { node_id: lostId }),
     confirmed: false,
+    ...(isDrill && { is_drill: true }),
   };
   restore.confirmed = !hasJoined && !staysFrozen && restoreRisks(restored, restore, []).length === 0;
+  restore.confirmed &&= (await runningAmong(restored.nodes)).length === 0;
   await changeRecord(admin, 'cluster', [], (meta) => ({ ...meta, restore }));
+  return own;
 }

@@ -101,9 +101,9 @@ export interface Obstacle {
   advice: string;
 }
 
-/** Why a group can't leave its node, whatever the target. */
-export function obstacleOf(tables: ClusterTables, group: Group, withPaths = false): Obstacle | undefined {
-  const { assignments, node, records, slots, volumes } = group;
+/** Returns why a group can't leave its node, even by a restore. */
+export function whyTied(tables: ClusterTables, group: Group, withPaths: boolean): Obstacle | undefined {
+  const { assignments, records, slots, volumes } = group;
   const names = new Set(slots.map(({ service }) => service));
   const services = [...names].flatMap((name) => tables.services.get(name)?.record ?? []);
   const broken = [...tables.invalid.values()].filter(
@@ -129,6 +129,13 @@ export function obstacleOf(tables: ClusterTables, group: Group, withPaths = fals
     return { problem: `${foreign[0]} belongs to the machine`, advice: 'to move it too, run the command again with --with-paths' };
   if (records.length > mostVolumes || volumes.length > mostVolumes)
     return { problem: `more than ${mostVolumes} volumes or slots would move together`, advice: 'share fewer volumes' };
+  return undefined;
+}
+
+/** Returns why its node can't send a group, whatever the target. */
+export function obstacleOf(tables: ClusterTables, group: Group, withPaths = false): Obstacle | undefined {
+  const [{ node }, tie] = [group, whyTied(tables, group, withPaths)];
+  if (tie) return tie;
   if (tables.nodes.has(node) && tables.nodes.get(node)?.record.api_port === undefined)
     return {
       problem: `the agent of node ${node} has no API, through which it would send the data`,

@@ -7,11 +7,12 @@ import { restoreCommand } from '#model/reasons/commands.ts';
 import { isImageVolume } from '#model/slot-volumes.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { backupSettingsOf, coverageOf } from '#plan/backups/settings.ts';
+import { usedSourcesOf } from '#plan/backups/subject.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { requestedIn } from '#plan/cluster/services/requested-revision.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import type { SlotId } from '#plan/volumes/holds.ts';
-import { type Group, groupOf, type Obstacle, obstacleOf } from './group.ts';
+import { type Group, groupOf, type Obstacle, whyTied } from './group.ts';
 import { concerns, newMove, slotName } from './move.ts';
 import { bestTarget, targetCheck } from './target.ts';
 
@@ -42,11 +43,29 @@ export function backupOf({ backups, services }: ClusterTables, { service, slot }
   return record?.stack === services.get(service)?.record.stack ? record : undefined;
 }
 
-/** Returns whether a volume is a path of the machine that the backups of no slot cover. */
-export function isUnsavedPath({ backups }: ClusterTables, source: string): boolean {
-  const covers = ({ saved_sources: saved, sources }: Backup): boolean =>
-    (saved ?? sources).some((one) => `${source}/`.startsWith(`${one}/`));
-  return source.startsWith('/') && ![...backups.values()].some((row) => [...row.values()].some(({ record }) => covers(record)));
+/** Returns the volumes in the backups of a slot that it still uses. No restore reads those of a deleted service or a released slot. */
+function savedSourcesOf(tables: ClusterTables, id: SlotId): string[] {
+  const [service, volume] = [tables.services.get(id.service), tables.volumes.get(id.service)?.get(String(id.slot))];
+  const { saved_sources: saved, sources = [] } = backupOf(tables, id) ?? {};
+  return service && volume
+    ? usedSourcesOf(volume.record, service.record).filter((one) => (saved?.length ? saved : sources).includes(one))
+    : [];
+}
+
+/** Returns whether the backups of no slot cover a volume. */
+export function isUnsaved(tables: ClusterTables, source: string): boolean {
+  const saved = [...tables.backups].flatMap(([service, row]) =>
+    [...row.keys()].flatMap((slot) => savedSourcesOf(tables, { service, slot: Number(slot) })),
+  );
+  return !saved.some((one) => `${source}/`.startsWith(`${one}/`));
+}
+
+export const isUnsavedPath = (tables: ClusterTables, source: string): boolean => source.startsWith('/') && isUnsaved(tables, source);
+
+/** Returns whether a service excludes a named volume of the cluster from its backups, and no other one saves it. */
+export function isExcluded(tables: ClusterTables, service: Service | undefined, source: string): boolean {
+  if (!service || source.startsWith('/') || service.run?.volumes?.some((one) => one.external && one.source === source)) return false;
+  return coverageOf(source, service, tables) === 'excluded' && isUnsaved(tables, source);
 }
 
 /** The name of a volume after a restore with `as`. */
@@ -94,7 +113,7 @@ export function requestRestore(context: PlanContext, request: RestoreRequest, ot
       advice: `restore it yourself: ${restoreCommand(slotName(request))} --machine-is-off`,
     };
   const volumes = as === undefined ? sources : sources.map((source) => newNameOf(as, source, sources));
-  const obstacle = as === undefined ? (leaves && home ? obstacleOf(tables, group, true) : undefined) : takenName(tables, volumes);
+  const obstacle = as === undefined ? (leaves && home ? whyTied(tables, group, true) : undefined) : takenName(tables, volumes);
   const to = obstacle ?? (preferred === from && from !== undefined ? from : chooseNode(context, { ...group, volumes }, preferred, others));
   if (typeof to !== 'string') return to;
   const record = tables.services.get(service)?.record;
@@ -114,13 +133,25 @@ export function requestRestore(context: PlanContext, request: RestoreRequest, ot
   return newMove({ service, slot, to, trigger, restore, volumes, ...replaced }, nonce, nowMs);
 }
 
+/** Returns the first of these slots whose backups have a volume. Unless the request names a backup, those that still get backups come first. */
+function saverOf(tables: ClusterTables, ids: readonly SlotId[], source: string, { snapshot }: RestoreRequest): SlotId | undefined {
+  const savers = ids.filter((id) => backupOf(tables, id)?.snapshots.length && savedSourcesOf(tables, id).includes(source));
+  const isScheduled = ({ service }: SlotId): boolean => backupSettingsOf(tables.services.get(service)?.record ?? {}, tables).isEnabled;
+  return savers.find((id) => snapshot !== undefined || isScheduled(id)) ?? savers[0];
+}
+
 /** The slot's own part, and one for each of these records with volumes that no earlier part has. */
 function partsOf(tables: ClusterTables, request: RestoreRequest, records: readonly Volume[]): RestorePart[] | Obstacle {
   const parts: RestorePart[] = [];
-  for (const id of [request, ...records.map(({ service, slot }) => ({ service, slot: Number(slot) }))]) {
+  const ids = [request, ...records.map(({ service, slot }) => ({ service, slot: Number(slot) }))];
+  for (const id of ids) {
     const isOwn = id === request;
     const service = tables.services.get(id.service)?.record;
-    const all = service ? sourcesToRestore(tables, service, id.slot, request) : [];
+    const used = service ? sourcesToRestore(tables, service, id.slot, request) : [];
+    const all = used.filter((source) => (saverOf(tables, ids, source, request) ?? id) === id);
+    const startsEmpty = (source: string): boolean => !!request.needs_all && isExcluded(tables, service, source);
+    // The backups of other slots have all that this one needs.
+    if (all.length < used.length && all.every(startsEmpty) && request.snapshot === undefined) continue;
     const isSaved = (source: string): boolean =>
       (!!service && coverageOf(source, service, tables) === 'included') || !!backupOf(tables, id)?.saved_sources?.includes(source);
     // On the same node, data without backups stays as it is. On another one, the result must name it.

@@ -109,7 +109,8 @@ function begin(step: Step, restore: Restore): Move {
 }
 
 /** The order for one backup, or why there is none. */
-function orderOf({ context, move }: Step, { as, at, revision }: Restore, part: RestorePart, id: string): VolumeOrder | string | undefined {
+function orderOf({ context, move }: Step, restore: Restore, part: RestorePart, id: string): VolumeOrder | string | undefined {
+  const { as, at, revision } = restore;
   const { tables } = context.snapshot;
   const { slot, snapshot, sources } = part;
   const [service, target] = [tables.services.get(part.service)?.record, tables.backupTargets.get(part.target)?.record];
@@ -136,7 +137,7 @@ function orderOf({ context, move }: Step, { as, at, revision }: Restore, part: R
   const made = backupOf(tables, part)?.snapshots.find((one) => one.id === snapshot) ?? { id: snapshot ?? '' };
   const refusal = move.trigger === 'recover' ? whyNotLoaded(context, { ...ids, revision: known.revision, run }, made) : undefined;
   if (refusal !== undefined) return `${refusal}. Check the service, then run: ${restoreCommand(slotName(move))} --machine-is-off`;
-  const chosen = snapshot ?? (isRemote(target) ? recordedChoice({ context }, part, at) : undefined);
+  const chosen = snapshot ?? (isRemote(target) ? recordedChoice({ context }, part, restore) : undefined);
   return {
     node_id: move.to,
     order_id: id,
@@ -147,6 +148,8 @@ function orderOf({ context, move }: Step, { as, at, revision }: Restore, part: R
     repository: repositoryOf({ repository }, target),
     app: appOf({ ...known, ...known.spec, ...ids, slot, run, ...backupCommandsOf(service) }),
     ...(chosen === undefined ? at !== undefined && { at } : { snapshot: chosen }),
+    // An old backup of the cluster may name a snapshot that is deleted.
+    ...(restore.needs_all && isRemote(target) && { at: move.created_at }),
   };
 }
 
@@ -162,14 +165,35 @@ function startsEmpty({ context, move }: Pick<Step, 'context' | 'move'>, source: 
   return !source.startsWith('/') && writers.length > 0 && writers.every(excludes);
 }
 
-/** Chooses by the controller's times, because a node can forge those in the repository. A restored record may lack the newest backups. */
-function recordedChoice({ context }: Pick<Step, 'context'>, part: RestorePart, at: string | undefined): string | undefined {
+/**
+ * Chooses by the controller's times, because a node can forge those in the repository. A restored record may lack the newest backups, so
+ * only `install --restore` uses it, which names those.
+ */
+function recordedChoice({ context }: Pick<Step, 'context'>, part: RestorePart, { at, needs_all: isTotal }: Restore): string | undefined {
   const { tables } = context.snapshot;
   const { saved_at: savedAt = '', snapshots = [] } = backupOf(tables, part) ?? {};
-  if (savedAt < (tables.meta?.record.restore?.restored_at ?? '')) return undefined;
+  if (!isTotal && savedAt < (tables.meta?.record.restore?.restored_at ?? '')) return undefined;
   // Users see times in whole seconds.
   const isEarly = (time: string): boolean => at === undefined || (parseTimestamp(time) ?? 0) < (parseTimestamp(at) ?? 0) + 1000;
   return snapshots.find((one) => one.target === part.target && one.found_at === undefined && isEarly(one.at))?.id;
+}
+
+/** Returns the part with a warning if its order has restored an unrecorded snapshot, or has found newer ones. */
+function withWarning(part: RestorePart, order: VolumeOrder | undefined): RestorePart {
+  const { snapshot, snapshots = [] } = order?.status ?? {};
+  if (!snapshot || order?.at === undefined) return part;
+  const [restored, ...newer] = [snapshot, ...snapshots.slice(0, 3)].map(({ at, id }) => `${id} of ${at}`);
+  const warning = [
+    snapshot.id === order.snapshot
+      ? []
+      : `the target has no backup that the cluster has recorded as the newest, so the unconfirmed ${restored} is restored`,
+    newer.length === 0
+      ? []
+      : `the target has newer, unconfirmed backups: ${newer.join(', ')}. If you trust their node: ${restoreCommand(slotName(part))} ID`,
+  ]
+    .flat()
+    .join('; ');
+  return warning ? { ...part, warning } : part;
 }
 
 /** The volume record of a slot once it has these volumes on the target. Others stay in it only if the node is the same. */
@@ -225,7 +249,11 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
     phase: 'starting',
     switched_at: timestamp(nowMs),
     ...(bytes !== undefined && { bytes }),
-    restore: { ...restore, ...(snapshot && { snapshot }) },
+    restore: {
+      ...restore,
+      ...(snapshot && { snapshot }),
+      ...(restore.needs_all && { parts: restore.parts.map((part, at) => withWarning(part, orders[at]?.record)) }),
+    },
   };
   return write(step, next, writes, restore.is_source_off ? absent(context, context.nodes.get(from ?? '')) : []);
 }

@@ -60,6 +60,12 @@ test("a stack's services wait for a target, and are then backed up and checked w
   );
   assert.match(await sh('photoncloud-ctl backup target list'), /^local +directory +\/srv\/backups +yes +0d +1 +shop-db$/m);
   assert.match(await sh('photoncloud-ctl why shop-db'), /last readable one: \d+\w+ old/);
+  // The SFTP target of the next test would become the default.
+  await cluster.first.write(
+    '/tmp/compose.yaml',
+    JSON.stringify({ ...file, 'x-photoncloud': { backup: { keep: { last: 2 }, target: 'local' } } }),
+  );
+  await sh('photoncloud-ctl stack deploy shop -f /tmp/compose.yaml --wait');
 });
 
 test('plain restic opens a backup with a stop, which has the files of the stopped app; its password opens no other repository', async () => {

@@ -19,7 +19,7 @@ const s3Input = `${s3Keys.access_key_id}\n${s3Keys.secret_access_key}\n`;
 async function serve(name: string, backup: object, run: object = {}): Promise<void> {
   const volumes = [{ source: `${name}-data`, target: '/data' }];
   const secrets = [{ name: 'token' }];
-  const service = { name, run: { image: busyboxImage, volumes, secrets, ...run }, backup: { enabled: false, ...backup } };
+  const service = { name, run: { image: busyboxImage, volumes, secrets, ...run }, backup: { enabled: false, target: 'near', ...backup } };
   await cluster.admin.apply([service], '--wait', '--allow-host-access');
 }
 

@@ -204,7 +204,7 @@ test('MariaDB under another name gets a dump that keeps an invariant and each ac
       write: `${mariadb(create)}; : >/log/all; (while ${mariadb(transfer)}; do :; done) >>/log/all 2>/dev/null &
         until grep -qx 20 /log/all; do sleep 0.1; done; tail -n 1 /log/all >/log/before`,
       change: mariadb('DROP TABLE total'),
-      // The writer went on after the moment of the dump.
+      // The writer continued after the moment of the dump.
       read: mariadb('SELECT count(*), sum(balance) = n, n >= $(cat /log/before), n < $(tail -n 1 /log/all) FROM accounts, total'),
     },
     { exclude: ['acknowledged'] },

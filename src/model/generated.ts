@@ -1721,6 +1721,14 @@ export interface Backup {
      * When a node first listed it, if the controller did not record its creation. Its time is then unconfirmed.
      */
     found_at?: string;
+    /**
+     * Its volumes that no later backup has. It stays as long as the slot has one of them.
+     *
+     * @maxItems 32
+     *
+     * Items: Name or path.
+     */
+    last_of?: string[];
   }[];
   /**
    * When the last successful backup started.
@@ -2273,7 +2281,7 @@ export interface BackupSettings {
   before?: BackupCommand3;
   after?: BackupCommand4;
   /**
-   * Bind mounts to back up too. The cluster's lists apply to a volume that the service's lists do not name.
+   * Bind mounts to back up too. The lists of the cluster and the service add up, and `include` wins.
    *
    * @maxItems 256
    *
@@ -5345,7 +5353,7 @@ export interface BackupSettings1 {
   before?: BackupCommand3;
   after?: BackupCommand4;
   /**
-   * Bind mounts to back up too. The cluster's lists apply to a volume that the service's lists do not name.
+   * Bind mounts to back up too. The lists of the cluster and the service add up, and `include` wins.
    *
    * @maxItems 256
    *

@@ -145,11 +145,16 @@ export function chooseSnapshot(all: readonly Snapshot[], id: string | undefined,
   return { snapshot, newer: newer.map((one) => ({ ...one, atMs: Math.min(one.atMs, latestMs) })) };
 }
 
-async function chosen({ app, restic }: Session, { order: { at, snapshot: id } }: OrderRun) {
+async function chosen({ app, isAppendOnly, restic }: Session, { order: { at, node_id: node, snapshot: id } }: OrderRun) {
   const found = chooseSnapshot((await restic.snapshots(id)).filter(isFinished), id, at);
   if (found) return found;
   const which = id ?? (at && `of ${at} or earlier`) ?? 'yet';
-  throw new PhotonError('not_found', `${app.service}/${app.slot} has no backup ${which}`, { next: 'See: photoncloud-ctl backup list' });
+  const elsewhere = isAppendOnly
+    ? ''
+    : `. This is the directory of ${node}: for a backup that another node has made, restore with --to NODE`;
+  throw new PhotonError('not_found', `${app.service}/${app.slot} has no backup ${which}`, {
+    next: `See: photoncloud-ctl backup list${elsewhere}`,
+  });
 }
 
 /** `path`: where the snapshot has the volume, if it does. */

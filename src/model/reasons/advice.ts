@@ -415,9 +415,9 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   no_backup_target:
     'add one: photoncloud-ctl backup target add NAME LOCATION. To acknowledge that a service needs none: photoncloud-ctl backup exclude SERVICE',
   bind_mount_no_backup: (_, { source }) =>
-    `to back up a directory: photoncloud-ctl backup include ${shellWord(String(source))}. If it is only read, mount it read-only. To acknowledge that it needs no backup: photoncloud-ctl backup exclude ${shellWord(String(source))}`,
+    `to back up a directory: photoncloud-ctl backup include ${shellWord(source)}. If it is only read, mount it read-only. To acknowledge that it needs no backup: photoncloud-ctl backup exclude ${shellWord(source)}`,
   job_volume_no_backup: (_, { source }) =>
-    `mount it writable in a service too. To acknowledge that it needs no backup: photoncloud-ctl backup exclude ${shellWord(String(source))}`,
+    `mount it writable in a service too. To acknowledge that it needs no backup: photoncloud-ctl backup exclude ${shellWord(source)}`,
   data_backup_failed: (_, { slot }) => `fix that; the controller retries, or run photoncloud-ctl backup run ${slot}`,
   data_verify_failed: (_, { slot }) =>
     `do not rely on this backup. Fix the cause; for a damaged repository, set another backup.target. Then: photoncloud-ctl backup run ${slot}`,

@@ -8,7 +8,7 @@ import { parseTimestamp, timestamp } from '#model/time.ts';
 import { planAction, type PlanContext, remove, replace } from '#plan/cluster/context.ts';
 import type { RecordWrite } from '#plan/cluster/state/actions.ts';
 import { holdOfBackup, holdOn, runningUsers } from '#plan/volumes/holds.ts';
-import type { Snapshot } from './keep.ts';
+import { type Snapshot, withLastOf } from './keep.ts';
 import { isRemote } from './repository.ts';
 import { type RequestResult, resultWrites } from './requests.ts';
 import { assignmentOf, isMoving } from './subject.ts';
@@ -110,7 +110,9 @@ function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder
   const isTrusted = !order.repository || !isRemote(order.repository);
   const isForgotten = (id: string): boolean => order.step !== 'final' && status.problem === undefined && !!order.forget?.includes(id);
   const isMissing = (id: string): boolean => !!listed && listed.length < most.reported && !listed.some((one) => one.id === id);
-  const known = entry.record.snapshots.filter((one) => !isTrusted || one.target !== target || !(isForgotten(one.id) || isMissing(one.id)));
+  const known = withLastOf(entry.record, order.volumes).filter(
+    (one) => !isTrusted || one.target !== target || !(isForgotten(one.id) || isMissing(one.id)),
+  );
   const startedMs = parseTimestamp(running.started_at) ?? nowMs;
   if (saved && running.snapshot === undefined) {
     const at = timestamp(Math.min(Math.max(parseTimestamp(saved.at) ?? 0, startedMs), nowMs));

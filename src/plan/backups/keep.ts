@@ -47,3 +47,12 @@ function surplusByTime(snapshots: readonly Snapshot[], { keep, minDays }: Retent
   }
   return snapshots.filter((_, index) => !kept.has(index + 1));
 }
+
+/** Returns the backups of a slot, each with the volumes of which it is the last backup once a new one has saved `volumes`. */
+export function withLastOf({ saved_sources: saved = [], snapshots }: Backup, volumes: readonly { source: string }[]): Snapshot[] {
+  const newest = snapshots.findIndex((one) => one.found_at === undefined);
+  return snapshots.map(({ last_of: own = [], ...one }, index) => {
+    const sources = (index === newest ? saved : own).filter((source) => !volumes.some((volume) => volume.source === source));
+    return { ...one, ...(sources.length > 0 && { last_of: sources }) };
+  });
+}

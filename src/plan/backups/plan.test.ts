@@ -135,6 +135,36 @@ test('data without a target is one problem; with the first target, its volumes a
   assert.deepEqual([cluster.record('films').saved_sources?.toSorted(), cluster.problems()], [['/srv/media', 'config'], []]);
 });
 
+test('the first remote target replaces a directory as the default, and gets a backup at once', () => {
+  const cluster = new Cluster();
+  cluster.finish();
+  cluster.pass(1);
+  cluster.addTarget('s3', { storage: { type: 's3', location: 'https://s3.example/bucket' } });
+  cluster.run();
+  assert.deepEqual(
+    cluster.orders().map(({ repository, task }) => [task, repository?.target]),
+    [['backup', 's3']],
+  );
+});
+
+test('the last backup of an excluded volume stays until a later one has that volume', () => {
+  const fields = (exclude: string[]) => ({
+    run: { ...run, volumes: [...run.volumes, { source: 'junk', target: '/junk' }] },
+    backup: { keep: { last: 1 }, exclude },
+  });
+  const cluster = new Cluster(fields([]));
+  const oldestAfterTenDays = (exclude: string[]): number => {
+    cluster.finish();
+    cluster.put('service', serviceOf('db', fields(exclude)));
+    for (let day = 0; day < 10; day++) {
+      cluster.run(24 * hourS);
+      cluster.finish();
+    }
+    return Number(cluster.record().snapshots.at(-1)?.id);
+  };
+  assert.deepEqual([oldestAfterTenDays(['data']), oldestAfterTenDays([])], [1, 15]);
+});
+
 test('a backup in which no database opens is only readable, and is not checked again', () => {
   const cluster = new Cluster();
   cluster.report();
@@ -532,7 +562,10 @@ test('a prune that fails, hangs or does not find the new backup is a problem', (
     if (result) cluster.save({}, result);
     else cluster.report();
     cluster.run(7 * hourS);
-    assert.deepEqual([cluster.problems(), cluster.ids().length], [['data_backup_warning'], result?.staying ? 1 : 2]);
+    assert.deepEqual(
+      [cluster.problems(), cluster.ids().length],
+      result?.staying ? [['data_backup_failed'], 1] : [['data_backup_warning'], 2],
+    );
   }
 });
 

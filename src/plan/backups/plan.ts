@@ -12,7 +12,7 @@ import type { Schedule } from '#plan/cluster/state/snapshot.ts';
 import { backupBeforeUpdate } from '#plan/cluster/services/requested-revision.ts';
 import { expectedOn } from '#plan/volumes/copies.ts';
 import { advanceAttempt } from './attempt.ts';
-import { minRetentionDaysOf, type Snapshot, surplusSnapshots } from './keep.ts';
+import { minRetentionDaysOf, type Snapshot, surplusSnapshots, withLastOf } from './keep.ts';
 import { planPrunes } from './prune.ts';
 import { repositoryOf, repositoryPathOf } from './repository.ts';
 import { endRequests, openRequests, resultWrites } from './requests.ts';
@@ -148,7 +148,9 @@ function plannedRecord(context: PlanContext, { service, settings, volume }: Subj
   // A slot that has started again without its data must not at once make an empty backup its newest one.
   const last = record.saved_at !== undefined && record.saved_at < volume.created_at ? volume.created_at : record.saved_at;
   const scheduled = settings.schedule && (nextRun(context, before, settings.schedule, last) ?? record.created_at);
-  const isEarly = scheduled !== undefined && last === record.saved_at && hasUnsavedVolume(context, { service, volume }, record);
+  const hasNewTarget = !!newest && !!settings.target && record.snapshots.every(({ target }) => target !== settings.target?.name);
+  const isEarly =
+    scheduled !== undefined && last === record.saved_at && (hasNewTarget || hasUnsavedVolume(context, { service, volume }, record));
   const due = isEarly ? [scheduled, before?.due_at ?? scheduled, timestamp(nowMs)].sort()[0] : scheduled;
   const unchecked = newest?.readable_at === undefined ? newest?.at : undefined;
   const verifyDue = newest && (settings.verify ? (nextRun(context, before, settings.verify, checked) ?? newest.at) : unchecked);
@@ -225,6 +227,9 @@ function planStart(
   const id = `${task}-${sha256Hex(`${nonce} ${key} ${expect}`).slice(0, 12)}`;
   const own = record.snapshots.filter((one) => one.target === target.name);
   const volumes = sourcesOf(tables, subject, app).map((source) => ({ source, service }));
+  const marked = withLastOf(record, volumes);
+  const isOnlyCopy = (old: Snapshot): boolean =>
+    marked.some((one) => one.id === old.id && one.last_of?.some((source) => subject.volume.sources.includes(source)));
   const order: VolumeOrder = {
     node_id: node,
     order_id: id,
@@ -242,7 +247,7 @@ function planStart(
             { keep: subject.settings.keep, minDays: minRetentionDaysOf(target) },
             nowMs,
             backupBeforeUpdate(tables, service),
-          ).map((one) => one.id),
+          ).flatMap((one) => (isOnlyCopy(one) ? [] : one.id)),
           ...(stops && { step: 'prepare' }),
         }),
   };

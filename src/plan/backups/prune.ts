@@ -36,11 +36,17 @@ export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>
 }
 
 function recordAfter(record: Backup, { saved, since, target }: NonNullable<Backup['prune']>, result: PruneResult): Backup {
-  const warn = (text: string): Backup => {
-    const warning = [text, record.backup?.warning ?? []].flat().join('. ').slice(0, 1000);
+  if ('problem' in result) {
+    const warning = [`old backups were not deleted: ${result.problem}`, record.backup?.warning ?? []].flat().join('. ').slice(0, 1000);
     return { ...record, backup: { ended_at: since, ...record.backup, warning } };
-  };
-  if ('problem' in result) return warn(`old backups were not deleted: ${result.problem}`);
+  }
   const snapshots = record.snapshots.filter((one) => one.target !== target || result.staying.includes(one.id));
-  return { ...(result.staying.includes(saved) ? record : warn(`only the node says so: the target ${target} lacks ${saved}`)), snapshots };
+  if (result.staying.includes(saved)) return { ...record, snapshots };
+  // The backup is due again.
+  const { saved_at: _saved, ...rest } = record;
+  return {
+    ...rest,
+    snapshots,
+    backup: { ended_at: since, problem: `the target ${target} lacks ${saved}, which the node has reported`, failures: 1 },
+  };
 }

@@ -6,6 +6,7 @@ import type { BackupSettings, BackupTarget, ClusterMeta, Service } from '#model/
 import type { Schedule } from '#plan/cluster/state/snapshot.ts';
 import { recordsOf } from '#plan/why/entries.ts';
 import { kindOfImage } from './dumps.ts';
+import { isRemote } from './repository.ts';
 
 /** What the settings depend on, besides the service. */
 export interface SettingsTables {
@@ -45,7 +46,9 @@ export function backupSettingsOf(service: Pick<Service, 'backup'>, tables: Setti
     ...(service.backup && { enabled: true, ...service.backup }),
   };
   const targets = [...tables.backupTargets.values()].map(({ record }) => record);
-  targets.sort((a, b) => (`${a.created_at} ${a.name}` < `${b.created_at} ${b.name}` ? -1 : 1));
+  // A directory is lost with its machine.
+  const rankOf = (one: BackupTarget): string => `${isRemote(one) ? 0 : 1} ${one.created_at} ${one.name}`;
+  targets.sort((a, b) => (rankOf(a) < rankOf(b) ? -1 : 1));
   return {
     isEnabled: enabled,
     schedule: enabled && (target ?? targets[0]) ? { cron: schedule, time_zone } : undefined,
@@ -79,13 +82,9 @@ export function coverageOf(
   const { must_exist: mustExist, origin } = dataVolumes(run).find((one) => one.source === name) ?? {};
   const isFullName = (entry: string): boolean => entry === source || entry === name;
   const isOwnName = (entry: string): boolean => isFullName(entry) || `${stack}_${entry}` === name || `${stack}:${entry}` === origin;
-  for (const [settings, names] of [
-    [backup, isOwnName],
-    [meta?.record.backup, isFullName],
-  ] as const) {
-    if (settings?.include?.some(names)) return 'included';
-    if (settings?.exclude?.some(names)) return 'excluded';
-  }
+  const isIn = (list: 'include' | 'exclude') => backup?.[list]?.some(isOwnName) || meta?.record.backup?.[list]?.some(isFullName);
+  if (isIn('include')) return 'included';
+  if (isIn('exclude')) return 'excluded';
   return !source.startsWith('/') || (origin !== undefined && !mustExist) ? 'included' : 'undecided';
 }
 

@@ -34,7 +34,7 @@ function tablesOf(backup: BackupSettings = {}): SettingsTables {
 }
 
 const reported = (...args: Parameters<typeof unsavedData>): string[] =>
-  [...unsavedData(...args)].flatMap(([name, all]) => all.map(({ details, reason }) => `${name} ${details?.['source'] ?? reason}`));
+  [...unsavedData(...args)].flatMap(([name, all]) => all.map(({ details, reason }) => `${name} ${String(details?.['source'] ?? reason)}`));
 
 /** What the backups of one service contain, and what is reported. */
 function outcome(backup?: BackupSettings, tables = tablesOf()): [string[], string[]] {
@@ -46,7 +46,8 @@ test("by default, volumes and the stack's directories are backed up, and other w
   assert.deepEqual(outcome(), [['shop_cache', '/opt/shop/data'], ['web /srv/media']]);
 });
 
-test("a service's lists take the names of its compose file, and come before those of the cluster, which take only full names", () => {
+test("a service's lists take the names of its compose file, those of the cluster only full names, and include wins", () => {
+  assert.deepEqual(outcome({ exclude: ['cache', './data'] }, tablesOf({ include: ['shop_cache'] }))[0], ['shop_cache']);
   assert.deepEqual(outcome({ exclude: ['cache', './data'], include: ['/srv/media'] }, tablesOf({ exclude: ['/srv/media'] })), [
     ['/srv/media'],
     [],

@@ -57,10 +57,11 @@ export const tour: Tour = async (ops, context) => {
   }
 
   const volumes = ['/srv/media', 'cache'].map((source, index) => ({ source, target: `/${index}` }));
-  const films = { name: 'films', ports: {}, protocol: 'tcp', run: { image: 'films:1', volumes }, backup: { exclude: ['cache'] } };
+  const films = { name: 'films', ports: {}, protocol: 'tcp', run: { image: 'films:1', volumes }, backup: { enabled: false } };
   await putAs(context, keyOf('demo', 'service', 'films'), films);
   await assert.rejects(ops.includeInBackups(context, { name: '/srv', isIncluded: true }), { code: 'not_found' });
   await assert.rejects(ops.includeInBackups(context, { name: 'cache', isIncluded: true }), { code: 'conflict' });
+  await putAs(context, keyOf('demo', 'service', 'films'), { ...films, backup: {} });
   assert.deepEqual(await ops.includeInBackups(context, { name: 'films', isIncluded: false }), { sources: ['/srv/media', 'cache'] });
   await ops.includeInBackups(context, { name: '/srv/media/', isIncluded: true });
   assert.deepEqual(JSON.parse((await context.store.get(keyOf('demo', 'cluster'))).kv?.value ?? '').backup, {

@@ -33,6 +33,7 @@ const exceptions: Readonly<Record<string, string>> = {
   'src/platform/command-line.ts': 'errors of commander',
   'src/platform/config.ts': 'errors of the TOML parser',
   'src/platform/exceptions.ts': 'errors of V8',
+  'src/platform/net/rest-relay.ts': 'encodes a status line',
   'src/platform/time/cron.ts': 'errors of croner',
   'src/registry/client.ts': 'errors of OpenSSL',
   'src/store/etcd/access.ts': 'errors of etcd',

@@ -107,6 +107,9 @@ const causes: [pattern: RegExp, why: string, next: string][] = [
   ],
 ];
 
+/** Another restic holds the lock that a command needs. */
+export class RepositoryLocked extends PhotonError {}
+
 /** All methods throw `process_failed`, and `aborted` after the signal. */
 export class Restic {
   readonly #repository: BackupRepository;
@@ -222,16 +225,16 @@ export class Restic {
     const said = lines.join('\n');
     const [, holder, since] = /already locked.* by (PID \d+ on \S+).*\nlock was created at (\S+ \S+)/.exec(said) ?? [];
     const wait = 'If that program has ended, its lock expires after 30 minutes; try again then';
-    if (holder) return this.#failure(verb, `${holder} has locked it since ${since}`, wait);
+    if (holder) return this.#failure(verb, `${holder} has locked it since ${since}`, wait, RepositoryLocked);
     const [, why, next] = causes.find(([pattern]) => pattern.test(said)) ?? [];
     const words = [...new Set(lines)].filter((line) => !/^(Is there a repo|s3:|sftp:|rest:|\t|[\w./-]+\.[\w.()*]+$)/.test(line));
     const text = why ?? (words.slice(-3).join('; ').slice(0, 500) || `restic ended with ${code ?? 'a signal'}`);
     return this.#failure(verb, withoutKeys(text, this.#keys), next);
   }
 
-  #failure(verb: string, why: string, next?: string): PhotonError {
+  #failure(verb: string, why: string, next?: string, kind = PhotonError): PhotonError {
     const { path, target } = this.#repository;
-    return new PhotonError('process_failed', `could not ${verb} the repository ${path} of the target ${target}: ${why}`, {
+    return new kind('process_failed', `could not ${verb} the repository ${path} of the target ${target}: ${why}`, {
       ...(next && { next }),
     });
   }

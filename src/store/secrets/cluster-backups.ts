@@ -11,7 +11,7 @@ import { folderOf, repositoryOf, resticLocation } from '#plan/backups/repository
 import { whyReadOnly } from '#plan/backups/settings.ts';
 import { surplusBackups } from '#plan/recovery/backups.ts';
 import type { Store } from '#platform/ports.ts';
-import { Restic } from '#platform/system/restic.ts';
+import { RepositoryLocked, Restic } from '#platform/system/restic.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { targetKeysOf } from './backups.ts';
 import type { Vault } from './vault.ts';
@@ -55,7 +55,7 @@ export async function sendClusterBackup({ clusterId, daily, signal, store, targe
 /** Retries for a minute while the repository is locked, as it is while a controller deletes old backups. */
 async function whenUnlocked(write: () => Promise<unknown>, signal: AbortSignal, retries = 12): Promise<unknown> {
   return write().catch(async (thrown: Error) => {
-    if (retries === 0 || !thrown.message.includes('has locked it')) throw thrown;
+    if (retries === 0 || !(thrown instanceof RepositoryLocked)) throw thrown;
     await systemClock.sleep(5000, signal);
     return whenUnlocked(write, signal, retries - 1);
   });

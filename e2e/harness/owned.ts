@@ -127,8 +127,8 @@ const endWithinMs = 30_000;
 
 /** Sends SIGTERM, and later SIGKILL, until `find` returns no process. */
 export async function endProcesses(find: () => number[], what: string): Promise<void> {
-  const since = performance.now();
-  for (let pids = find(); pids.length > 0; pids = find()) {
+  // On a busy machine, the search alone can take longer than the time for SIGTERM.
+  for (let pids = find(), since = performance.now(); pids.length > 0; pids = find()) {
     const waitedMs = performance.now() - since;
     if (waitedMs > endWithinMs) throw new Error(`could not end the processes of ${what}: ${pids.join(', ')} still run`);
     for (const pid of pids) {

@@ -220,7 +220,8 @@ export class Orders implements Part {
   }
 }
 
-const ifMissing = 'If a service uses it, see photoncloud-ctl why SERVICE. If none needs it: photoncloud-ctl volume delete NAME';
+const ifMissing =
+  'Mount its disk, or run photoncloud-ctl backup restore SERVICE. If no service needs it: photoncloud-ctl volume delete NAME';
 
 /** Returns the copies that the step reads. A backup or a move of another copy would take the place of the data. */
 function copiesReadBy({ step, volumes }: VolumeOrder): CopyIds {

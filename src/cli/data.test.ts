@@ -39,7 +39,7 @@ test('diff shows where data remains after a scale-down or a volume change, and w
   assert.match(await notesOn({ run: other }), /\$\.run\.volumes: the data in db-data is no longer used, but kept: db\/0 on n1\n/);
   assert.match(
     await notesOn({}, { deployed: false }),
-    /its previous data is used again: db\/0 on n1; to start without it, an operator deletes its volumes: see photoncloud-ctl volume list\n/,
+    /it needs its previous data: db\/0 on n1; to start without it, an operator deletes its volumes: see photoncloud-ctl volume list\n/,
   );
   assert.equal(await notesOn({ replicas: 2 }), '');
 });

@@ -90,7 +90,7 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
   ['network_mode: host\nports: ["80:80", "53:53/udp"]', { network: 'host' }],
   ['volumes: ["/var/run/docker.sock:/s"]', { volumes: [{ source: '/var/run/docker.sock', target: '/s' }] }],
   ['volumes: ["/etc/localtime:/t:ro"]', { volumes: [{ source: '/etc/localtime', target: '/t', read_only: true }] }],
-  ['volumes: ["./app.conf:/s"]', { volumes: [{ source: '/app/app.conf', target: '/s', must_exist: true }] }],
+  ['volumes: ["./app.conf:/s"]', { volumes: [{ source: '/app/app.conf', target: '/s', file: true, must_exist: true }] }],
   ['gpus: all', { gpus: ['all'] }],
   ['deploy: { resources: { reservations: { devices: [{ capabilities: [gpu], count: 2 }] } } }', { gpus: ['0', '1'] }],
   ['deploy: { resources: { reservations: { devices: [{ capabilities: [gpu], device_ids: ["3"] }] } } }', { gpus: ['3'] }],

@@ -150,7 +150,8 @@ function bindOf(item: Part, { isReadOnly, mustExist, source, target }: Mount, sc
   const { constraint: _constraint, ...placed } = { source: path, ...place };
   // The agent would create a directory in place of a file.
   const isNeeded = placed.source.startsWith('/') && (mustExist || found?.kind === 'file');
-  return { volumes: [{ ...placed, target, ...(isReadOnly && { read_only: true }), ...(isNeeded && { must_exist: true }) }] };
+  const access = isReadOnly ? { read_only: true } : isNeeded && found?.kind === 'file' && { file: true };
+  return { volumes: [{ ...placed, target, ...access, ...(isNeeded && { must_exist: true }) }] };
 }
 
 function relativeName(path: string, { directory }: Project): string {

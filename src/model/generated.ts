@@ -875,7 +875,7 @@ export interface Run {
      */
     must_exist?: boolean;
     /**
-     * The container sees only the file `file` of the named volume, at `target`. The agent must be root.
+     * The container sees only the file `file` of the named volume, at `target`. The agent must be root. For a path: it is a single file, which no backup contains.
      */
     file?: boolean;
     /**

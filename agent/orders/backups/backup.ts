@@ -278,7 +278,10 @@ async function finish(at: Attempt): Promise<Progress> {
     .map(({ id }) => id);
   const directories = await directoriesAmong(volumes);
   const files = volumes.filter((one) => !directories.includes(one));
-  const problems = [...at.warnings, ...files.map(({ source }) => `${source} is a single file, and was not saved`)];
+  const problems = [
+    ...at.warnings,
+    ...files.map(({ source }) => `${source} is a single file, and was not saved: mount its directory, or exclude it`),
+  ];
   await at.session.restic.forget(old).catch((error: PhotonError) => problems.push(error.explain()));
   at.run.signal.throwIfAborted();
   return { ...(old.length > 0 ? (await resultOf(at)).progress : progress), ...(problems.length > 0 && { problem: problems.join('. ') }) };

@@ -335,7 +335,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   rebooting: ({ node }) => `wait for the machine; if it is up, see photoncloud-ctl why node/${node}`,
   copy_marked: 'wait for the move or the restore; if there is none, see which node has the current copy: photoncloud-ctl volume list',
   copy_missing: ({ service }) =>
-    `mount the disk that has the data; or restore a backup: ${restoreCommand(service)}; or start with the files that are there now, if any, which stay unchanged: photoncloud-ctl volume start-empty ${service}`,
+    `mount the disk that has the data, or put a single file back; or restore a backup: ${restoreCommand(service)}; or start with the files that are there now, if any, which stay unchanged: photoncloud-ctl volume start-empty ${service}`,
   mount_missing: 'mount it on the node; the agent then starts the app',
   store_outage: 'restore the store for its node: the agent then starts the instance again',
   unhealthy: ({ output }) => `read ${output}`,
@@ -415,7 +415,9 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   no_backup_target:
     'add one: photoncloud-ctl backup target add NAME LOCATION. To acknowledge that a service needs none: photoncloud-ctl backup exclude SERVICE',
   bind_mount_no_backup: (_, { source }) =>
-    `to back up a directory: photoncloud-ctl backup include ${shellWord(source)}. If it is only read, mount it read-only. To acknowledge that it needs no backup: photoncloud-ctl backup exclude ${shellWord(source)}`,
+    `to back it up: photoncloud-ctl backup include ${shellWord(source)}. If it is only read, mount it read-only. To acknowledge that it needs no backup: photoncloud-ctl backup exclude ${shellWord(source)}`,
+  file_no_backup: (_, { source }) =>
+    `mount its directory instead; or, if the app only reads it, add :ro. To acknowledge that it needs no backup: photoncloud-ctl backup exclude ${shellWord(source)}`,
   job_volume_no_backup: (_, { source }) =>
     `mount it writable in a service too. To acknowledge that it needs no backup: photoncloud-ctl backup exclude ${shellWord(source)}`,
   data_backup_failed: (_, { slot }) => `fix that; the controller retries, or run photoncloud-ctl backup run ${slot}`,

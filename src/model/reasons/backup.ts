@@ -15,6 +15,7 @@ export const backupReasons = {
     ({ services }) => `the data of ${services} is not backed up: the cluster has no backup target`,
   ),
   bind_mount_no_backup: row({ source: 'text' }, ({ source }) => `the bind mount ${source} is not backed up`),
+  file_no_backup: row({ source: 'text' }, ({ source }) => `${source} is not backed up: it is the bind mount of a single file`),
   job_volume_no_backup: row({ source: 'text' }, ({ source }) => `${source} is not backed up: only a job writes to it`),
   backups_unprotected: row(
     { target: 'text' },

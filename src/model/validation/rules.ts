@@ -250,7 +250,7 @@ function checkRun(run: Run, service: Service, refuse: Refuse): void {
     if (volume.external && volume.source.startsWith('/'))
       refuse(`$.run.volumes[${at}].external`, true, 'external', 'is for named volumes; leave it out for a path');
     for (const field of ['content', 'file', 'per_slot', 'pool', 'size_bytes'] as const)
-      if (volume[field] && (volume.external || volume.source.startsWith('/')))
+      if (volume[field] && (volume.external || (volume.source.startsWith('/') && field !== 'file')))
         refuse(`$.run.volumes[${at}].${field}`, volume[field], field, "is for the cluster's own volumes; leave it out");
     // Otherwise a deployer could prepare the volume that a later deployment of an operator will use.
     const [, hash] = /^[^/]*\.sha-([0-9a-f]{32})$/.exec(volume.source) ?? [];

@@ -286,7 +286,7 @@ async function remarkData(context: OpContext, { base, notes, record }: Change): 
   if (had.length === 0 && (before || has.length === 0)) return;
   const places = await dataOf(context, after.name);
   if (places === undefined) return;
-  if (!before) notes.push(`its previous data is used again: ${places}; ${toStartWithout}`);
+  if (!before) notes.push(`it needs its previous data: ${places}; ${toStartWithout}`);
   const unused = had.filter((source) => !has.includes(source));
   if (unused.length > 0) notes.push(`$.run.volumes: the data in ${unused.join(', ')} is no longer used, but kept: ${places}`);
   else if (before && replicasOf(after) < replicasOf(before))

@@ -5,12 +5,12 @@ import type { OpContext } from '#ops/context.ts';
 import { changeRecord } from '#ops/records/change.ts';
 import { checkExists } from '#ops/records/read.ts';
 import { readSnapshot } from '#ops/records/snapshot.ts';
-import { backupSettingsOf, coverageOf } from '#plan/backups/settings.ts';
+import { backupSettingsOf, coverageOf, isSingleFile } from '#plan/backups/settings.ts';
 import { dataOf } from '#plan/backups/subject.ts';
 
 /**
- * Includes or excludes the volume or bind mount of this name, or else all those of the service of this name. Throws `not_found`, and
- * `conflict` if the settings of a service prevent the change from taking effect.
+ * Includes or excludes the volume or bind mount of this name, or else all those of the service of this name. Throws `not_found`,
+ * `invalid_argument` for a single file, and `conflict` if the settings of a service prevent the change from taking effect.
  */
 export async function includeInBackups(context: OpContext, input: { name: string; isIncluded: boolean }): Promise<{ sources: string[] }> {
   await checkExists(context);
@@ -23,6 +23,11 @@ export async function includeInBackups(context: OpContext, input: { name: string
   if (sources.length === 0)
     throw new PhotonError('not_found', `${name} is neither data that a service writes, nor a service with data`, {
       next: 'Take the name from: photoncloud-ctl volume list',
+    });
+  const file = sources.find((source) => writersOf(source).some(({ run }) => isSingleFile(source, run)));
+  if (isIncluded && file !== undefined)
+    throw new PhotonError('invalid_argument', `${file} is a single file, which no backup can contain`, {
+      next: 'Mount its directory instead; or, if the app only reads it, add :ro',
     });
   await changeRecord(context, 'cluster', [], (meta) => {
     const listOf = (entries: string[] | undefined, gets: boolean): string[] =>

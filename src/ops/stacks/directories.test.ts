@@ -109,7 +109,7 @@ test('a read-only directory gets a new volume if it has changed', async () => {
 test('a writable file stays writable: on a node it is the file itself, and from another machine that of a volume', async () => {
   const file = { kind: 'file', text: 'x' } as const;
   const here = await (await cluster('./data:/data')).deploy({ machine: 'a', file });
-  assert.deepEqual(here.volume, { source: '/shop/data', target: '/data', origin: 'shop:./data', must_exist: true });
+  assert.deepEqual(here.volume, { source: '/shop/data', target: '/data', origin: 'shop:./data', file: true, must_exist: true });
   const { deploy, placeOn } = await cluster('./data:/data');
   const { volume } = await deploy({ file });
   assert.deepEqual([volume?.file, volume?.read_only, volume?.content], [true, undefined, sha256Hex('1')]);

@@ -71,7 +71,7 @@ export function settingsTablesOf(all: readonly ParsedEntry[]): SettingsTables {
 
 /**
  * Returns whether the backups of a service contain one of its volumes. A bind mount may hold terabytes, so it is `undecided` until a list
- * names it. A directory of the stack counts as a volume; with `must_exist` it is usually a single file, which no backup can contain.
+ * names it. A directory of the stack counts as a volume. No backup can contain the bind mount of a single file.
  */
 export function coverageOf(
   source: string,
@@ -79,13 +79,19 @@ export function coverageOf(
   { meta }: Pick<SettingsTables, 'meta'>,
 ): 'included' | 'excluded' | 'undecided' {
   const name = source.replace(slotSuffix, '');
-  const { must_exist: mustExist, origin } = dataVolumes(run).find((one) => one.source === name) ?? {};
+  const { origin } = dataVolumes(run).find((one) => one.source === name) ?? {};
   const isFullName = (entry: string): boolean => entry === source || entry === name;
   const isOwnName = (entry: string): boolean => isFullName(entry) || `${stack}_${entry}` === name || `${stack}:${entry}` === origin;
   const isIn = (list: 'include' | 'exclude') => backup?.[list]?.some(isOwnName) || meta?.record.backup?.[list]?.some(isFullName);
+  if (isSingleFile(source, run)) return isIn('exclude') ? 'excluded' : 'undecided';
   if (isIn('include')) return 'included';
   if (isIn('exclude')) return 'excluded';
-  return !source.startsWith('/') || (origin !== undefined && !mustExist) ? 'included' : 'undecided';
+  return !source.startsWith('/') || origin !== undefined ? 'included' : 'undecided';
+}
+
+/** Returns whether a source is the bind mount of a single file. */
+export function isSingleFile(source: string, run: Service['run']): boolean {
+  return source.startsWith('/') && dataVolumes(run).some((one) => one.source === source && one.file);
 }
 
 /** Whether the scheduled backups of a service copy its files while they change, unless the agent finds a database in them. */

@@ -80,3 +80,10 @@ test('the data that only a job writes is reported', () => {
     'task /srv/media',
   ]);
 });
+
+test('a single file is reported, even if a list includes it', () => {
+  const file = { source: '/opt/shop/data', target: '/data', origin: 'shop:./data', file: true };
+  const [service, volume] = [appOf('web', { run: { image: 'app:1', volumes: [file] }, backup: { include: ['./data'] } }), recordOf('web')];
+  assert.deepEqual(sourcesOf(tablesOf(), { service, volume }), []);
+  assert.equal(unsavedData([service], [volume], tablesOf()).get('web')?.[0]?.reason, 'file_no_backup');
+});

@@ -5,7 +5,7 @@ import { explain } from '#model/reasons.ts';
 import { marker } from '#plan/databases/records.ts';
 import { isOneOff } from '#plan/stacks/one-off.ts';
 import type { ExplainedReason } from '#plan/why/explained-reason.ts';
-import { backupSettingsOf, coverageOf, type SettingsTables } from './settings.ts';
+import { backupSettingsOf, coverageOf, isSingleFile, type SettingsTables } from './settings.ts';
 import { usedSourcesOf } from './subject.ts';
 
 /** Returns, by the name of each service with such data, why it has no backups. */
@@ -41,7 +41,9 @@ export function unsavedData(
     const reason = service.kind === 'job' ? 'job_volume_no_backup' : 'bind_mount_no_backup';
     found.set(
       service.name,
-      schedule ? sources.map((source) => explain(reason, { source })) : [explain('no_backup_target', { services: service.name })],
+      schedule
+        ? sources.map((source) => explain(isSingleFile(source, service.run) ? 'file_no_backup' : reason, { source }))
+        : [explain('no_backup_target', { services: service.name })],
     );
   }
   return found;

@@ -26,7 +26,11 @@ export function addTargetCommands(parent: Command, action: Action, stdin: () => 
         const keys = await readKeys(context, given, async () => new TextDecoder().decode(await stdin()));
         const added = await context.ops.addBackupTarget({ name, minRetentionDays: minRetention, ...given, ...keys });
         const note = storageOf(given).type === 'directory' ? staysOnNode : '';
-        return done(context, added, `saved. To try it: photoncloud-ctl backup run SERVICE${note}`);
+        return done(
+          context,
+          added,
+          `saved, but not tested. Volumes are backed up daily unless they opt out. To test it: photoncloud-ctl backup run SERVICE${note}`,
+        );
       }),
     );
   group

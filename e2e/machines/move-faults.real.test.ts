@@ -232,7 +232,7 @@ test('if the target loses its power in the last pass, the service returns to the
   assert.doesNotMatch(await target.must('docker volume ls --quiet'), /^db-data$/m);
 });
 
-test('if the target dies after the switch, the command of why returns to the old copy, and the newer one stays as outdated', async () => {
+test('if the target dies after the switch, the command of why returns to the old copy, and the newer one stays as diverged', async () => {
   const { source, target } = await sides();
   const log = '/var/lib/docker/volumes/db-data/_data/log';
   await ctl('volume', 'move', 'db-data', '--to', target.name);
@@ -246,7 +246,7 @@ test('if the target dies after the switch, the command of why returns to the old
   await waitFor('new writes', async () => (await source.must(`cat ${log}`)) !== left);
   assert.ok((await source.must(`cat ${log}`)).startsWith(left));
   await target.boot();
-  await waitFor('the mark', async () => new RegExp(`\ndb-data +${target.name} .* outdated\n`).test(await ctl('volume', 'list')));
+  await waitFor('the mark', async () => new RegExp(`\ndb-data +${target.name} .* diverged\n`).test(await ctl('volume', 'list')));
   assert.ok((await target.must(`cat ${log}`)).startsWith(left));
   await waitFor('the end of its instance', async () => (await target.must('docker ps -qf label=photoncloud.service=db')) === '');
 });

@@ -36,8 +36,9 @@ for (const system of systemNames) {
       [],
     );
     assert.ok(installed.includes('openssh-client'));
+    const packaged = programs.filter((name) => name !== 'rclone' || system !== 'debian-testing');
     // The package iptables has its program only as an alternative.
-    const found = await owners(programs.map((name) => (name === 'iptables' ? 'iptables-nft' : name)));
+    const found = await owners(packaged.map((name) => (name === 'iptables' ? 'iptables-nft' : name)));
     assert.deepEqual(
       found.filter(([, owner = '']) => !installed.includes(owner)),
       [],

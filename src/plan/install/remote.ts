@@ -72,9 +72,13 @@ export function packagesScript({ isProxmox, missing }: RemoteMachine): string {
   // If Docker must turn forwarding on, it also drops all packets that no rule accepts, such as those of virtual machines.
   const keepRules = 'echo net.ipv4.ip_forward=1 >/etc/sysctl.d/90-photoncloud.conf; echo 1 >/proc/sys/net/ipv4/ip_forward';
   const apt = 'DEBIAN_FRONTEND=noninteractive apt-get -q -y -o DPkg::Lock::Timeout=300';
+  const install = `${apt} install --no-install-recommends --no-remove`;
+  // Debian testing has no rclone. A backup names the program that it lacks.
+  const { needed = [], optional = [] } = Object.groupBy(missing, (name) => (forBackups.includes(name) ? 'optional' : 'needed'));
   // One unreachable source fails the update, such as Proxmox's without a subscription.
   return `set -e; ${isProxmox && missing.includes('docker.io') ? keepRules : 'true'}; ${apt} update >/dev/null 2>&1 || true
-    ${apt} install --no-install-recommends --no-remove ${[...missing, ...(missing.includes('docker.io') ? besideDocker : [])].join(' ')} >/dev/null`;
+    for name in ${optional.join(' ')}; do ${install} $name >/dev/null 2>&1 || echo "could not install $name, which backups need" >&2; done
+    ${install} ${[...needed, ...(missing.includes('docker.io') ? besideDocker : [])].join(' ')} >/dev/null`;
 }
 
 /**

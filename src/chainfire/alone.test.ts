@@ -47,6 +47,8 @@ test('a key that is too long is refused with the limit, and the other writes of 
   assert.equal((await read({ key: long(1), range_end: long(9000) })).kvs.length, 0);
   const compare = [{ key: long(1), target: wire.compareTargets.version, version: 0 }];
   assert.ok((await client.call('KV/Txn', wire.TxnRequest, wire.TxnResponse, { compare })).succeeded);
+  // Its expiry would add a revision during a later test that counts them.
+  await client.call('Lease/LeaseRevoke', wire.LeaseRevokeRequest, wire.Done, { ID });
 });
 
 test('reads and watches continue while the data file is rewritten', async () => {
@@ -200,7 +202,10 @@ for (const [name, removeAll] of Object.entries(removals)) {
     const before = await removing;
     if (before.length > 0) assert.equal(new Set(before.map((kv) => wire.KeyValue.decode(kv).key.toString())).size, manyKeys);
     assert.ok(seen.filter((one) => one === '1 at 0').length > 1, `no other request was answered in the meantime: ${seen.join(', ')}`);
-    assert.ok(seen.every((one) => ['1 at 0', '0 at 1', '0 at 2'].includes(one)));
+    assert.deepEqual(
+      seen.filter((one) => !['1 at 0', '0 at 1', '0 at 2'].includes(one)),
+      [],
+    );
     assert.equal((await later).header?.revision, revision + 2);
     const events = new Map<number, Buffer[][]>();
     while ([0, 1].some((id) => (events.get(id) ?? []).flat().length < manyKeys)) {

@@ -94,7 +94,7 @@ export class Repositories {
     const missing = await missingPrograms();
     if (missing.length > 0)
       throw new PhotonError('unsupported', `the controller on ${hostname()} lacks ${missing.join(' and ')}`, {
-        next: `Run there: apt install ${missing.join(' ')}`,
+        next: `Install that there. On Debian 12 and 13: apt install ${missing.join(' ')}`,
       });
     return new Repository(this.#rclones, repository, await openRepository(this.#options.vault, repository), { signal });
   }

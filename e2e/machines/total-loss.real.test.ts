@@ -69,12 +69,12 @@ test('the first target gets the backup of the cluster without a setting, and aga
   await clusterBackupAfter(first, '2');
 
   await first.write('/srv/shop/compose.yaml', JSON.stringify(compose));
-  await first.must('mkdir /srv/shop/uploads /srv/films; echo sesame >/srv/shop/token');
+  await first.must('mkdir /srv/shop/uploads /srv/films /srv/spool; echo sesame >/srv/shop/token');
   await ctl(`stack deploy shop -f /srv/shop/compose.yaml --allow-host-access ${wait}`);
   const films = serviceOf(
     'films',
     { placement: { constraints: ['node.id==node-1'] }, routes: [{ host: 'films.example' }] },
-    { image: busyboxImage, volumes: [{ source: '/srv/films', target: '/films' }] },
+    { image: busyboxImage, volumes: ['/films', '/spool'].map((target) => ({ source: `/srv${target}`, target })) },
   );
   await cluster.admin.apply([films], '--allow-host-access', wait);
   await inside(first, 'shop-web', 'echo photo >/uploads/a; echo note >/notes/a');
@@ -109,7 +109,7 @@ test('after all machines are lost, the command continues after a kill, restores 
   await spare.must(`${command()} </root/keys >/root/log 2>&1 &
     until grep -qs '^restoring' /root/log; do kill -0 $! || { cat /root/log >&2; exit 1; }; sleep 0.2; done; kill -9 $!`);
   const output = await restore(1);
-  assert.match(output, /Not restored:\n {2}films: \/srv\/films is in no backup.*\n.*\nThen run the same command again/);
+  assert.match(output, /Not restored:\n( {2}films: \/srv\/(films|spool) is in no backup.*\n.*\n){2}Then run the same command again/);
   assert.equal(await spare.must(`echo ${containerOf('films')}`), '\n');
   assert.equal(await inside(spare, 'shop-web', 'cat /uploads/a /notes/a /run/secrets/token'), 'photo\nnote\nsesame\n');
   assert.equal(
@@ -120,9 +120,12 @@ test('after all machines are lost, the command continues after a kill, restores 
   assert.doesNotMatch(await spare.must('docker volume ls --quiet; ls -A /srv/shop'), /outdated/);
 });
 
-test('with the missing directory the command succeeds, and keeps what apps have written since', async () => {
+test('the command succeeds once each missing directory has files or is given up, and keeps what apps have written since', async () => {
   await inside(spare, 'shop-web', 'echo newer >/notes/a');
-  await spare.must('touch /srv/films/a');
+  await spare.must('touch /srv/films/a; mkdir /srv/spool');
+  assert.match(await restore(1), /Not restored:\n {2}films: \/srv\/spool is in no backup.*\n.*volume start-empty films\nThen/);
+  await spare.must('rmdir /srv/spool');
+  assert.match(await spare.must('photoncloud-ctl volume start-empty films'), /now in \/srv\/spool, if any/);
   assert.match(await restore(0), /All services and volumes are restored.*is ready/s);
   assert.equal(await inside(spare, 'shop-web', 'cat /notes/a'), 'newer\n');
   await waitFor('the route', async () => (await call({ host: second.ip, port: 80 }, 'films.example', '/healthz')).body === 'ok\n');

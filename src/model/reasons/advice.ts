@@ -151,7 +151,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
       ? 'nothing: it starts when the restore has ended. To see its progress: photoncloud-ctl volume moves'
       : `run the restore command again; or, once all slots are restored: photoncloud-ctl rollout undo ${service} --to-revision ${revision}`,
   data_not_restored: (_, { volume }) => `restore it: ${restoreCommand(volume)}; or start without it: ${releaseVolumeCommand(volume)}`,
-  path_not_restored: (_, { node, path }) => `copy, mount or create ${path} on node ${node}, and run install --restore there again`,
+  path_not_restored: (_, { node, path }) =>
+    `copy or mount ${path} on node ${node}, and run install --restore there again. To do without this data: photoncloud-ctl volume start-empty SERVICE`,
   restoring: (_, { volume }) => `nothing: it continues by itself. To cancel it: photoncloud-ctl volume move ${volume} --cancel`,
   restore_failed: 'fix that, and run the restore command again; the data in use has not changed',
   restore_done: 'nothing',
@@ -242,7 +243,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   engine_lost: checkEngine,
   engine_failed: "read the engine's log on the node; the agent retries",
   backups_unprotected: 'back up to S3 or SFTP instead: photoncloud-ctl backup target add',
-  backup_programs_missing: 'run on its machine: apt install rclone restic. This check follows within five minutes',
+  backup_programs_missing:
+    'install rclone and restic on its machine; on Debian 12 and 13: apt install rclone restic. This check follows within five minutes',
   live_restore_off: 'run photoncloud-ctl install on the node, or set "live-restore": true in its daemon.json',
   limits_off: enableControllers,
   limits_ignored: `${enableControllers}; or choose other nodes with placement`,

@@ -6,7 +6,7 @@ import { PhotonError } from '#model/errors.ts';
 import type { BackupStorage } from '#model/generated.ts';
 import { timestamp } from '#model/time.ts';
 import type { OpContext } from '#ops/context.ts';
-import { validated, writeNamed } from '#ops/records/change.ts';
+import { readValid, validated, writeNamed } from '#ops/records/change.ts';
 import { idOf } from '#ops/records/kinds.ts';
 import { checkExists, listKind, notFound, readOne } from '#ops/records/read.ts';
 import { readSnapshot } from '#ops/records/snapshot.ts';
@@ -34,8 +34,14 @@ export interface ListedBackupTarget extends BackupStorage {
   services: string[];
 }
 
+export interface AddedBackupTarget {
+  name: string;
+  /** The data that `backup exclude` keeps out of backups, perhaps only because there was no target. */
+  excluded: string[];
+}
+
 /** Replaces the location and the keys of a target of the same name. Throws `invalid_argument`. */
-export async function addBackupTarget(context: SecretsContext, input: NewBackupTarget): Promise<{ name: string }> {
+export async function addBackupTarget(context: SecretsContext, input: NewBackupTarget): Promise<AddedBackupTarget> {
   const { minRetentionDays: days, name } = input;
   const storage = storageOf(input);
   const keys: TargetKeys = keysOf(storage.type, input);
@@ -46,11 +52,12 @@ export async function addBackupTarget(context: SecretsContext, input: NewBackupT
     created_at: timestamp(context.clock.now()),
   });
   await checkExists(context);
+  const { exclude: excluded = [] } = (await readValid(context, 'cluster', [])).record.backup ?? {};
   const before = await readOne(context, 'backup-target', [name]);
   const previous = before?.ok && before.kind === 'backup-target' ? before.entry.record : record;
   await withSecrets(context, (secrets) => secrets.put({ ...targetSecret(name), value: Buffer.from(JSON.stringify(keys)) }));
   await writeNamed(context, 'backup-target', name, encodeRecord({ ...previous, ...record, created_at: previous.created_at }));
-  return { name };
+  return { name, excluded };
 }
 
 export async function listBackupTargets(context: OpContext): Promise<ListedBackupTarget[]> {

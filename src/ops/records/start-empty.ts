@@ -1,14 +1,17 @@
 // Lets a service start although its node lacks its data.
-// Guarantees: changes no file, and abandons only the copies that an instance reports as missing.
+// Guarantees: changes no file, and abandons only the copies that an instance or `install --restore` reports as missing.
 import { PhotonError } from '#model/errors.ts';
 import { encodeRecord, type Entry } from '#model/entry.ts';
 import type { Assignment, Volume } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
 import { changeOf, commitAudited } from '#ops/audit/commit.ts';
+import { changeRecord } from '#ops/records/change.ts';
 import { readSnapshot } from '#ops/records/snapshot.ts';
 import { slotsNamed } from '#ops/backups/backups.ts';
 import type { OpContext } from '#ops/context.ts';
+import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import { withMissingPaths } from '#plan/recovery/total-loss.ts';
 import { copiesOf, uncheckedCopy } from '#plan/shared/copy-ids.ts';
 import { isOnlyRead, missingCopies, withoutCopies } from '#plan/volumes/copies.ts';
 import { backupOf } from '#plan/volumes/moves/restore-request.ts';
@@ -28,10 +31,7 @@ export async function startEmpty(context: OpContext, { slots }: { slots: string 
   const instances = [...(tables.instances.get(service)?.values() ?? [])].map(({ record }) => record);
   const waiting = instances.filter((one) => (slot === undefined || String(one.slot) === slot) && missingCopies(one).length > 0);
   const [first] = waiting;
-  if (!first)
-    throw new PhotonError('invalid_argument', `no instance of ${slots} reports missing data; nothing was written`, {
-      next: `See what it waits for: photoncloud-ctl why ${service}`,
-    });
+  if (!first) return abandonPaths(context, tables, service, slots);
   if (waiting.some((one) => one.slot !== first.slot))
     throw new PhotonError('invalid_argument', `several slots of ${service} lack their data`, {
       expected: `SERVICE/SLOT, such as ${service}/${first.slot}`,
@@ -59,4 +59,18 @@ export async function startEmpty(context: OpContext, { slots }: { slots: string 
   const backup = backupOf(tables, { service, slot: first.slot ?? 0 });
   const last = (backup?.saved_sources ?? backup?.sources)?.some((source) => volumes.includes(source)) && backup?.snapshots[0];
   return { node_id: node, volumes, ...(last && { last_backup: last.id }) };
+}
+
+/** Ends the wait for the bind mounts of a service that `install --restore` has found missing or empty. */
+async function abandonPaths(context: OpContext, tables: ClusterTables, service: string, slots: string): Promise<StartedEmpty> {
+  const { node_id: node = '', paths = [] } = tables.meta?.record.restore?.missing ?? {};
+  const volumes = paths.filter((path) => tables.services.get(service)?.record.run?.volumes?.some(({ source }) => source === path));
+  if (volumes.length === 0)
+    throw new PhotonError('invalid_argument', `no instance of ${slots} reports missing data; nothing was written`, {
+      next: `See what it waits for: photoncloud-ctl why ${service}`,
+    });
+  await changeRecord(context, 'cluster', [], (meta) =>
+    withMissingPaths(meta, node, meta.restore?.missing?.paths.filter((path) => !volumes.includes(path)) ?? []),
+  );
+  return { node_id: node, volumes };
 }

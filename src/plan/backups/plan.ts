@@ -8,7 +8,7 @@ import { sameJson } from '#model/json.ts';
 import { explain } from '#model/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 import { planAction, type PlanContext, remove } from '#plan/cluster/context.ts';
-import type { Schedule } from '#plan/cluster/state/snapshot.ts';
+import { entriesOf, type Schedule } from '#plan/cluster/state/snapshot.ts';
 import { backupBeforeUpdate } from '#plan/cluster/services/requested-revision.ts';
 import { expectedOn } from '#plan/volumes/copies.ts';
 import { advanceAttempt } from './attempt.ts';
@@ -25,10 +25,6 @@ type Task = BackupRequest['task'];
 const requestPatienceMs = 600_000;
 
 const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key ? -1 : 1);
-
-function entriesOf<R>(table: ReadonlyMap<string, ReadonlyMap<string, Entry<R>>>): Entry<R>[] {
-  return [...table.values()].flatMap((row) => [...row.values()]);
-}
 
 export function planBackups(context: PlanContext): void {
   const { tables } = context.snapshot;

@@ -125,6 +125,21 @@ for (const [successor, which] of [
     );
   });
 
+  test(`on ${which}, an excluded database waits for the operator`, () => {
+    const cluster = new LostCluster(successor, [withData('db', { backup: { exclude: ['data'] } })]);
+    cluster.delete(cluster.tables.backups.get('db')?.get('0')?.key ?? '');
+    cluster.put(
+      'volume',
+      { ...(cluster.tables.volumes.get('db')?.get('0')?.record ?? assert.fail()), copies: { data: 'a.db' } },
+      'db',
+      '0',
+    );
+    cluster.lose();
+    cluster.run();
+    cluster.wait(600);
+    assert.deepEqual([cluster.placesOf(), cluster.missing()], [[], ['db/0: data is not backed up']]);
+  });
+
   test(`on ${which}, a service waits for a bind mount that is in no backup, but not for a socket`, () => {
     const cluster = new LostCluster(successor, [withData('db')]);
     const mounts = { db: ['data', '/srv/media'], films: ['/srv/films'], proxy: ['/run/docker.sock'] };

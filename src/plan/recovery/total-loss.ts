@@ -3,7 +3,7 @@
 import { nodeIdLabel, parseConstraint } from '#model/constraints.ts';
 import { isGlobal, isMachineFile, shareableVolumes } from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
-import type { Grant, Move, Service, Volume } from '#model/generated.ts';
+import type { ClusterMeta, Grant, Move, Service, Volume } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
 import { sentenceOf, reasonOf } from '#model/reasons.ts';
 import { releaseVolumeCommand, restoreCommand } from '#model/reasons/commands.ts';
@@ -13,23 +13,19 @@ import { dataOf } from '#plan/backups/subject.ts';
 import { type PlanContext, remove, replace } from '#plan/cluster/context.ts';
 import { allows } from '#plan/cluster/placement/rules.ts';
 import type { RecordWrite } from '#plan/cluster/state/actions.ts';
-import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import { type ClusterTables, entriesOf } from '#plan/cluster/state/snapshot.ts';
 import { databasesOn, jobNameOf, marker, serverOf, sqlNameOf, usersOf } from '#plan/databases/records.ts';
 import { isOneOff } from '#plan/stacks/one-off.ts';
 import { withoutCopies } from '#plan/volumes/copies.ts';
 import type { SlotId } from '#plan/volumes/holds.ts';
 import type { Obstacle } from '#plan/volumes/moves/group.ts';
 import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/moves/move.ts';
-import { backupOf, groupOfRestore, isExcluded, isUnsaved, isUnsavedPath, requestRestore } from '#plan/volumes/moves/restore-request.ts';
+import { backupOf, groupOfRestore, isUnsaved, isUnsavedPath, mayStartEmpty, requestRestore } from '#plan/volumes/moves/restore-request.ts';
 
 /** The machine that has restored the cluster. */
 export interface Successor {
   nodeId: string;
   isIngress: boolean;
-}
-
-function entriesOf<R>(table: ReadonlyMap<string, ReadonlyMap<string, Entry<R>>>): Entry<R>[] {
-  return [...table.values()].flatMap((row) => [...row.values()]);
 }
 
 const slotOf = ({ service, slot }: Volume): SlotId => ({ service, slot: Number(slot) });
@@ -74,9 +70,12 @@ function volumeWrite(tables: ClusterTables, entry: Entry<Volume>, nodeId: string
   const unsaved =
     !owner && tables.backups.has(service)
       ? []
-      : sources.filter((source) => isUnsavedPath(tables, source) || isExcluded(tables, owner, source));
+      : sources.filter((source) => isUnsavedPath(tables, source) || mayStartEmpty(tables, owner, source, 'total'));
   const [isBare, record] = [unsaved.length === sources.length, withoutCopies(entry.record, unsaved)];
-  if (sources.every((source) => isMachineFile(source) || isExcluded(tables, owner, source)) || (isBare && (!owner || isGlobal(owner))))
+  if (
+    sources.every((source) => isMachineFile(source) || mayStartEmpty(tables, owner, source, 'total')) ||
+    (isBare && (!owner || isGlobal(owner)))
+  )
     return remove(entry);
   // Replicas on several machines must not meet in one directory.
   if (isBare && (home === nodeId || tables.volumes.get(service)?.size === 1)) return replace(entry, { ...record, node_id: nodeId });
@@ -112,6 +111,13 @@ function pinWrites({ grants, services }: ClusterTables, lost: ReadonlySet<string
 export function unsavedPaths(tables: ClusterTables): string[] {
   const sources = [...tables.services.values()].flatMap(({ record }) => (record.run?.volumes ?? []).map(({ source }) => source));
   return [...new Set(sources)].filter((one) => isUnsavedPath(tables, one) && !isMachineFile(one) && !harmlessFiles.includes(one)).sort();
+}
+
+/** Returns the record of a restored cluster in which apps wait for exactly these bind mounts. */
+export function withMissingPaths(meta: ClusterMeta, nodeId: string, paths: string[]): ClusterMeta {
+  if (!meta.restore) return meta;
+  const { missing: _missing, ...restore } = meta.restore;
+  return { ...meta, restore: { ...restore, ...(paths.length > 0 && { missing: { node_id: nodeId, paths } }) } };
 }
 
 /** Returns whether `lossWrites` has failed a node. One that has failed since has a heartbeat, and no operator has said that it is off. */
@@ -175,7 +181,12 @@ export function missingData(context: PlanContext, nodeId: string): Shortfall[] {
     const services = here.filter(({ run }) => run?.volumes?.some(({ source }) => source === path)).map(({ name }) => name);
     const problem = sentenceOf(reasonOf('path_not_restored', { node: nodeId, path }));
     return services.length > 0
-      ? { name: services.join(', '), services, problem, advice: 'copy or mount it; the next run also accepts an empty directory' }
+      ? {
+          name: services.join(', '),
+          services,
+          problem,
+          advice: `copy or mount it; or do without this data: photoncloud-ctl volume start-empty ${services[0]}`,
+        }
       : [];
   });
   return [...ofVolumes, ...ofPaths, ...newerDatabases(tables)];

@@ -127,3 +127,18 @@ test('after a restore on another node, an excluded volume starts empty', () => {
   cluster.settle();
   assert.deepEqual([cluster.homeOf(), expectedBy(cluster, 'db')], ['n1', { data: 'any' }]);
 });
+
+for (const [what, ofService, ofCluster, id] of [
+  ['a volume whose lack of backups is only acknowledged', [], ['rows'], 'full'],
+  ['an excluded volume that has held a database', ['rows'], [], 'full.db'],
+] as const)
+  test(`no restore on another node starts ${what} empty`, () => {
+    const cluster = new RestoringCluster([{ ...serviceWith('db', ['data', 'rows']), backup: { exclude: [...ofService] } }]);
+    cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), backup: { exclude: [...ofCluster] } });
+    cluster.put('volume', { ...recordOf(cluster), copies: { data: 'first', rows: id } }, 'db', '0');
+    cluster.settle();
+    cluster.ends = () => undefined;
+    assert.equal(cluster.restore({ to: 'n1' }), undefined);
+    cluster.settle();
+    assert.deepEqual(cluster.orders().find(({ task }) => task === 'restore')?.volumes[1], { service: 'db', source: 'rows' });
+  });

@@ -5,7 +5,7 @@ import { type NewStorage, storageOf } from '#plan/backups/targets.ts';
 import { type Action, idArgument, wholeNumber } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { printResult } from '#cli/output/result.ts';
-import { renderTable } from '#cli/output/table.ts';
+import { renderTable, visible } from '#cli/output/table.ts';
 
 const staysOnNode =
   '\nUnless all nodes mount this directory, backups stay on the node that made them, also if the data moves.\nA directory is no protection against an intruder: root on a node can delete its backups. Use S3 or SFTP for that.';
@@ -26,6 +26,10 @@ export function addTargetCommands(parent: Command, action: Action, stdin: () => 
         const keys = await readKeys(context, given, async () => new TextDecoder().decode(await stdin()));
         const added = await context.ops.addBackupTarget({ name, minRetentionDays: minRetention, ...given, ...keys });
         const note = storageOf(given).type === 'directory' ? staysOnNode : '';
+        if (added.excluded.length > 0)
+          context.terminal.err(
+            `warning: still excluded from backups: ${visible(added.excluded.join(', '))}. To change that: photoncloud-ctl backup include NAME\n`,
+          );
         return done(
           context,
           added,

@@ -28,6 +28,7 @@ import {
   type Successor,
   unsavedPaths,
   whyNotContinued,
+  withMissingPaths,
 } from '#plan/recovery/total-loss.ts';
 import { deleteNodeKeys } from '#store/node-keys.ts';
 import type { DirectContext } from '#cli/context.ts';
@@ -84,21 +85,14 @@ export function restoreServices(host: InstallHost, backup: FoundBackup, successo
     if (target && (await snapshotOf(context)).tables.backupTargets.has(target.name)) await context.ops.addBackupTarget(target);
     const { tables } = await snapshotOf(context);
     const held = unsavedPaths(tables).filter((path) => tables.meta?.record.restore?.missing?.paths.includes(path));
-    const accepted = state?.acceptsEmpty ? held.filter(isEmpty) : [];
-    await holdMissing(
-      context,
-      successor.nodeId,
-      held.filter((path) => !accepted.includes(path)),
-    );
+    await holdMissing(context, successor.nodeId, held);
     const missing = await restoreData(context, successor.nodeId);
     missing.push(...(await awaitServices(context, missing)));
     // Only services on other nodes mount the remaining paths, and no later run would end their holds.
     if (missing.length === 0) await holdMissing(context, successor.nodeId, []);
-    if (state) await saveUnfinished({ ...state, isLossRecorded: true, acceptsEmpty: true });
     if (tables.meta?.record.restore?.is_drill)
       context.terminal.out('This cluster is a drill, and makes no backups. To end it: photoncloud-ctl uninstall --purge\n');
-    const empty = accepted.map((path) => `${path} is in no backup, and starts empty`);
-    return report(context, missing, [...empty, ...restoreWarnings((await snapshotOf(context)).tables)]);
+    return report(context, missing, restoreWarnings((await snapshotOf(context)).tables));
   });
 }
 
@@ -128,12 +122,8 @@ async function recordLoss(context: DirectContext, successor: Successor, { hasJoi
 
 /** Records which of these paths are missing or empty on this machine. */
 async function holdMissing(context: DirectContext, nodeId: string, needed: readonly string[]): Promise<void> {
-  await changeRecord(context, 'cluster', [], (meta) => {
-    if (!meta.restore) return meta;
-    const { missing: _missing, ...restore } = meta.restore;
-    const paths = needed.filter((path) => !existsSync(path) || isEmpty(path));
-    return { ...meta, restore: { ...restore, ...(paths.length > 0 && { missing: { node_id: nodeId, paths } }) } };
-  });
+  const paths = needed.filter((path) => !existsSync(path) || isEmpty(path));
+  await changeRecord(context, 'cluster', [], (meta) => withMissingPaths(meta, nodeId, paths));
 }
 
 /** Waits until the agent of this machine has reported to the restored cluster, and can run apps. */

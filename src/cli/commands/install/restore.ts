@@ -69,8 +69,6 @@ export interface Unfinished {
   isLossRecorded?: true;
   /** The node that this machine has taken over, at its previous address. */
   replaced?: Node | undefined;
-  /** A run has listed the missing bind mounts. Until then, an empty directory may be a mount point without its disk. */
-  acceptsEmpty?: true;
 }
 
 /** In the store's directory, so that it never describes another store. */

@@ -68,6 +68,10 @@ export const tour: Tour = async (ops, context) => {
     include: ['/srv/media'],
     exclude: ['cache'],
   });
+  assert.deepEqual((await ops.addBackupTarget(context, target)).excluded, ['cache']);
+  const file = { source: '/srv/films.db', target: '/films.db', file: true };
+  await putAs(context, keyOf('demo', 'service', 'films'), { ...films, backup: {}, run: { image: 'films:1', volumes: [file] } });
+  await assert.rejects(ops.includeInBackups(context, { name: 'films', isIncluded: true }), /films\.db is a single file/);
 
   assert.deepEqual(
     (await ops.listBackupTargets(context)).map((one) => [one.name, one.is_default, one.backups]),

@@ -490,3 +490,8 @@ function unnest<R>(table: Map<string, Map<string, R>>, outer: string, inner: str
   row.delete(inner);
   if (row.size === 0) table.delete(outer);
 }
+
+/** Returns all entries of a nested table. */
+export function entriesOf<R>(table: ReadonlyMap<string, ReadonlyMap<string, Entry<R>>>): Entry<R>[] {
+  return [...table.values()].flatMap((row) => [...row.values()]);
+}

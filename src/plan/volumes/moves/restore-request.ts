@@ -11,6 +11,7 @@ import { usedSourcesOf } from '#plan/backups/subject.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { requestedIn } from '#plan/cluster/services/requested-revision.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import { copiesOf, databaseSuffix } from '#plan/shared/copy-ids.ts';
 import type { SlotId } from '#plan/volumes/holds.ts';
 import { type Group, groupOf, type Obstacle, whyTied } from './group.ts';
 import { concerns, newMove, slotName } from './move.ts';
@@ -62,10 +63,16 @@ export function isUnsaved(tables: ClusterTables, source: string): boolean {
 
 export const isUnsavedPath = (tables: ClusterTables, source: string): boolean => source.startsWith('/') && isUnsaved(tables, source);
 
-/** Returns whether a service excludes a named volume of the cluster from its backups, and no other one saves it. */
-export function isExcluded(tables: ClusterTables, service: Service | undefined, source: string): boolean {
+/**
+ * Returns whether a restore lets a named volume start empty: it is excluded from backups, is in none, and has held no database. An entry in
+ * the cluster's list may only acknowledge a problem, so it counts only after a total loss, when no disk has the data.
+ */
+export function mayStartEmpty(tables: ClusterTables, service: Service | undefined, source: string, loss: 'node' | 'total'): boolean {
   if (!service || source.startsWith('/') || service.run?.volumes?.some((one) => one.external && one.source === source)) return false;
-  return coverageOf(source, service, tables) === 'excluded' && isUnsaved(tables, source);
+  const records = [...(tables.volumes.get(service.name)?.values() ?? [])];
+  if (records.some(({ record }) => copiesOf(record).get(source)?.endsWith(databaseSuffix))) return false;
+  const lists = loss === 'total' ? [tables] : [tables, { meta: undefined }];
+  return lists.every((one) => coverageOf(source, service, one) === 'excluded') && isUnsaved(tables, source);
 }
 
 /** The name of a volume after a restore with `as`. */
@@ -149,7 +156,7 @@ function partsOf(tables: ClusterTables, request: RestoreRequest, records: readon
     const service = tables.services.get(id.service)?.record;
     const used = service ? sourcesToRestore(tables, service, id.slot, request) : [];
     const all = used.filter((source) => (saverOf(tables, ids, source, request) ?? id) === id);
-    const startsEmpty = (source: string): boolean => !!request.needs_all && isExcluded(tables, service, source);
+    const startsEmpty = (source: string): boolean => !!request.needs_all && mayStartEmpty(tables, service, source, 'total');
     // The backups of other slots have all that this one needs.
     if (all.length < used.length && all.every(startsEmpty) && request.snapshot === undefined) continue;
     const isSaved = (source: string): boolean =>

@@ -11,7 +11,6 @@ import { withVersionsOf } from '#model/secrets.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 import { appOf } from '#plan/backups/dumps.ts';
 import { isRemote, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
-import { coverageOf } from '#plan/backups/settings.ts';
 import { whyNotLoaded } from '#plan/backups/subject.ts';
 import { absent, replace } from '#plan/cluster/context.ts';
 import { isAbsent, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
@@ -26,7 +25,7 @@ import { awaitStart, end, orderWrite, type Step, write } from './advance.ts';
 import type { Group } from './group.ts';
 import { concerns, orderIdOf, ordersOf, ownerOf, problemOf, slotName } from './move.ts';
 import { machineStateOf } from './recover.ts';
-import { backupOf, groupOfRestore, newNameOf, type Restore, type RestorePart } from './restore-request.ts';
+import { backupOf, groupOfRestore, mayStartEmpty, newNameOf, type Restore, type RestorePart } from './restore-request.ts';
 import { nextRevisionOf, reserve } from './target.ts';
 
 /** How long the users may take to stop. */
@@ -153,16 +152,14 @@ function orderOf({ context, move }: Step, restore: Restore, part: RestorePart, i
   };
 }
 
-/** Returns whether all services that write to a volume of the cluster exclude it from backups, as they do a cache. */
+/** Returns whether a volume may start empty for all services that write to it, as a cache may. */
 function startsEmpty({ context, move }: Pick<Step, 'context' | 'move'>, source: string): boolean {
   const { tables } = context.snapshot;
   const writers = groupOfRestore(tables, move, move.from).records.filter(({ record }) => record.sources.includes(source));
-  const excludes = ({ record }: Entry<Volume>): boolean => {
-    const service = tables.services.get(record.service)?.record;
-    const isExternal = service?.run?.volumes?.some((one) => one.external && one.source === source);
-    return !!service && !isExternal && coverageOf(source, service, tables) === 'excluded';
-  };
-  return !source.startsWith('/') && writers.length > 0 && writers.every(excludes);
+  const loss = move.restore?.needs_all ? 'total' : 'node';
+  return (
+    writers.length > 0 && writers.every(({ record }) => mayStartEmpty(tables, tables.services.get(record.service)?.record, source, loss))
+  );
 }
 
 /**

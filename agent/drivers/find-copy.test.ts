@@ -45,8 +45,12 @@ test('a directory of the machine is found even if it is empty; another one only 
   assert.deepEqual([await isFound(), await isFound('reinstalled')], [true, false]);
 });
 
-for (const kind of ['directory', 'named volume'])
-  test(`a ${kind} in which the app creates a database is missing once it is emptied`, async (t) => {
+for (const [kind, file] of [
+  ['directory', 'PG_VERSION'],
+  ['named volume', 'PG_VERSION'],
+  ['directory', 'app.db'],
+])
+  test(`a ${kind} in which the app creates ${file} is missing once it is emptied`, async (t) => {
     const path = `${scratch(t)}/_data`;
     const source = kind === 'directory' ? path : 'db';
     mkdirSync(`${path}/18/docker`, { recursive: true });
@@ -66,8 +70,9 @@ for (const kind of ['directory', 'named volume'])
       await once(events, 'found');
       return started.follow(work, ms).get('db')?.[source] ?? assert.fail();
     };
+    writeFileSync(`${path}/18/Thumbs.db`, 'previews');
     const asSpool = await idAt(0);
-    writeFileSync(`${path}/18/docker/PG_VERSION`, '18');
+    writeFileSync(`${path}/18/docker/${file}`, '18');
     const asDatabase = await idAt(5000);
     assert.equal(isSameCopy(asDatabase, await find(source, false)), true);
     rmSync(`${path}/18`, { recursive: true });

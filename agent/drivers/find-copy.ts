@@ -22,6 +22,9 @@ const withBirthTimes = Object.values({
 });
 const tmpfs = 0x01021994;
 
+const serverFiles = ['PG_VERSION', 'ibdata1', 'aria_log_control', 'WiredTiger'];
+const sqliteFiles = ['*.db', '*.sqlite', '*.sqlite3'];
+
 const isAbsent = (error: unknown): boolean => (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT';
 
 export function copyFinder(named: VolumeStore | undefined, machineId: string): FindCopy {
@@ -52,16 +55,22 @@ async function describe({ held, stats }: OpenPath, machineId: string, identifies
 }
 
 async function withContent(id: string, directory: string, identifies: boolean): Promise<FoundCopy> {
-  if (identifies) return { id: (await holdsDatabase(directory)) ? id + databaseSuffix : id };
+  if (identifies) return { id: (await hasFileNamed(directory, [...serverFiles, ...sqliteFiles])) ? id + databaseSuffix : id };
   const search = ['-mindepth', '1', '-name', '.*', '-prune', '-o', '-type', 'f', '-size', '+0', '-print', '-quit'];
   return { id, hasFiles: (await hasMatch(directory, search)) ?? true };
 }
 
 /** Returns whether a directory has files of PostgreSQL, MariaDB, MySQL or MongoDB near its top; undefined if that is unknown. */
 export function holdsDatabase(directory: string): Promise<boolean | undefined> {
-  const names = ['PG_VERSION', 'ibdata1', 'aria_log_control', 'WiredTiger'].flatMap((name) => ['-o', '-name', name, '-print', '-quit']);
+  return hasFileNamed(directory, serverFiles);
+}
+
+function hasFileNamed(directory: string, patterns: readonly string[]): Promise<boolean | undefined> {
+  const names = patterns.flatMap((name) => ['-o', '-name', name, '-type', 'f', '-size', '+0', '-print', '-quit']);
+  // Windows leaves this file in shared directories, which an app may empty.
+  const ignored = ['-name', '.*', '-prune', '-o', '-name', 'Thumbs.db'];
   // PostgreSQL 18 keeps its data two directories below the volume.
-  return hasMatch(directory, ['-mindepth', '1', '-maxdepth', '3', '-name', '.*', '-prune', ...names]);
+  return hasMatch(directory, ['-mindepth', '1', '-maxdepth', '3', ...ignored, ...names]);
 }
 
 async function hasMatch(path: string, search: readonly string[]): Promise<boolean | undefined> {

@@ -17,10 +17,11 @@ const enter = `mount --bind -o ro "$0" "$0"; mount -t tmpfs tmpfs "$0/tmp"; moun
   echo 'Dir::State::status "/tmp/status"; Dir::Cache "/tmp"; Dir::Log "/tmp"; APT::Get::Simulate "true";' >apt.conf
   APT_CONFIG=/tmp/apt.conf exec chroot "$0" sh -ec "$2"`;
 
+const installedIn = (output: string): string[] => output.match(/(?<=^Inst )\S+/gm) ?? [];
+
 for (const system of systemNames) {
   const inImage = async (script: string): Promise<string> =>
     runProgram('unshare', ['--mount', '--net', 'sh', '-ec', enter, await findImage(system), await ownDeb(), script]);
-  const installedBy = async (script: string): Promise<string[]> => (await inImage(script)).match(/(?<=^Inst )\S+/gm) ?? [];
   const owners = async (names: readonly string[]): Promise<string[][]> => {
     const line = `for name in ${names.join(' ')}; do echo $name $(grep -lE "^(/usr)?/s?bin/$name$" /var/lib/dpkg/info/*.list); done`;
     return (await inImage(line))
@@ -30,7 +31,7 @@ for (const system of systemNames) {
   };
 
   test(`on ${system}, the .deb brings each program that a node runs, and no kernel`, async () => {
-    const installed = await installedBy("apt-get install /tmp/own.deb '?essential'");
+    const installed = installedIn(await inImage("apt-get install /tmp/own.deb '?essential'"));
     assert.deepEqual(
       installed.filter((name) => /^linux-(image|headers)|dkms/.test(name)),
       [],
@@ -49,7 +50,12 @@ for (const system of systemNames) {
     const said = 'arch=x86_64\nglibc=glibc 2.36\nsystemd=yes\napt-get=yes\nnow=0';
     const script = packagesScript(readRemote(said, { isIngress: true, isInMesh: true, nowMs: 0 }));
     // The lists of the image stay, and the simulation is shown.
-    const installed = await installedBy(script.replace(/ update /, ' --version ').replace(/>\/dev\/null$/, ''));
+    const output = await inImage(script.replace(/ update /, ' --version ').replace(/>\/dev\/null$/, ''));
+    const installed = installedIn(output);
+    assert.match(
+      output.match(/^WARN .*/gm)?.join('\n') ?? '',
+      system === 'debian-testing' ? /^WARN could not install rclone.*: E.*rclone.*$/ : /^$/,
+    );
     assert.deepEqual(
       (await owners(['conntrack', 'docker', 'dockerd', 'wg'])).filter(([, owner = '']) => !installed.includes(owner)),
       [],

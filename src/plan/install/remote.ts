@@ -67,7 +67,7 @@ const besideDocker = [
   'conntrack',
 ];
 
-/** Installs the missing packages, and keeps the machine's own settings. */
+/** Installs the missing packages, and keeps the machine's own settings. It prints a line `WARN …` for each optional one that fails. */
 export function packagesScript({ isProxmox, missing }: RemoteMachine): string {
   // If Docker must turn forwarding on, it also drops all packets that no rule accepts, such as those of virtual machines.
   const keepRules = 'echo net.ipv4.ip_forward=1 >/etc/sysctl.d/90-photoncloud.conf; echo 1 >/proc/sys/net/ipv4/ip_forward';
@@ -77,7 +77,9 @@ export function packagesScript({ isProxmox, missing }: RemoteMachine): string {
   const { needed = [], optional = [] } = Object.groupBy(missing, (name) => (forBackups.includes(name) ? 'optional' : 'needed'));
   // One unreachable source fails the update, such as Proxmox's without a subscription.
   return `set -e; ${isProxmox && missing.includes('docker.io') ? keepRules : 'true'}; ${apt} update >/dev/null 2>&1 || true
-    for name in ${optional.join(' ')}; do ${install} $name >/dev/null 2>&1 || echo "could not install $name, which backups need" >&2; done
+    for name in ${optional.join(' ')}; do
+      said=$(${install} $name 2>&1) || echo "WARN could not install $name, which backups need: $(echo "$said" | tail -n 1)"
+    done
     ${install} ${[...needed, ...(missing.includes('docker.io') ? besideDocker : [])].join(' ')} >/dev/null`;
 }
 

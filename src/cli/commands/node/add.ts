@@ -143,7 +143,7 @@ async function add(context: DirectContext, target: Target, options: AddOptions, 
   const { arch, isNew, missing, nodeId, release, shell, system } = target;
   if (missing.length > 0) {
     say(`installing ${missing.join(', ')}`);
-    await shell.run(packagesScript(target));
+    for (const line of (await shell.run(packagesScript(target))).split('\n')) if (line.startsWith('WARN ')) say(line);
   }
   say(`copying PhotonCloud ${release.version} to ${system}, ${arch}`);
   const dir = await copyRelease(shell, release);

@@ -58,7 +58,8 @@ test('logs -f --tail 0 prints only new lines, also after null bytes in the file'
   await cluster.first.must(`file=$(docker inspect -f '{{.LogPath}}' ${container})
     dd if=/dev/zero of=$file bs=1 count=16 seek=$(head -n 3 $file | wc -c) conv=notrunc`);
   const all = await waitFor('the last line', async () => /^.*6\n$/s.exec(await printed('logs', 'talker'))?.[0]);
-  assert.match(all.replaceAll(/^talker\S* \| /gm, ''), /^1\n2\n3\n.*missing.*\n5\n6\n$/);
+  // At a damage, Docker discards the lines that it has read but not yet sent.
+  assert.match(all.replaceAll(/^talker\S* \| /gm, ''), /^(1\n(2\n(3\n)?)?)?.*missing.*\n5\n6\n$/);
   const follower = cluster.first.start('photoncloud-ctl logs talker -f --tail 0 | head -1');
   await waitFor('a new line', async () => (await say('echo new')) === '' && follower.output() !== '');
   assert.match(follower.output(), /\| new\n$/);

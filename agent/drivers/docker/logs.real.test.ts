@@ -140,9 +140,9 @@ test('after null bytes in the file, as a power cut leaves them, a reader gets a 
   await one.start();
   await one.wait();
   const shown = (items: readonly LogItem[]): string => items.map((item) => ('text' in item ? item.text : Object.keys(item))).join(' ');
-  // The first line after the null bytes begins with them.
-  assert.equal(shown(await collect('cut-0', {})), '1 2 dropped 4 5');
-  assert.equal(shown(await collect('cut-0', { tail: 4 })), '2 dropped 4 5');
+  // The first line after the null bytes begins with them. At its error, Docker discards the lines that it has read but not yet sent.
+  assert.match(shown(await collect('cut-0', {})), /^(1 (2 )?)?dropped 4 5$/);
+  assert.match(shown(await collect('cut-0', { tail: 4 })), /^(2 )?dropped 4 5$/);
   assert.equal(shown(await collect('cut-0', { tail: 2 })), '4 5');
   const found: LogItem[] = [];
   const following = collect('cut-0', { follow: true, tail: 0 }, found);

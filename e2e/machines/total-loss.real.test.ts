@@ -122,11 +122,14 @@ test('after all machines are lost, the command continues after a kill, restores 
 
 test('the command succeeds once each missing directory has files or is given up, and keeps what apps have written since', async () => {
   await inside(spare, 'shop-web', 'echo newer >/notes/a');
-  await spare.must('touch /srv/films/a; mkdir /srv/spool');
-  assert.match(await restore(1), /Not restored:\n {2}films: \/srv\/spool is in no backup.*\n.*volume start-empty films\nThen/);
-  await spare.must('rmdir /srv/spool');
-  assert.match(await spare.must('photoncloud-ctl volume start-empty films'), /now in \/srv\/spool, if any/);
-  assert.match(await restore(0), /All services and volumes are restored.*is ready/s);
+  await spare.must('touch /srv/films/a; mkdir -p /srv/spool/lost+found');
+  assert.match(await restore(1), /Not restored:\n {2}films: \/srv\/spool is in no backup.*\n.*volume start-empty \/srv\/spool\nThen/);
+  await spare.must('rm -r /srv/spool');
+  assert.match(await spare.must('photoncloud-ctl volume start-empty /srv/spool'), /now in \/srv\/spool, if any/);
+  assert.match(
+    await restore(0),
+    /\/srv\/spool is not backed up.*All services and all other volumes are restored.*is ready.*backup target add/s,
+  );
   assert.equal(await inside(spare, 'shop-web', 'cat /notes/a'), 'newer\n');
   await waitFor('the route', async () => (await call({ host: second.ip, port: 80 }, 'films.example', '/healthz')).body === 'ok\n');
   assert.doesNotMatch(await spare.must('photoncloud-ctl get node'), /node-1/);

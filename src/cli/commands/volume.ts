@@ -52,11 +52,15 @@ export function addVolumeCommands(program: Command, action: Action): void {
     );
   volume
     .command('start-empty <slots>')
-    .description('let SERVICE or SERVICE/SLOT start although its node lacks its data; deletes no file')
+    .description(
+      'let SERVICE or SERVICE/SLOT start although its node lacks its data, or do without a PATH that install --restore has listed; deletes no file',
+    )
     .action(
       action(async (context, slots) => {
         printResult(context, await context.ops.startEmpty({ slots }), ({ last_backup: last, node_id: node, volumes }) => {
-          context.terminal.out(`${slots} may start on ${node} with the files that are now in ${visible(volumes.join(', '))}, if any\n`);
+          context.terminal.out(
+            `${slots.startsWith('/') ? 'services' : slots} may start on ${node} with the files that are now in ${visible(volumes.join(', '))}, if any\n`,
+          );
           if (last !== undefined)
             context.terminal.out(
               `The last backup of the previous data is ${last}. Until it expires: photoncloud-ctl backup restore ${slots} ${last}\n`,

@@ -152,7 +152,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
       : `run the restore command again; or, once all slots are restored: photoncloud-ctl rollout undo ${service} --to-revision ${revision}`,
   data_not_restored: (_, { volume }) => `restore it: ${restoreCommand(volume)}; or start without it: ${releaseVolumeCommand(volume)}`,
   path_not_restored: (_, { node, path }) =>
-    `copy or mount ${path} on node ${node}, and run install --restore there again. To do without this data: photoncloud-ctl volume start-empty SERVICE`,
+    `copy or mount ${path} on node ${node}, and run install --restore there again. To accept an empty directory: photoncloud-ctl volume start-empty ${shellWord(path)}`,
   restoring: (_, { volume }) => `nothing: it continues by itself. To cancel it: photoncloud-ctl volume move ${volume} --cancel`,
   restore_failed: 'fix that, and run the restore command again; the data in use has not changed',
   restore_done: 'nothing',

@@ -4,13 +4,13 @@ import { PhotonError } from '#model/errors.ts';
 import { encodeRecord, type Entry } from '#model/entry.ts';
 import type { Assignment, Volume } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
+import { normalizePath } from '#model/path.ts';
 import { timestamp } from '#model/time.ts';
 import { changeOf, commitAudited } from '#ops/audit/commit.ts';
 import { changeRecord } from '#ops/records/change.ts';
 import { readSnapshot } from '#ops/records/snapshot.ts';
 import { slotsNamed } from '#ops/backups/backups.ts';
 import type { OpContext } from '#ops/context.ts';
-import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import { withMissingPaths } from '#plan/recovery/total-loss.ts';
 import { copiesOf, uncheckedCopy } from '#plan/shared/copy-ids.ts';
 import { isOnlyRead, missingCopies, withoutCopies } from '#plan/volumes/copies.ts';
@@ -24,14 +24,21 @@ export interface StartedEmpty {
   last_backup?: string;
 }
 
-/** `slots`: `SERVICE` or `SERVICE/SLOT`. Throws `invalid_argument` unless exactly one of these slots waits for missing data. */
+/**
+ * `slots`: `SERVICE`, `SERVICE/SLOT`, or a path that `install --restore` has listed. Throws `invalid_argument` unless that path, or the data
+ * of exactly one of these slots, is missing.
+ */
 export async function startEmpty(context: OpContext, { slots }: { slots: string }): Promise<StartedEmpty> {
+  if (slots.startsWith('/')) return abandonPath(context, slots);
   const { service, slot } = await slotsNamed(context, slots);
   const { tables } = (await readSnapshot(context)).snapshot;
   const instances = [...(tables.instances.get(service)?.values() ?? [])].map(({ record }) => record);
   const waiting = instances.filter((one) => (slot === undefined || String(one.slot) === slot) && missingCopies(one).length > 0);
   const [first] = waiting;
-  if (!first) return abandonPaths(context, tables, service, slots);
+  if (!first)
+    throw new PhotonError('invalid_argument', `no instance of ${slots} reports missing data; nothing was written`, {
+      next: `See what it waits for: photoncloud-ctl why ${service}`,
+    });
   if (waiting.some((one) => one.slot !== first.slot))
     throw new PhotonError('invalid_argument', `several slots of ${service} lack their data`, {
       expected: `SERVICE/SLOT, such as ${service}/${first.slot}`,
@@ -61,16 +68,19 @@ export async function startEmpty(context: OpContext, { slots }: { slots: string 
   return { node_id: node, volumes, ...(last && { last_backup: last.id }) };
 }
 
-/** Ends the wait for the bind mounts of a service that `install --restore` has found missing or empty. */
-async function abandonPaths(context: OpContext, tables: ClusterTables, service: string, slots: string): Promise<StartedEmpty> {
-  const { node_id: node = '', paths = [] } = tables.meta?.record.restore?.missing ?? {};
-  const volumes = paths.filter((path) => tables.services.get(service)?.record.run?.volumes?.some(({ source }) => source === path));
-  if (volumes.length === 0)
-    throw new PhotonError('invalid_argument', `no instance of ${slots} reports missing data; nothing was written`, {
-      next: `See what it waits for: photoncloud-ctl why ${service}`,
-    });
-  await changeRecord(context, 'cluster', [], (meta) =>
-    withMissingPaths(meta, node, meta.restore?.missing?.paths.filter((path) => !volumes.includes(path)) ?? []),
-  );
-  return { node_id: node, volumes };
+/** Ends the wait of all services for a bind mount that `install --restore` has found missing or empty. */
+async function abandonPath(context: OpContext, given: string): Promise<StartedEmpty> {
+  const path = normalizePath(given);
+  let node = '';
+  await changeRecord(context, 'cluster', [], (meta) => {
+    const { node_id: id = '', paths = [] } = meta.restore?.missing ?? {};
+    const others = paths.filter((one) => normalizePath(one) !== path);
+    if (others.length === paths.length)
+      throw new PhotonError('invalid_argument', `no restore of the cluster waits for ${path}; nothing was written`, {
+        expected: 'a path that install --restore has listed, SERVICE or SERVICE/SLOT',
+      });
+    node = id;
+    return withMissingPaths(meta, id, others);
+  });
+  return { node_id: node, volumes: [path] };
 }

@@ -7,6 +7,7 @@ import type { ClusterMeta, Grant, Move, Service, Volume } from '#model/generated
 import { sameJson } from '#model/json.ts';
 import { sentenceOf, reasonOf } from '#model/reasons.ts';
 import { releaseVolumeCommand, restoreCommand } from '#model/reasons/commands.ts';
+import { shellWord } from '#model/shell-word.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { harmlessFiles } from '#plan/access/host-access.ts';
 import { dataOf } from '#plan/backups/subject.ts';
@@ -173,7 +174,7 @@ export function missingData(context: PlanContext, nodeId: string): Shortfall[] {
     const accept = `fix that; or take an earlier or incomplete backup: ${restoreCommand(name)} [ID] --machine-is-off`;
     const { advice, problem } = 'advice' in next ? next : { problem: failure, advice: accept };
     const services = groupOfRestore(tables, slot, volume.node_id).slots.map(({ service }) => service);
-    return { name, services, problem, advice: `${advice}; or do without this data: ${releaseVolumeCommand(name)}` };
+    return { name, services, problem, advice: `${advice}; or do without all volumes of ${name}: ${releaseVolumeCommand(name)}` };
   });
   const node = tables.nodes.get(nodeId)?.record;
   const here = [...tables.services.values()].map(({ record }) => record).filter(({ placement = {} }) => node && allows(placement, node));
@@ -185,7 +186,7 @@ export function missingData(context: PlanContext, nodeId: string): Shortfall[] {
           name: services.join(', '),
           services,
           problem,
-          advice: `copy or mount it; or do without this data: photoncloud-ctl volume start-empty ${services[0]}`,
+          advice: `copy or mount it; or accept an empty directory: photoncloud-ctl volume start-empty ${shellWord(path)}`,
         }
       : [];
   });
@@ -211,7 +212,7 @@ function newerDatabases(tables: ClusterTables): Shortfall[] {
   });
 }
 
-/** Returns what the operator must know of data that no service waits for: volumes that start empty, and unconfirmed backups. */
+/** Returns what the operator must know of data that no service waits for: what no backup has restored, and unconfirmed backups. */
 export function restoreWarnings(tables: ClusterTables): string[] {
   const awaited = new Set(lostVolumes(tables).flatMap(({ sources }) => sources));
   const empty = [...tables.services.values()].flatMap(({ record }) => {
@@ -219,12 +220,15 @@ export function restoreWarnings(tables: ClusterTables): string[] {
     if (record.kind === 'job' && (isOneOff(record) || record.metadata?.[marker])) return [];
     return [...new Set([...shareableVolumes(record.run), ...dataOf(record, tables)])]
       .filter((source) => !source.startsWith('/') && !awaited.has(source) && isUnsaved(tables, source))
-      .map((source) => `${record.name}: the volume ${source} is in no backup, and starts empty on a new machine`);
+      .map((source) => `${record.name}: the volume ${source} is not backed up, and starts empty on a new machine`);
   });
+  const paths = unsavedPaths(tables)
+    .filter((path) => !tables.meta?.record.restore?.missing?.paths.includes(path))
+    .map((path) => `${path} is not backed up: apps get the files that their machine has there, if any`);
   const since = tables.meta?.record.restore?.restored_at ?? '';
   const parts = movesOf(tables).flatMap(({ record }) => (record.created_at >= since && record.switched_at && record.restore?.parts) || []);
   const last = new Map(parts.map((part) => [slotName(part), part.warning]));
-  return [...empty, ...[...last].flatMap(([name, warning]) => (warning ? `${name}: ${warning}` : []))];
+  return [...empty, ...paths, ...[...last].flatMap(([name, warning]) => (warning ? `${name}: ${warning}` : []))];
 }
 
 /** A run of `install --restore` on a machine whose store is from an earlier one. */

@@ -1,6 +1,7 @@
 // install --restore with --machines-are-off or --drill: restores the volumes of all lost machines, and waits for all services.
 // Guarantees: the exit code is 0 only if no service waits for data, and all services are ready. A later run restores no volume a second time.
 import { existsSync, readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
 import { count } from '#model/count.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
@@ -43,7 +44,13 @@ const writesAtOnce = 20;
 
 const snapshotOf = async (context: DirectContext): Promise<ClusterSnapshot> => (await readSnapshot(context)).snapshot;
 
-const isEmpty = (path: string): boolean => existsSync(path) && statSync(path).isDirectory() && readdirSync(path).length === 0;
+/** Returns whether a directory has a visible file outside of `mounts`. A restore or an agent may have created those on a bare mount point. */
+function hasOwnFiles(directory: string, mounts: ReadonlySet<string>): boolean {
+  return readdirSync(directory, { withFileTypes: true }).some((entry) => {
+    const path = join(directory, entry.name);
+    return !entry.name.startsWith('.') && !mounts.has(path) && (!entry.isDirectory() || hasOwnFiles(path, mounts));
+  });
+}
 
 async function withCluster<T>(host: InstallHost, use: (context: DirectContext) => Promise<T>): Promise<T> {
   const context = await host.open({ timeout: '3m' }, { env: adminEnvironment, terminal: host.terminal });
@@ -122,7 +129,11 @@ async function recordLoss(context: DirectContext, successor: Successor, { hasJoi
 
 /** Records which of these paths are missing or empty on this machine. */
 async function holdMissing(context: DirectContext, nodeId: string, needed: readonly string[]): Promise<void> {
-  const paths = needed.filter((path) => !existsSync(path) || isEmpty(path));
+  const { services } = (await snapshotOf(context)).tables;
+  const mounts = new Set(
+    [...services.values()].flatMap(({ record }) => (record.run?.volumes ?? []).map(({ source }) => join(source, '.'))),
+  );
+  const paths = needed.filter((path) => !existsSync(path) || (statSync(path).isDirectory() && !hasOwnFiles(path, mounts)));
   await changeRecord(context, 'cluster', [], (meta) => withMissingPaths(meta, nodeId, paths));
 }
 

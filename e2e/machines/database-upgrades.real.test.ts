@@ -18,6 +18,14 @@ let on: DatabaseCommands;
 /** The id of a backup of version 15. */
 let backupOf15: string;
 
+const asAdministrator = (sql: string): Promise<string> => on.ctl('db', 'shell', 'main', '--', '-d', 'app_shop_web', '-Atc', sql);
+
+async function assertObjectsOfAdministrator(): Promise<void> {
+  const found = await asAdministrator(`SELECT defaclacl, tableowner, pubname, encode(lo_get(77), 'escape'), evtname
+    FROM pg_default_acl, pg_tables, pg_publication, pg_event_trigger WHERE tablename = 'reports'`);
+  assert.match(found, /reporter=r.*\|reporter\|news\|large\|audit$/m);
+}
+
 before(async () => {
   cluster = await installCluster({ name: 'database-upgrades' });
   on = databaseCommands(cluster);
@@ -56,6 +64,10 @@ CMD ["postgres"]`,
   await on.createApps();
   // An upgrade must also keep a login that a rotation has created.
   await on.ctl('db', 'rotate', 'main', '-d', 'app_writer');
+  await asAdministrator(`CREATE ROLE reporter; ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO reporter;
+    CREATE TABLE reports (); ALTER TABLE reports OWNER TO reporter; CREATE PUBLICATION news FOR TABLE reports;
+    SELECT lo_from_bytea(77, 'large'); CREATE FUNCTION noted() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END';
+    CREATE EVENT TRIGGER audit ON ddl_command_end EXECUTE FUNCTION noted()`);
 });
 
 afterEach((t) => cluster?.explainFailure(t));
@@ -99,6 +111,7 @@ test('an upgrade continues after its command is killed, loses no acknowledged ro
   assert.equal(await cluster.first.must('cat $(docker volume inspect --format {{.Mountpoint}} main-data)/PG_VERSION'), '15\n');
   assert.equal(await on.inApp('shop-web', psql('SELECT text, rolsuper FROM orders, pg_roles WHERE rolname = current_user')), 'first|f');
   assert.match((await on.tryIn('shop-web', psql('SELECT 1', '${URL%/*}/app_writer'))).stderr, /permission denied for database/);
+  await assertObjectsOfAdministrator();
   await on.ctl('delete', 'service', 'writer', 'shop-web');
 });
 
@@ -126,6 +139,10 @@ test('MariaDB and Redis keep apps apart, and their data through a rotation and a
   assert.deepEqual([second.code, /cannot keep the data of two apps apart/.test(second.stderr)], [2, true], second.stderr);
   assert.match(await on.inApp('queue', redis('config get requirepass')), /NOPERM/);
   await on.inApp('a-blog', sql("CREATE TABLE posts AS SELECT 'post' AS text; CREATE VIEW shown AS SELECT * FROM posts"));
+  // For the client, two dashes begin a comment only before white space. For the server, also before a control character.
+  const attack = 'CREATE PROCEDURE hidden() BEGIN --\u0001 END;; CREATE DATABASE taken;; CREATE PROCEDURE rest() BEGIN\nEND';
+  const history = 'CREATE TABLE prices (n int) WITH SYSTEM VERSIONING; INSERT INTO prices VALUES (1); UPDATE prices SET n = 2';
+  await on.inApp('a-blog', sql(`${history}; EXECUTE IMMEDIATE x'${Buffer.from(attack).toString('hex')}'`));
   await on.inApp('queue', redis('set key value'));
 
   const [ofBlog, ofQueue] = await Promise.all(apps.map(({ name }) => on.inApp(name, 'rm -f /shared/*; echo $URL')));
@@ -136,6 +153,8 @@ test('MariaDB and Redis keep apps apart, and their data through a rotation and a
 
   await Promise.all([on.ctl('db', 'upgrade', 'maria', 'localhost/mariadb:11'), on.ctl('db', 'upgrade', 'cache', 'localhost/redis:8')]);
   assert.equal(await waitFor('MariaDB to answer', () => on.inApp('a-blog', sql('SELECT * FROM shown'))), 'post');
+  assert.equal(await on.inApp('a-blog', sql('CALL hidden(); SELECT sum(n) FROM prices FOR SYSTEM_TIME ALL')), '3');
+  assert.doesNotMatch(await on.ctl('db', 'shell', 'maria', '--', '-e', 'SHOW DATABASES'), /taken/);
   assert.equal(await waitFor('Redis to answer', () => on.inApp('queue', redis('get key'))), 'value');
 });
 
@@ -153,6 +172,7 @@ test('PostgreSQL 18 restores its own backup, and one of version 15, into its dat
     await sql('DELETE FROM orders');
     await on.ctl('backup', 'restore', 'main', ...id);
     assert.match(await sql('SELECT text, version() FROM orders'), /^first\|PostgreSQL 18/);
+    await assertObjectsOfAdministrator();
   }
 });
 

@@ -94,11 +94,12 @@ test('PostgreSQL under another name, with a hook and a secret PGDATA, gets a dum
     tmpfs: [{ path: '/var/lib/postgresql/data' }],
   };
   const bench = 'PGDATABASE=postgres pgbench -h 127.0.0.1 -U postgres';
+  const checkpoints = 'for n in $(seq 200); do psql -h 127.0.0.1 -U postgres -c CHECKPOINT; sleep 0.3; done >/dev/null 2>&1 &';
   const found = await roundTrip(
     'gis',
     run,
     {
-      write: `${bench} --initialize; ${bench} --time=600 --rate=200 >/dev/null 2>&1 & ${asPostgres('SELECT pg_sleep(1)')}`,
+      write: `${bench} --initialize; ${bench} --time=600 --rate=200 >/dev/null 2>&1 & ${checkpoints} ${asPostgres('SELECT pg_sleep(1)')}`,
       change: asPostgres('DROP TABLE pgbench_history'),
       read: asPostgres('SELECT count(*), sum(abalance) = (SELECT sum(delta) FROM pgbench_history) FROM pgbench_accounts'),
     },

@@ -108,7 +108,7 @@ test('a machine whose agent is dead is not recovered; once it is off, recover an
   assert.equal(await inside(first, 'auto', 'cat /data/row'), 'saved\n');
 });
 
-test('the machine returns after its node was deleted: its copies stay, are outdated, and no app starts on them', async () => {
+test('the machine returns after its node was deleted: its copies stay, are diverged, and no app starts on them', async () => {
   await ctl(`node delete ${second.name} --force`);
   await second.boot();
   await second.must(await joinCommand(cluster.admin, `--node=${second.name}`));
@@ -116,6 +116,7 @@ test('the machine returns after its node was deleted: its copies stay, are outda
   assert.equal(await rowsIn(second, '{auto,notes}'), 'later\nlater\n');
   const marked = async (): Promise<string[]> => (await readRecord<Node>(cluster, `nodes/${second.name}`))?.marked_volumes ?? [];
   await waitFor('the marks', async () => new Set(await marked()).isSupersetOf(new Set(['auto', 'notes'])));
+  await waitFor('the problem', async () => /copy_diverged.*\bauto\b/.test((await first.run('photoncloud-ctl problems')).stdout));
   assert.equal(await second.must('docker events --since 1 --until 0s --filter event=start --filter label=photoncloud.service'), '');
 });
 

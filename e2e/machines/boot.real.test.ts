@@ -121,7 +121,9 @@ test('without the store, a worker starts Caddy and its apps in order, except tho
 });
 
 test('an app waits for the mount of its path, and all containers for that of Docker', async () => {
-  await worker.write('/etc/systemd/system/srv-notes.mount', '[Mount]\nWhat=tmpfs\nWhere=/srv/notes\nType=tmpfs\n');
+  // The mount must bring the copy that the apps have used.
+  await worker.must('mv /srv/notes /srv/disk; mkdir -m 777 /srv/notes; touch /srv/notes/log');
+  await worker.write('/etc/systemd/system/srv-notes.mount', '[Mount]\nWhat=/srv/disk\nWhere=/srv/notes\nType=none\nOptions=bind\n');
   await worker.cutPower();
   await Promise.all([cluster.first.boot(), worker.boot()]);
   const why = (name: string, text: string): Promise<boolean> =>

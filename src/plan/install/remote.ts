@@ -11,11 +11,12 @@ const packageOf = { nft: 'nftables', ip: 'iproute2', dockerd: 'docker.io', caddy
 const forBackups = ['restic', 'rclone', 'sqlite3'];
 const largestSkewS = 30;
 
-/** Prints what `readRemote` reads. Changes nothing. */
+/** Prints what `readRemote` reads. Changes nothing. If apt has lists, and those lack rclone, as on Debian testing, it is not missing. */
 export const describeScript = `echo "arch=$(uname -m)"; echo "name=$(uname -n)"; echo "id=$(cat /etc/machine-id)"; echo "now=$(date +%s)"
   echo "glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null)"; (. /etc/os-release; echo "system=$PRETTY_NAME")
   [ ! -d /run/systemd/system ] || echo systemd=yes; [ ! -d /etc/pve ] || echo proxmox=yes; [ ! -e ${dockerSnapUnit} ] || echo snap=yes
-  for tool in apt-get podman ${[...Object.keys(packageOf), ...forBackups].join(' ')}; do ! command -v $tool >/dev/null || echo $tool=yes; done`;
+  for tool in apt-get podman ${[...Object.keys(packageOf), ...forBackups].join(' ')}; do ! command -v $tool >/dev/null || echo $tool=yes; done
+  command -v rclone >/dev/null || ! apt-cache madison restic 2>/dev/null | grep -q . || apt-cache madison rclone | grep -q . || echo rclone=unpackaged`;
 
 export interface RemoteMachine {
   system: string;

@@ -120,7 +120,7 @@ test('after all machines are lost, the command continues after a kill, restores 
   assert.doesNotMatch(await spare.must('docker volume ls --quiet; ls -A /srv/shop'), /outdated/);
 });
 
-test('the command succeeds once each missing directory has files or is given up, and keeps what apps have written since', async () => {
+test('the command succeeds once each missing directory has files or is accepted as empty, and keeps what apps have written since', async () => {
   await inside(spare, 'shop-web', 'echo newer >/notes/a');
   await spare.must('touch /srv/films/a; mkdir -p /srv/spool/lost+found');
   assert.match(await restore(1), /Not restored:\n {2}films: \/srv\/spool is in no backup.*\n.*volume start-empty \/srv\/spool\nThen/);

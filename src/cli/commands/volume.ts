@@ -52,9 +52,7 @@ export function addVolumeCommands(program: Command, action: Action): void {
     );
   volume
     .command('start-empty <slots>')
-    .description(
-      'let SERVICE or SERVICE/SLOT start although its node lacks its data, or do without a PATH that install --restore has listed; deletes no file',
-    )
+    .description('start without the missing data of SERVICE, SERVICE/SLOT, or a PATH from install --restore; deletes no file')
     .action(
       action(async (context, slots) => {
         printResult(context, await context.ops.startEmpty({ slots }), ({ last_backup: last, node_id: node, volumes }) => {

@@ -257,7 +257,9 @@ export class Restic {
     if (type !== 'sftp' || server) return [...restic, ...args];
     const url = new URL(location);
     const flags = sshFlags(url, ['UserKnownHostsFile=/dev/null', `KnownHostsCommand=/bin/echo target ${hostKey}`]);
-    return [...withSshKey, ...restic, `--option=sftp.command=ssh ${flags} ${url.hostname.replaceAll(/[[\]]/g, '')} -s sftp`, ...args];
+    // If ssh ends quickly, restic closes its error output unread. So ssh writes to that of restic. The option allows no double quotes.
+    const ssh = `sh -fc 'IFS=; exec ssh $@ 2>&9' sh ${flags} ${url.hostname.replaceAll(/[[\]]/g, '')} -s sftp`;
+    return [...withSshKey, 'sh', '-c', 'exec "$@" 9>&2', 'sh', ...restic, `--option=sftp.command=${ssh}`, ...args];
   }
 
   #run(args: string[], options: RunOptions = {}): Promise<Ended> {

@@ -7,7 +7,7 @@ import type { Output } from '#e2e/harness/cluster.ts';
 import { databaseImages, databaseImport } from '#e2e/harness/database-images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
-import { appOf, dumpMount, dumpOf, loadOf, partialCode, scriptFor, type Work } from '#plan/backups/dumps.ts';
+import { appOf, type DatabaseKind, dumpMount, dumpOf, loadOf, partialCode, scriptFor, type Work } from '#plan/backups/dumps.ts';
 
 let engine: DockerEngineHandle;
 let count = 0;
@@ -35,11 +35,16 @@ async function docker(args: string[], input?: string | Readable): Promise<string
 
 before(async () => {
   engine = await startPrivateDocker();
-  await Promise.all((['postgres', 'mariadb'] as const).map(databaseImport).map(({ args, input }) => docker(args, input)));
+  await Promise.all((['postgres', 'mariadb', 'mysql'] as const).map(databaseImport).map(({ args, input }) => docker(args, input)));
 });
 after(() => engine?.stop());
 
-const postgres = {
+interface Kind extends Record<'image' | 'command' | 'directory' | 'ready' | 'client' | 'whole', string> {
+  kind: DatabaseKind;
+  env: string[];
+}
+
+const postgres: Kind = {
   kind: 'postgres',
   image: databaseImages.postgres,
   command: 'postgres',
@@ -49,22 +54,34 @@ const postgres = {
   ready: 'pg_isready -h 127.0.0.1',
   client: 'psql -U postgres -Atq -v ON_ERROR_STOP=1',
   whole: "pg_dumpall -U postgres | grep -vE '^.(un)?restrict '",
-} as const;
+};
 
 const asRoot = 'MYSQL_PWD=secret';
-const mariadb = {
+const mariadb: Kind = {
   kind: 'mysql',
   image: databaseImages.mariadb,
   command: 'mariadbd',
   directory: '/var/lib/mysql',
-  env: ['MARIADB_ROOT_PASSWORD=secret'] as string[],
+  env: ['MARIADB_ROOT_PASSWORD=secret'],
   ready: `${asRoot} mariadb -h 127.0.0.1 -e 'DO 1'`,
   client: `${asRoot} mariadb --binary-mode --comments --default-character-set=utf8mb4 -N`,
   whole: `export ${asRoot}; mariadb-dump --system=users --skip-comments | grep -v healthcheck | uniq
     mariadb-dump --all-databases --ignore-database=mysql --routines --events --dump-history --skip-comments`,
-} as const;
+};
 
-type Kind = typeof postgres | typeof mariadb;
+const mysql: Kind = {
+  kind: 'mysql',
+  image: databaseImages.mysql,
+  command: 'mysqld',
+  directory: '/var/lib/mysql',
+  env: ['MYSQL_ROOT_PASSWORD=secret'],
+  ready: `${asRoot} mysql -h 127.0.0.1 -e 'DO 1'`,
+  client: `${asRoot} mysql --binary-mode --comments --default-character-set=utf8mb4 -N`,
+  // A loaded table names the character set of each column that has a collation.
+  whole: `export ${asRoot}; mysqldump --all-databases --routines --events --hex-blob --skip-comments --skip-extended-insert \
+    --ignore-table=mysql.innodb_index_stats --ignore-table=mysql.innodb_table_stats |
+    sed '/^INSERT INTO .help_/d; s/ CHARACTER SET [a-z0-9]* COLLATE / COLLATE /'`,
+};
 
 const optionsOf = ({ directory, env }: Kind, volume: string): string[] => [
   `--volume=${volume}:${directory}`,
@@ -94,6 +111,7 @@ async function copy(kind: Kind, from: Server): Promise<Output & { server: Server
   assert.equal(dumped.code, 0, dumped.stderr);
   await docker(['rm', '--force', from.name]);
   const loaded = await run(loadOf(app, kind.kind, false), '--network=none', `${dump}:ro`);
+  assert.ok([0, partialCode].includes(loaded.code), loaded.stderr);
   return { ...loaded, server: await startServer(kind, name) };
 }
 
@@ -241,6 +259,30 @@ test('an app of PostgreSQL gains nothing from a dependency, a partition key, or 
   assert.equal(await restored.sql("\\connect folded\nSELECT rolsuper, to_regclass('leak') FROM pg_roles WHERE rolname = 'app'"), 'f|\n');
 });
 
+test('the settings of a role of PostgreSQL start no statement, and keep no database out of the dump', async () => {
+  const server = await startServer(postgres);
+  await server.sql(String.raw`
+    CREATE USER app; CREATE USER "it's"; CREATE DATABASE shop OWNER app;
+    \connect shop app
+    ALTER ROLE app SET search_path = public, E'x\nALTER ROLE postgres WITH LOGIN; ALTER ROLE app SUPERUSER;\n--"\nCREATE ROLE postgres;\n';`);
+  const restored = await assertSameAfterCopy(postgres, server);
+  await restored.sql("\\connect shop app\nALTER DATABASE shop SET local_preload_libraries = 'missing'");
+  const { code, stderr } = await copy(postgres, restored);
+  assert.equal(code, 0, stderr);
+});
+
+test('PostgreSQL gets back the data of its tablespaces, in the default one', async () => {
+  const server = await startServer(postgres);
+  await server.inside('mkdir /fast; chown postgres /fast');
+  await server.sql(String.raw`CREATE TABLESPACE fast LOCATION '/fast'; CREATE DATABASE shop TABLESPACE fast;
+    CREATE TABLE rows (n int PRIMARY KEY USING INDEX TABLESPACE fast) TABLESPACE fast; INSERT INTO rows VALUES (1);
+    \connect shop
+    CREATE TABLE rows AS SELECT 2;`);
+  const { code, server: restored, stderr } = await copy(postgres, server);
+  assert.equal(code, 0, stderr);
+  assert.equal(await restored.sql('TABLE rows;\n\\connect shop\nTABLE rows'), '1\n2\n');
+});
+
 test('if the image has created a role of PostgreSQL, the load gives it the attributes in the dump', async () => {
   const server = await startServer(postgres);
   await server.sql("CREATE USER app CREATEDB PASSWORD 'own'");
@@ -381,4 +423,44 @@ test('a database of MariaDB whose tables do not load is left out, and the others
     await restored.sql("SELECT * FROM good.kept; SHOW DATABASES LIKE 'bad'; SELECT user FROM mysql.user WHERE user LIKE 'photon%'"),
     '7\n',
   );
+});
+
+test('MySQL gets back its users, roles, programs and views, and runs no part of a program as the administrator', async () => {
+  const kind = { ...mysql, env: [...mysql.env, 'MYSQL_USER=app', 'MYSQL_PASSWORD=own', 'MYSQL_DATABASE=a_shop'] };
+  const server = await startServer(kind);
+  const hidden = 'BEGIN --\u0001 END;; GRANT ALL ON *.* TO app;; CREATE PROCEDURE rest() BEGIN\nEND';
+  await server.sql(String.raw`
+    CREATE USER far@'10.%' IDENTIFIED BY 'far'; CREATE ROLE reader; GRANT SELECT ON *.* TO reader, far@'10.%'; GRANT reader TO app;
+    CREATE DATABASE z CHARACTER SET latin1; CREATE DATABASE ${'`it``s mine`'}; CREATE DATABASE nothing;
+    USE z; CREATE TABLE parents (id int PRIMARY KEY); INSERT INTO parents VALUES (1); CREATE FUNCTION one() RETURNS int NO SQL RETURN 1;
+    CREATE TABLE ${'`it``s mine`'}.names (name text, more json, at timestamp);
+    INSERT INTO ${'`it``s mine`'}.names VALUES ('é😀\n;', '{"é": 1}', now());
+    USE a_shop;
+    CREATE TABLE prices (n int, bytes blob, parent int, twice int AS (n * 2) STORED, FOREIGN KEY (parent) REFERENCES z.parents (id));
+    INSERT INTO prices (n, bytes, parent) VALUES (2, x'00ff0a', 1);
+    CREATE DEFINER = far@'10.%' VIEW later AS SELECT n FROM prices; CREATE VIEW earlier AS SELECT n, z.one() one FROM later;
+    CREATE DEFINER = app TRIGGER second BEFORE INSERT ON prices FOR EACH ROW SET NEW.n = NEW.n + 1;
+    CREATE TRIGGER third BEFORE INSERT ON prices FOR EACH ROW PRECEDES second SET NEW.n = NEW.n * 2;
+    CREATE USER narrow; GRANT SELECT (n) ON prices TO narrow; GRANT EXECUTE ON FUNCTION z.one TO narrow;
+    SET time_zone = '+02:00'; CREATE DEFINER = app EVENT nightly ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO DELETE FROM prices;
+    DELIMITER $$
+    CREATE DEFINER = app PROCEDURE hidden() ${hidden}$$
+    CREATE DEFINER = app PROCEDURE ${'`say ``é``;`'}() BEGIN /* a comment */ SELECT 'é\\n\t''', "x"; -- another
+      SELECT 2; END$$
+    SET GLOBAL log_bin_trust_function_creators = 1$$
+    SET sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES'$$
+    CREATE FUNCTION slash() RETURNS text RETURN '\'$$`);
+  const restored = await assertSameAfterCopy(kind, server);
+  assert.equal(await restored.inside("MYSQL_PWD=own mysql -h 127.0.0.1 -u app -Ne 'TABLE a_shop.earlier'"), '2\t1\n');
+});
+
+test("with a random password for root, MySQL gets back the databases of the entrypoint's user", async () => {
+  const client = 'MYSQL_PWD=own mysql -h 127.0.0.1 -u app -N shop';
+  const env = ['MYSQL_RANDOM_ROOT_PASSWORD=1', 'MYSQL_USER=app', 'MYSQL_PASSWORD=own', 'MYSQL_DATABASE=shop'];
+  const kind = { ...mysql, env, client, ready: `${client} -e 'DO 1'` };
+  const server = await startServer(kind);
+  await server.sql('CREATE TABLE t AS SELECT 7 n; CREATE VIEW v AS SELECT n FROM t; CREATE PROCEDURE p() SELECT n FROM v');
+  const { code, server: restored, stderr } = await copy(kind, server);
+  assert.equal(code, 0, stderr);
+  assert.equal(await restored.sql('CALL p()'), '7\n');
 });

@@ -28,14 +28,22 @@ case $1 in
     cat >usr/local/bin/healthcheck.sh <<<'#!/bin/sh
 exec mariadb --defaults-extra-file=/var/lib/mysql/.my-healthcheck.cnf --host=127.0.0.1 --execute "SELECT 1"'
     ;;
+  mysql)
+    user=mysql packages=() directories=(run/mysqld var/lib/mysql)
+    prefix=$(realpath "$(dirname "$("$here/../../conda.sh" mysql)")/..")
+    extra=$(find "$prefix"/bin/mysql{,d,admin,dump} "$prefix/share/mysql")
+    ln -s "$prefix"/bin/mysql{,d,admin,dump} usr/bin/
+    printf '%s\n' '[mysqld]' datadir=/var/lib/mysql skip-name-resolve innodb_redo_log_capacity=8M socket=/run/mysqld/mysqld.sock \
+      character_set_server=utf8mb4 collation_server=utf8mb4_0900_ai_ci '[client]' socket=/run/mysqld/mysqld.sock >etc/my.cnf
+    ;;
   redis)
     user=redis packages=(redis-server redis-tools) directories=(data)
     ;;
 esac
 
 listed=$(dpkg --listfiles "${packages[@]}" gosu bash) || missing
-files=$(grep -E '^/(usr|bin)/' <<<"$listed"$'\n'"${extra:-}" | grep -vE '/(doc|man|locale|bitcode|systemd)/|llvmjit')
-libraries=$({ grep -E '/s?bin/|\.so$' <<<"$files" | xargs ldd 2>/dev/null || true; } | grep -oP '/\S+(?= \(0x)' | sort -u)
+files=$(grep -E '^/(usr|bin|var/cache)/' <<<"$listed"$'\n'"${extra:-}" | grep -vE '/(doc|man|locale|bitcode|systemd)/|llvmjit')
+libraries=$({ grep -E '/s?bin/|\.so$' <<<"$files" | xargs ldd 2>/dev/null || true; } | grep -oP '/\S+(?= \(0x)' | xargs realpath --no-symlinks | sort -u)
 tar --create --dereference --hard-dereference --no-recursion --ignore-failed-read --files-from - <<<"$files"$'\n'"$libraries" 2>/dev/null | tar --extract
 cp "$(command -v busybox)" bin/
 for command in $(bin/busybox --list); do [[ -e bin/$command ]] || ln -s busybox "bin/$command"; done

@@ -4,12 +4,13 @@
 import type { Scripts } from './scripts.ts';
 
 // With a random password for root, only the app's user is known.
+// Only our clients get MYSQL_PWD: MySQL's entrypoint would send it in its first login, before root has a password.
 const login = `either() { found=$(value "MARIADB_$1"); printf %s "\${found:-$(value "MYSQL_$1")}"; }
 user=root MYSQL_PWD=$(either ROOT_PASSWORD)
 [ -z "$(either RANDOM_ROOT_PASSWORD)" ] || user=$(either USER) MYSQL_PWD=$(either PASSWORD)
-export MYSQL_PWD; client=mariadb dumper=mariadb-dump
+client=mariadb dumper=mariadb-dump
 command -v mariadb-dump >/dev/null || client=mysql dumper=mysqldump
-to() { program=$1; shift; $program --host=127.0.0.1 --port="$port" --user="$user" --max-allowed-packet=1G "$@"; }
+to() { program=$1; shift; MYSQL_PWD=$MYSQL_PWD $program --host=127.0.0.1 --port="$port" --user="$user" --max-allowed-packet=1G "$@"; }
 sql() { to $client --binary-mode --comments --batch --skip-column-names --default-character-set=binary "$@"; }`;
 
 /**
@@ -128,7 +129,7 @@ done`;
 // root, so an administrator of our own continues. Each database has a loader with access to nothing else; in a GRANT, an underscore matches
 // any character. MariaDB's image keeps the password of its health check in a file. A database that is left out is dropped again after
 // each later one, which may have created a placeholder in it. Only accounts that are dumped as tables need FLUSH PRIVILEGES, which would
-// hide an account with a host name from the second load.
+// hide an account with a host name from the second load. MySQL has a binary log by default, and then refuses most functions.
 const load = String.raw`work=$(mktemp -d); cd "$work"; password=$(cat /proc/sys/kernel/random/uuid) quote=$(printf '\140')
 check=$(sed -n 's/^password=//p' "$(sql -e 'SELECT @@datadir')/.my-healthcheck.cnf" 2>/dev/null || true)
 wildcards='[_%\\]'; [ "$(sql -e 'SELECT @@partial_revokes' 2>/dev/null)" != 1 ] || wildcards='a^'
@@ -144,6 +145,7 @@ echo "SET GLOBAL max_allowed_packet = 1073741824;
   CREATE USER $(account) IDENTIFIED BY '$password'; GRANT ALL ON *.* TO $(account) WITH GRANT OPTION;" >>users
 users --host=localhost --protocol=socket --socket="$(sql -e 'SELECT @@socket')"
 user=photoncloud_load MYSQL_PWD=$password accounts=$(account)
+sql -e 'SET GLOBAL log_bin_trust_function_creators = 1' 2>/dev/null || true
 tables() {
   identifier=$(printf %s "$name" | sed "s/$quote/&&/g")
   drop="DROP DATABASE IF EXISTS $quote$identifier$quote"

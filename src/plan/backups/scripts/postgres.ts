@@ -7,15 +7,35 @@ const login = `PGUSER=$(value POSTGRES_USER) PGPASSWORD=$(value POSTGRES_PASSWOR
 [ "$PGUSER" ] || PGUSER=postgres
 export PGUSER PGPASSWORD PGHOST=127.0.0.1 PGPORT="$port" PGDATABASE=postgres
 export PGOPTIONS='-c role=none -c search_path=pg_catalog -c default_transaction_read_only=off -c statement_timeout=0'
+PGOPTIONS="$PGOPTIONS -c local_preload_libraries="
 sql() { psql --no-psqlrc --no-password --quiet --no-align --tuples-only --set ON_ERROR_STOP=1 --set VERBOSITY=terse "$@"; }`;
 
 // An interrupted DROP DATABASE leaves the limit -2. restic finds more unchanged blocks in an archive that is not compressed.
+// A new server can't create the tablespaces, whose directories are missing or have the previous files.
 const dump = `cd "$dump"
 closed=$(sql -c "SELECT datname FROM pg_database WHERE NOT datallowconn AND datname <> 'template0'")
 [ -z "$closed" ] || { echo "could not dump a database that allows no connections: $closed" >&2; exit 1; }
 sql -F ' ' -o databases -c 'SELECT oid, datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY oid'
-while read -r oid name; do PGDATABASE=$name pg_dump --no-password --format=custom --compress=0 --file="$oid.dump"; done <databases
-pg_dumpall --no-password --globals-only --file=globals.sql`;
+while read -r oid name; do
+  PGDATABASE=$name pg_dump --no-password --no-tablespaces --format=custom --compress=0 --file="$oid.dump"
+done <databases
+pg_dumpall --no-password --roles-only --file=globals.sql`;
+
+/**
+ * Divides the statements of `globals.sql`: the superuser's own attributes go to `superuser`, and all others to `globals`, except those in
+ * the file `existing`. A line between quotes starts no statement: a role can have any text in its settings. The dump doubles each quote.
+ */
+const divideGlobals = `FILENAME == "existing" { existing[$0]; next }
+function isOwn(verb, rest) { return index($0, verb user rest) == 1 || index($0, verb "\\"" user "\\"" rest) == 1 }
+!quote {
+  user = ENVIRON["PGUSER"]
+  if (/^--/ || $0 in existing || isOwn("CREATE ROLE ", ";")) next
+  file = isOwn("ALTER ROLE ", " WITH ") ? "superuser" : "globals"
+}
+{
+  print >file; gsub(/[^'"]+/, "")
+  for (at = 1; (mark = substr($0, at, 1)) != ""; at++) quote = !quote ? mark : mark == quote ? "" : quote
+}`;
 
 /** Entries of an archive that have no expression of a user. Some need the superuser. */
 const inert =
@@ -129,10 +149,11 @@ SELECT format('GRANT %s TO %I', privilege, :'role') FROM lent
 // The image may have created roles. The superuser keeps its present password until the end.
 // TimescaleDB must not act on its tables during a load. A database is complete without statistics, which autovacuum collects later.
 const load = String.raw`work=$(mktemp -d); cd "$work"; password=$(cat /proc/sys/kernel/random/uuid)
-own="ROLE \"\{0,1\}$PGUSER\"\{0,1\}"
 sql -o existing -c "SELECT format('CREATE ROLE %I;', rolname) FROM pg_roles"
-LC_ALL=C grep -avxFf existing "$dump/globals.sql" >missing
-LC_ALL=C sed "/^CREATE $own;$/d; /^ALTER $own WITH /d" missing >globals
+cat >divide <<'END'
+${divideGlobals}
+END
+: >superuser; LC_ALL=C awk -f divide existing "$dump/globals.sql"
 sql -o /dev/null -f globals
 sql -F ' ' -o roles -c 'SELECT CASE WHEN rolsuper THEN 0 ELSE oid END, rolname FROM pg_roles'
 cat >divide <<'END'
@@ -142,7 +163,7 @@ cat >lend <<'END'
 ${lend}
 END
 try() { "$@" </dev/null >/dev/null 2>>errors || is_complete=; }
-restore() { [ ! -s "$1" ] || pg_restore --no-password --dbname=application_name=pg_restore --use-list "$@" "$dump/$oid.dump"; }
+restore() { [ ! -s "$1" ] || pg_restore --no-password --no-tablespaces --dbname=application_name=pg_restore --use-list "$@" "$dump/$oid.dump"; }
 create() {
   pg_restore --create --list --file=contents "$dump/$oid.dump" && LC_ALL=C awk -f divide roles contents >lists &&
     pg_restore --create --use-list=first --file=database "$dump/$oid.dump" &&
@@ -177,8 +198,7 @@ while read -r oid name; do
   printf '%s\n' "SELECT format('ALTER DATABASE %I CONNECTION LIMIT 0', datname) FROM pg_database WHERE datname = :'name' \gexec" |
     sql --set "name=$name"
 done <"$dump/databases"
-LC_ALL=C sed -n "/^ALTER $own WITH /p" "$dump/globals.sql" >globals
-sql -f globals`;
+sql -f superuser`;
 
 export const postgres: Scripts = {
   port: [5432, /-p|(?:--)?port/],

@@ -178,8 +178,11 @@ async function fill({ clock, scratch }: BackupContext, run: OrderRun, session: S
   await requireSpace(directories, bytes, `the backup ${snapshot.id}`);
   const shown = places.map(({ name, path }) => ({ path, open: <T>(use: (copy: OpenCopy) => Promise<T>) => scratch.with(name, use) }));
   const paths = places.map(({ path }) => path);
-  await session.showing(shown, 'directories', (options) => restic.restore(snapshot.id, paths, '/', options));
-  const copied = await restoreSqlite(shown, run.signal);
+  // The room may be on another of these disks, and other orders may use it too.
+  const copied = await whileSpaceLasts({ clock, directories, what: `the restore of the backup ${snapshot.id}` }, async (signal) => {
+    await session.showing(shown, 'directories', (options) => restic.restore(snapshot.id, paths, '/', { ...options, signal }));
+    return restoreSqlite(shown, AbortSignal.any([run.signal, signal]));
+  });
   const spool = places.find(({ path }) => path === dumpPath)?.name ?? '';
   const withFile = async <T>(use: (file: string) => Promise<T>): Promise<T> => {
     const used = await scratch.with(spool, ({ held }) =>

@@ -59,6 +59,16 @@ for (const [version, program] of Object.entries(versions)) {
       assert.equal((await restic.snapshots()).length, 1);
     });
 
+    test('files whose restore ends at its own signal, while the client stays usable', async () => {
+      const [restic, from, full] = [open(directory()), directory(), new AbortController()];
+      writeFileSync(join(from, 'kept'), 'rows');
+      await restic.open('write');
+      const { id } = await restic.backup([from]);
+      const confine = (): string[] => (setImmediate(() => full.abort()), ['sleep', '3600']);
+      await assert.rejects(restic.restore(id, [from], directory(), { confine, signal: full.signal }), { code: 'aborted' });
+      assert.equal((await restic.snapshots()).length, 1);
+    });
+
     test('no snapshot if it cannot read a file', async () => {
       const [restic, from] = [open(directory()), directory()];
       writeFileSync(join(from, 'closed'), 'rows', { mode: 0 });

@@ -45,6 +45,8 @@ export interface FileOptions {
   /** Returns a command that runs this one. */
   confine?: (command: string[]) => string[];
   onProgress?: (bytes: number, totalBytes: number) => void;
+  /** Ends this command, like the signal of the whole client. */
+  signal?: AbortSignal;
 }
 
 interface BackupOptions extends FileOptions {
@@ -271,11 +273,12 @@ export class Restic {
   async #runAt(
     location: string,
     args: string[],
-    { confine = (same) => same, hasOutput, input, limitMs, onProgress }: RunOptions,
+    { confine = (same) => same, hasOutput, input, limitMs, onProgress, signal: ofCommand }: RunOptions,
   ): Promise<Ended> {
-    const { clock = systemClock, server, signal } = this.#options;
+    const { clock = systemClock, server } = this.#options;
+    const signal = AbortSignal.any([this.#options.signal ?? [], ofCommand ?? []].flat());
     const [program = '', ...rest] = [...dependent, ...confine(await this.#command(args))];
-    if (signal?.aborted) throw new PhotonError('aborted', 'interrupted');
+    if (signal.aborted) throw new PhotonError('aborted', 'interrupted');
     const child = spawn(program, rest, { env: this.#environment(location), detached: true, cwd: '/' });
     const ended: Ended = { code: null, output: Buffer.alloc(0), lines: [], summary: undefined, hasUnread: false };
     const timers: { cancel(): void }[] = [];
@@ -312,14 +315,14 @@ export class Restic {
       stream.on('data', hasOutput && stream === child.stdout ? keep : read);
     }
     child.stdin.on('error', () => undefined).end(input);
-    signal?.addEventListener('abort', end);
+    signal.addEventListener('abort', end);
     try {
       [ended.code] = (await once(child, 'close')) as [number | null];
     } finally {
       for (const timer of timers) timer.cancel();
-      signal?.removeEventListener('abort', end);
+      signal.removeEventListener('abort', end);
     }
-    if (signal?.aborted) throw new PhotonError('aborted', 'interrupted');
+    if (signal.aborted) throw new PhotonError('aborted', 'interrupted');
     return { ...ended, output: Buffer.concat(chunks) };
   }
 }

@@ -229,7 +229,7 @@ export function movePrefixes({ clusterId }: OpContext): string[] {
   return [prefixOf(clusterId, 'move'), prefixOf(clusterId, 'volume-order')];
 }
 
-/** Waits until the move `SERVICE/MOVE_ID` has ended; without `timeoutMs`, for any time. The outcome is `done` only if the data has moved. */
+/** Waits until the move `SERVICE/MOVE_ID` has ended; without `timeoutMs`, for any time. The outcome is `done` only if all data has moved. */
 export function waitMove(context: OpContext, { move, timeoutMs = forEverMs }: { move: string; timeoutMs?: number | undefined }): Wait {
   return waitRows(context, moveRows(context, [move]), timeoutMs);
 }
@@ -247,7 +247,11 @@ export function moveRows(context: OpContext, moves: readonly string[], until: 'e
       const { details, message: text, reason } = explainMove(tables, record);
       if (until === 'switched' && record.phase === 'starting') return { state: 'done', text };
       if (!hasEnded(record)) return { state: 'waiting', text, share: shareOf([viewMove(tables, record)]) };
-      return record.phase === 'done' ? { state: 'done', text } : { state: 'failed', text, advice: adviceOn(reason, {}, details) };
+      // The problem of a completed restore says which data it lacks.
+      const isWhole = until === 'switched' || record.restore === undefined || record.problem === undefined;
+      return record.phase === 'done' && isWhole
+        ? { state: 'done', text }
+        : { state: 'failed', text, advice: adviceOn(reason, {}, details) };
     };
     return { name: service, about: service, evaluate };
   });

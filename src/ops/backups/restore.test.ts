@@ -19,6 +19,15 @@ test('a restore that fails leaves the revision as it is', async () => {
   assert.equal((await readValid(context, 'service', ['notes'])).record.run?.image, 'notes:2');
 });
 
+test('a restore that lacks some data returns to the revision, and then fails', async () => {
+  const context = opContext();
+  await putUpdatedService(context);
+  const restoring = collect(restoreRevision(context, input));
+  await restoreReaches(context, 'done', 'the database shop is left out');
+  assert.equal((await settle(context, restoring)).result.outcome, 'failed');
+  assert.equal((await readValid(context, 'service', ['notes'])).record.run?.image, 'notes:1');
+});
+
 test('a revision that needs a grant starts no restore until the operator has confirmed it', async () => {
   const context = opContext();
   await putUpdatedService(context, { privileged: true });

@@ -26,9 +26,9 @@ export async function putUpdatedService(context: TestOpContext, previous: Run = 
 }
 
 /** Waits for the restore, and writes its phase. */
-export async function restoreReaches(context: TestOpContext, phase: Move['phase']): Promise<void> {
+export async function restoreReaches(context: TestOpContext, phase: Move['phase'], problem?: string): Promise<void> {
   const read = async () => (await context.store.list(prefixOf('demo', 'move'))).kvs.find(({ key }) => key.includes(`/${service}/`));
   await context.clock.until(async () => (await read()) !== undefined, 60_000, 'the restore');
   const { key, value } = (await read()) ?? assert.fail();
-  await putAs(context, key, { ...(JSON.parse(value) as Move), phase });
+  await putAs(context, key, { ...(JSON.parse(value) as Move), phase, problem });
 }

@@ -142,6 +142,8 @@ test('the lock of a killed program on another machine, and a missing bucket, are
     unshare --uts sh -c 'hostname other; exec restic backup --stdin' <>/root/never >/dev/null 2>&1 &
     until ${locks} | grep -qE '^[0-9a-f]{64}$'; do sleep 0.1; done; kill -KILL $!`);
   assert.match(await on.fails(['backup', 'verify', 'slow']), /PID \d+ on other has locked it since .* expires after 30 minutes/);
-  await on.ctl(['backup', 'target', 'add', 's3', `${s3.location}-typo`], s3Input);
+  const change = ['backup', 'target', 'add', 's3', `${s3.location}-typo`];
+  await assert.rejects(on.ctl(change, s3Input), /backups? at .* which a restore would no longer find/);
+  await on.ctl([...change, '--force'], s3Input);
   assert.match(await on.fails(['backup', 'run', 'files']), /its bucket does not exist\. Create the bucket/);
 });

@@ -21,6 +21,8 @@ export interface NewBackupTarget extends NewStorage {
   name: string;
   /** Default: that of the target which it replaces, else 7. */
   minRetentionDays?: number | undefined;
+  /** The caller confirms that a new location has the backups of the previous one. */
+  force?: boolean;
 }
 
 export interface ListedBackupTarget extends BackupStorage {
@@ -40,7 +42,10 @@ export interface AddedBackupTarget {
   excluded: string[];
 }
 
-/** Replaces the location and the keys of a target of the same name. Throws `invalid_argument`. */
+/**
+ * Replaces the location and the keys of a target of the same name. Throws `invalid_argument`, and without `force` `conflict` if
+ * the previous location has backups.
+ */
 export async function addBackupTarget(context: SecretsContext, input: NewBackupTarget): Promise<AddedBackupTarget> {
   const { minRetentionDays: days, name } = input;
   const storage = storageOf(input);
@@ -55,9 +60,20 @@ export async function addBackupTarget(context: SecretsContext, input: NewBackupT
   const { exclude: excluded = [] } = (await readValid(context, 'cluster', [])).record.backup ?? {};
   const before = await readOne(context, 'backup-target', [name]);
   const previous = before?.ok && before.kind === 'backup-target' ? before.entry.record : record;
+  if (!input.force && previous.storage.location !== storage.location) await refuseToLeaveBackups(context, name, previous.storage);
   await withSecrets(context, (secrets) => secrets.put({ ...targetSecret(name), value: Buffer.from(JSON.stringify(keys)) }));
   await writeNamed(context, 'backup-target', name, encodeRecord({ ...previous, ...record, created_at: previous.created_at }));
   return { name, excluded };
+}
+
+/** The lists would show them as checked, and no restore would find them. */
+async function refuseToLeaveBackups(context: OpContext, name: string, { location }: BackupStorage): Promise<void> {
+  const { backups = 0 } = (await listBackupTargets(context)).find((one) => one.name === name) ?? {};
+  if (backups > 0)
+    throw new PhotonError('conflict', `has ${count(backups, 'backup')} at ${location}, which a restore would no longer find`, {
+      where: `backup-target/${name}`,
+      next: 'Add the new location under another name. If it has a copy of these backups, use --force',
+    });
 }
 
 export async function listBackupTargets(context: OpContext): Promise<ListedBackupTarget[]> {

@@ -20,11 +20,12 @@ export function addTargetCommands(parent: Command, action: Action, stdin: () => 
     .option('--region <region>', 'region of the bucket')
     .option('--host-key <key>', 'public key of the SFTP server, such as "ssh-ed25519 AAAA…"')
     .option('--min-retention <days>', 'keep the first backup of so many days, whatever a service says; 7 for a new target', wholeNumber)
+    .option('--force', 'change the location of a target that has backups, after you have copied them', false)
     .action(
-      action(async (context, name, location, { hostKey, minRetention, region }) => {
+      action(async (context, name, location, { force, hostKey, minRetention, region }) => {
         const given = { location, hostKey, region };
         const keys = await readKeys(context, given, async () => new TextDecoder().decode(await stdin()));
-        const added = await context.ops.addBackupTarget({ name, minRetentionDays: minRetention, ...given, ...keys });
+        const added = await context.ops.addBackupTarget({ name, force, minRetentionDays: minRetention, ...given, ...keys });
         const note = storageOf(given).type === 'directory' ? staysOnNode : '';
         if (added.excluded.length > 0)
           context.terminal.err(

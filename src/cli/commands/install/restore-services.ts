@@ -89,7 +89,8 @@ export function restoreServices(host: InstallHost, backup: FoundBackup, successo
     await awaitNode(context, successor.nodeId);
     // The keys in the backup may be revoked, and the target may have another address.
     const { target } = backup;
-    if (target && (await snapshotOf(context)).tables.backupTargets.has(target.name)) await context.ops.addBackupTarget(target);
+    if (target && (await snapshotOf(context)).tables.backupTargets.has(target.name))
+      await context.ops.addBackupTarget({ ...target, force: true });
     const { tables } = await snapshotOf(context);
     const held = unsavedPaths(tables).filter((path) => tables.meta?.record.restore?.missing?.paths.includes(path));
     await holdMissing(context, successor.nodeId, held);

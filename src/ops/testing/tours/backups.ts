@@ -77,6 +77,9 @@ export const tour: Tour = async (ops, context) => {
     (await ops.listBackupTargets(context)).map((one) => [one.name, one.is_default, one.backups]),
     [['far', true, 2]],
   );
+  const moved = { ...target, location: 'https://other.example/bucket' };
+  await assert.rejects(ops.addBackupTarget(context, moved), /has 2 backups at https:..s3\.example/);
+  await ops.addBackupTarget(context, { ...moved, force: true });
   await assert.rejects(ops.removeBackupTarget(context, { name: 'far' }), { code: 'conflict' });
   await ops.removeBackupTarget(context, { name: 'far', force: true });
   await assert.rejects(ops.removeBackupTarget(context, { name: 'far' }), { code: 'not_found' });

@@ -119,7 +119,7 @@ test('if one database does not load, verify fails, and a restore gives back the 
   await on.ctl(['backup', 'run', 'gis']);
   assert.match(await on.fails(['backup', 'verify', 'gis']), /loads only in part: the database bad is incomplete/);
   await on.inside('gis', asPostgres('DROP DATABASE good'));
-  assert.match(await on.ctl(['backup', 'restore', 'gis']), /only partly restored \(the database bad is incomplete/);
+  assert.match(await on.fails(['backup', 'restore', 'gis']), /only partly restored \(the database bad is incomplete/);
   assert.equal(await waitFor('the rows', () => on.inside('gis', asPostgres('\\c good\nTABLE rows'))), '7\n');
 });
 
@@ -149,6 +149,16 @@ test('a database in an image without its programs gets a copy of its files, with
   const { stderr, stdout } = await cluster.admin.ctl(['backup', 'list', 'foreign']);
   assert.match(stdout + stderr, / files .*copy of changing files.*has no pg_dump.*backup\.stop: true/s);
   await on.ctl(['delete', 'service', 'foreign']);
+});
+
+test('a dump without a load is listed as changing files, with a warning if they are those of a database', async () => {
+  const run = { image: databaseImages.postgres, env: { POSTGRES_PASSWORD: 'own' } };
+  const volumes = [{ source: 'unloaded', target: '/var/lib/postgresql/data' }];
+  const health = { command: ['pg_isready', '-h', '127.0.0.1'] };
+  await cluster.admin.apply([{ name: 'unloaded', run: { ...run, volumes }, health, backup: { enabled: false, dump: ['date'] } }], '--wait');
+  assert.match(await on.ctl(['backup', 'run', 'unloaded']), /does not load its dump.*backup\.load/);
+  assert.match(await on.ctl(['backup', 'list', 'unloaded']), /unloaded\/0 .* changing files /);
+  await on.ctl(['delete', 'service', 'unloaded']);
 });
 
 test('a load stops before it fills the disk, although its dump is small', async () => {

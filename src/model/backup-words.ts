@@ -12,5 +12,5 @@ export const changingFilesAdvice = 'a copy of changing files may be inconsistent
 
 /** Returns a line with that advice if one of these backups needs it, else an empty text. */
 export function changingFilesNote(rows: readonly { backup_content?: BackupContent }[]): string {
-  return rows.some((row) => row.backup_content === 'files') ? `note: ${changingFilesAdvice}\n` : '';
+  return rows.some(({ backup_content: content }) => content === 'files' || content === 'sqlite') ? `note: ${changingFilesAdvice}\n` : '';
 }

@@ -110,8 +110,14 @@ async function saveContent(at: Attempt): Promise<number> {
     const isStopped = step === 'final' || (!session.app.backup?.dump && volumes.every(({ source }) => usersOf(source)?.length === 0));
     return save(at, [own, isStopped ? { tags: [tags.stopped] } : {}]);
   }
-  if (session.app.backup?.dump?.length) return save(at, [own, await dumpServer(at, [])]);
+  const { dump, load } = session.app.backup ?? {};
+  if (dump?.length && load) return save(at, [own, await dumpServer(at, [])]);
   const found = await databasesOf(at);
+  if (dump?.length) {
+    if (found.areInUse || found.sqlite.length > 0)
+      at.warnings.push('a restore does not load its dump, and uses changing files of a database. Set backup.load, or remove backup.dump');
+    return save(at, [own, await dumpServer(at, [])]);
+  }
   return save(at, [own, await dumpServer(at, found.servers), await copySqlite(at, found.sqlite)]);
 }
 

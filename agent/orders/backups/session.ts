@@ -69,9 +69,10 @@ export const tags = {
   database: (kind: DatabaseKind): string => `database=${kind}`,
 } as const;
 
-export function savedOf({ atMs, id, paths, tags: own }: Snapshot): SavedSnapshot {
+/** The content is that which a restore uses, so a dump without a load does not count. */
+export function savedOf({ atMs, id, tags: own }: Snapshot): SavedSnapshot {
   const ofFiles = [tags.stopped, tags.sqlite].find((tag) => own.includes(tag)) ?? 'files';
-  return { id, at: timestamp(atMs), content: paths.includes(dumpPath) ? 'dump' : ofFiles };
+  return { id, at: timestamp(atMs), content: own.includes(tags.load) ? 'dump' : ofFiles };
 }
 
 export const isFinished = (snapshot: Snapshot): boolean => !snapshot.tags.includes(tags.unfinished);

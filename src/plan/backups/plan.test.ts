@@ -208,9 +208,10 @@ test('only scheduled backups without a dump or a stop copy changing files', () =
     copiesChangingFiles(serviceOf('db', { run: { ...run, image }, backup }), new Cluster().tables);
   assert.deepEqual([copies({}), copies({ before: ['flush'] }), copies({ dump: [] }, 'postgres:17')], [true, true, true]);
   assert.deepEqual(
-    [copies({ stop: true }), copies({ enabled: false }), copies({ dump: ['export'] }), copies({}, 'postgres:17')],
+    [copies({ stop: true }), copies({ enabled: false }), copies({ dump: ['export'], load: ['import'] }), copies({}, 'postgres:17')],
     [false, false, false, false],
   );
+  assert.ok(copies({ dump: ['pg_dumpall'] }, 'postgres:17'), 'a restore can not use a dump without a load');
 });
 
 test('missed times of a schedule give one backup, and verification follows its own schedule', () => {

@@ -94,11 +94,11 @@ export function isSingleFile(source: string, run: Service['run']): boolean {
   return source.startsWith('/') && dataVolumes(run).some((one) => one.source === source && one.file);
 }
 
-/** Whether the scheduled backups of a service copy its files while they change, unless the agent finds a database in them. */
+/** Whether the scheduled backups of a service restore files that were copied while they changed, unless the agent finds a database in them. */
 export function copiesChangingFiles(service: Service, tables: SettingsTables): boolean {
   const { backup, kind, run } = service;
   const { schedule, stops } = backupSettingsOf(service, tables);
-  const hasDump = backup?.dump ? backup.dump.length > 0 : kindOfImage(run) !== undefined;
+  const hasDump = backup?.dump ? backup.dump.length > 0 && backup.load !== undefined : kindOfImage(run) !== undefined;
   const hasData = dataVolumes(run).some(({ source }) => coverageOf(source, service, tables) === 'included');
   return kind !== 'job' && hasData && schedule !== undefined && !stops && !hasDump;
 }

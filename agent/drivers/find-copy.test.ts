@@ -79,3 +79,10 @@ for (const [kind, file] of [
     const emptied = await find(source, false);
     assert.deepEqual([isSameCopy(asSpool, emptied), isSameCopy(asDatabase, emptied)], [true, false]);
   });
+
+test('below /tmp, which a boot may empty, only a directory of a stack gets an identity', () => {
+  const started = new StartedCopies({ find: async () => undefined, log: {} as Log, onFound: () => undefined });
+  const volumes = [{ source: '/tmp/shop/pgdata', origin: 'shop:./pgdata' }, { source: '/tmp/transcode' }, { source: '/tmp/.X11-unix' }];
+  const work = [{ name: 'db', assignment: { run: { volumes } }, unit: { known: true, value: { state: 'running', startedAt: 1 } } }];
+  assert.deepEqual(Object.keys(started.follow(work as unknown as LocalInstance[], 0).get('db') ?? {}), ['/tmp/shop/pgdata']);
+});

@@ -56,7 +56,10 @@ export class StartedCopies {
     for (const { assignment, name, unit: observed } of work) {
       const unit = observed.known ? observed.value : undefined;
       if (assignment.job || unit?.startedAt === undefined) continue;
-      const mounted = volumesWithData(runOfSlot(assignment.run, assignment.slot)).map(({ source }) => source);
+      // A boot may empty /tmp, and an app must then not wait for its scratch directory. A directory of a stack is data even there.
+      const mounted = volumesWithData(runOfSlot(assignment.run, assignment.slot)).flatMap(({ origin, source }) =>
+        source.startsWith('/tmp/') && origin === undefined ? [] : source,
+      );
       const sources = [...mounted, ...(unit.imageVolumes ?? [])].filter((one) => !isMachineFile(one) && !harmlessFiles.includes(one));
       if (sources.length === 0) continue;
       const { read = new Map<string, string>(), readAtAgeMs = 0, sinceMs = monotonicMs } = before.get(name) ?? {};

@@ -118,9 +118,9 @@ export function runOfSlot<R extends Pick<t.Run, 'volumes'> | undefined>(run: R, 
   return { ...run, volumes: run.volumes.map((one) => (one.per_slot ? { ...one, source: volumeOfSlot(one.source, slot) } : one)) };
 }
 
-/** Whether each machine has this directory or socket for itself. Removable disks are mounted in /run/media. */
+/** Whether each machine has this directory or socket for itself. Removable disks are mounted in /run/media, and users try projects below /tmp. */
 export function isMachineFile(source: string): boolean {
-  return /^\/((dev|proc|run(?!\/media(\/|$))|sys|tmp|var\/run)(\/|$)|$)|\.sock$/.test(source);
+  return /^\/((dev|proc|run(?!\/media(\/|$))|sys|tmp(?!\/[^.])|var\/run)(\/|$)|$)|\.sock$/.test(source);
 }
 
 /** Names and paths of the volumes through which services can share data on a node. */

@@ -31,12 +31,12 @@ test('list shows all volumes with size and services; a node that does not answer
 
 test('list names the services of directories that each machine has for itself', async () => {
   const context = await cluster();
-  const run = { image: 'x', volumes: [{ source: '/tmp/notes', target: '/notes' }] };
+  const run = { image: 'x', volumes: [{ source: '/run/notes', target: '/notes' }] };
   await putAs(context, keyOf('demo', 'service', 'notes'), { name: 'notes', protocol: 'tcp', ports: { tcp: 1 }, run });
-  const volume = { service: 'notes', slot: '0', node_id: 'n1', sources: ['/tmp/notes'], created_at: measured_at };
+  const volume = { service: 'notes', slot: '0', node_id: 'n1', sources: ['/run/notes'], created_at: measured_at };
   await putAs(context, keyOf('demo', 'volume', 'notes', '0'), volume);
   await ctl(context, 'volume', 'list');
-  assert.match(context.printed.out, /^\/tmp\/notes +n1 +- +notes +no$/m);
+  assert.match(context.printed.out, /^\/run\/notes +n1 +- +notes +no$/m);
 });
 
 test('show names the services, the data and the creator', async () => {

@@ -55,7 +55,7 @@ export function sourcesOf(
   app: Pick<Service, 'run'> = service,
 ): string[] {
   const running = { ...service, ...(app.run && { run: app.run }) };
-  return usedSourcesOf(volume, app).filter((source) => coverageOf(source, running, tables) === 'included');
+  return usedSourcesOf(volume, app).filter((source) => !isMachineFile(source) && coverageOf(source, running, tables) === 'included');
 }
 
 export function assignmentOf(

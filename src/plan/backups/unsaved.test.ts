@@ -87,3 +87,7 @@ test('a single file is reported, even if a list includes it', () => {
   assert.deepEqual(sourcesOf(tablesOf(), { service, volume }), []);
   assert.equal(unsavedData([service], [volume], tablesOf()).get('web')?.[0]?.reason, 'file_no_backup');
 });
+
+test('a backup contains no file of the machine, which no restore would write', () => {
+  assert.deepEqual(outcome({ include: ['/var/run/docker.sock'] })[0], ['shop_cache', '/opt/shop/data']);
+});

@@ -318,3 +318,16 @@ test('the backup of the cluster goes to the oldest target that is no directory, 
   cluster.put('service', serviceOf('web', { replicas: 2 }));
   assert.notDeepEqual(restoredContent(cluster.tables), before);
 });
+
+test('a directory of a stack below /tmp is restored', () => {
+  const cluster = new LostCluster('new', [withData('db')]);
+  const [source, volume] = ['/tmp/shop/pgdata', cluster.tables.volumes.get('db')?.get('0')?.record ?? assert.fail()];
+  cluster.put('service', serviceOf('db', { run: { image: 'app:1', volumes: [{ source, target: '/v', origin: 'shop:./pgdata' }] } }));
+  cluster.grant('db', `write:${source}`);
+  cluster.wait(600);
+  cluster.put('volume', { ...volume, sources: [source] }, 'db', '0');
+  cluster.changeBackup('db', { sources: [source] });
+  cluster.lose();
+  assert.deepEqual(cluster.placesOf(), []);
+  assert.deepEqual([cluster.run(), cluster.moves()[0]?.volumes, cluster.placesOf()], [1, [source], ['new']]);
+});

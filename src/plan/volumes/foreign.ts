@@ -33,8 +33,6 @@ const systemPaths = [
 /** Checks whether each machine has this path for itself, so that it is the data of no app. */
 export function isSystemPath(source: string): boolean {
   const path = normalizePath(source);
-  // Projects are tried below /tmp, and desktops mount disks below /run/media.
-  if (/^\/(tmp|run\/media)\/[^.]/.test(path)) return false;
   return source.startsWith('/') && (isMachineFile(path) || systemPaths.some((pattern) => pattern.test(path)));
 }
 

@@ -92,7 +92,7 @@ export async function openBackupFile(encrypted: Buffer, where: string, keyText: 
   const keys = await keysOf(recoveryKey).catch(() => {
     throw new PhotonError('invalid_argument', 'the recovery key is missing or mistyped', {
       expected: 'AGE-SECRET-KEY-1…, as install has printed it',
-      next: 'Type it when asked, or give it with --recovery-key-file FILE or on standard input',
+      next: 'Give it with --recovery-key-file FILE, or on standard input after any keys of the target',
     });
   });
   const refused = (why: string, next: string): PhotonError => new PhotonError('invalid_argument', why, { where, next });

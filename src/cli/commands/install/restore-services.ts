@@ -4,10 +4,11 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { count } from '#model/count.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
-import { exitCodes, PhotonError } from '#model/errors.ts';
+import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
 import { installPaths } from '#model/installation.ts';
 import { keyOf } from '#model/keys.ts';
 import { commitAudited, retryOnConflict } from '#ops/audit/commit.ts';
+import type { NewBackupTarget } from '#ops/backups/targets.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
 import { createMove, moveRows } from '#ops/moves.ts';
 import { changeRecord } from '#ops/records/change.ts';
@@ -87,10 +88,8 @@ export function restoreServices(host: InstallHost, backup: FoundBackup, successo
     }
     await context.ops.confirmRestore();
     await awaitNode(context, successor.nodeId);
-    // The keys in the backup may be revoked, and the target may have another address.
     const { target } = backup;
-    if (target && (await snapshotOf(context)).tables.backupTargets.has(target.name))
-      await context.ops.addBackupTarget({ ...target, force: true });
+    if (target && (await snapshotOf(context)).tables.backupTargets.has(target.name)) await renewTarget(context.ops, target);
     const { tables } = await snapshotOf(context);
     const held = unsavedPaths(tables).filter((path) => tables.meta?.record.restore?.missing?.paths.includes(path));
     await holdMissing(context, successor.nodeId, held);
@@ -102,6 +101,18 @@ export function restoreServices(host: InstallHost, backup: FoundBackup, successo
       context.terminal.out('This cluster is a drill, and makes no backups. To end it: photoncloud-ctl uninstall --purge\n');
     return report(context, missing, restoreWarnings((await snapshotOf(context)).tables));
   });
+}
+
+/** Saves the location and the keys of this run: those in the backup may be outdated. Throws, as for a sealed cluster. */
+export async function renewTarget(ops: Pick<DirectContext['ops'], 'addBackupTarget'>, target: NewBackupTarget): Promise<void> {
+  try {
+    await ops.addBackupTarget({ ...target, force: true });
+  } catch (thrown) {
+    const error = asPhotonError(thrown);
+    throw new PhotonError(error.code, `no volume was restored in this run: ${error.describe()}`, {
+      next: `${error.next ?? 'Fix that'}. Then run install --restore again, with the same options`,
+    });
+  }
 }
 
 async function recordLoss(context: DirectContext, successor: Successor, { hasJoined: hasData, replaced }: Unfinished): Promise<void> {

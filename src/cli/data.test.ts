@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PhotonError } from '#model/errors.ts';
 import { keyOf } from '#model/keys.ts';
+import { volumeAt } from '#model/slot-volumes.ts';
 import { ctl, ctlWith, type TestContext, testContext } from './testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
 
@@ -42,6 +43,18 @@ test('diff shows where data remains after a scale-down or a volume change, and w
     /it needs its previous data: db\/0 on n1; to start without it, an operator deletes its volumes: see photoncloud-ctl volume list\n/,
   );
   assert.equal(await notesOn({ replicas: 2 }), '');
+});
+
+test('diff shows that a new mount hides the data in a volume of the image', async () => {
+  const context = await cluster();
+  const [own, sources] = [{ image: 'db:1', image_volumes: 'db' }, [volumeAt('db', '/data')]];
+  await putAs(context, keyOf('demo', 'service', 'db'), { ...service, run: own });
+  const volume = { service: 'db', slot: '0', node_id: 'n1', sources, created_at: '2026-12-01T00:00:00Z' };
+  await putAs(context, keyOf('demo', 'volume', 'db', '0'), volume);
+  await diff(context, input({ run: { ...own, image: 'db:2' } }));
+  assert.equal(context.printed.err, '');
+  await diff(context, input({ run: { ...own, ...run } }));
+  assert.match(context.printed.err, /the data in db\.at\.data_\w+ is no longer used, but kept: db\/0 on n1\n/);
 });
 
 test('diff shows an instance that would wait for data on a cordoned node', async () => {

@@ -36,7 +36,7 @@ export function addStackCommands(program: Command, action: Action, env: Environm
     .option('--dry-run', 'show the changes without writing them', false)
     .option('--prune', 'delete services of the stack that are not in the compose files any more', false)
     .option('--data-on <node>', 'use the existing data that this node reports; may be given more than once', collect)
-    .option('--ignore-data-on <node>', 'do not ask this node for existing data; may be given more than once', collect)
+    .option('--ignore-data-on <node>', 'deploy without the existing data on this node; may be given more than once', collect)
     .addOption(allowFlag())
     .addOption(laterFlag())
     .addOption(waitFlag())

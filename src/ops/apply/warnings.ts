@@ -19,7 +19,7 @@ import {
 import { abilitiesOf } from '#model/drivers.ts';
 import type { Entry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { ClusterMeta, MTLSPolicy, Node, Service, ServiceStatus, Volume } from '#model/generated.ts';
+import type { ClusterMeta, MTLSPolicy, Node, Service, ServiceInstance, ServiceStatus, Volume } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
 import { adviceOn, enableDriver, nextStep } from '#model/reasons/advice.ts';
 import { editCommand } from '#model/reasons/commands.ts';
@@ -33,6 +33,7 @@ import { settleStreams, streamClaims } from '#plan/cluster/streams.ts';
 import { type AccessQuery, accessOf, describeAccess, meshAccessOf } from '#plan/security/access-policy.ts';
 import { describeRule, type PolicyQuery, resolvePolicy } from '#plan/security/mtls-policy.ts';
 import { anyService } from '#plan/security/policy-order.ts';
+import { leftByUpdate } from '#plan/volumes/left-behind.ts';
 import { reservedLocalName, wildcardNote } from '#plan/why/local-names.ts';
 import { compute, type OpContext } from '#ops/context.ts';
 import { scaledDatabaseNote } from '#ops/databases/guards.ts';
@@ -283,14 +284,31 @@ async function checkProxyProtocol(context: OpContext, { base, record }: Change):
 async function remarkData(context: OpContext, { base, notes, record }: Change): Promise<void> {
   const [before, after] = [base as Service | undefined, record as Service];
   const [had, has] = [before, after].map((service) => dataVolumes(service?.run).map(({ source }) => source)) as [string[], string[]];
-  if (had.length === 0 && (before || has.length === 0)) return;
+  const hadImageVolumes = before?.run?.image_volumes !== undefined;
+  if (had.length === 0 && !hadImageVolumes && (before || has.length === 0)) return;
   const places = await dataOf(context, after.name);
   if (places === undefined) return;
   if (!before) notes.push(`it needs its previous data: ${places}; ${toStartWithout}`);
-  const unused = had.filter((source) => !has.includes(source));
-  if (unused.length > 0) notes.push(`$.run.volumes: the data in ${unused.join(', ')} is no longer used, but kept: ${places}`);
+  const left = hadImageVolumes
+    ? leftByUpdate({ before, after }, await readVolumes(context, after.name), await readInstances(context, after.name))
+    : [];
+  const dropped = had.filter((source) => !has.includes(source));
+  const unused = [...new Set([...dropped, ...left.map(({ source }) => source)])];
+  if (unused.length > 0) notes.push(unusedDataNote(unused, places));
   else if (before && replicasOf(after) < replicasOf(before))
     notes.push(`$.replicas: the data of removed instances is kept for the next ones: ${places}`);
+}
+
+export function unusedDataNote(sources: readonly string[], places: string): string {
+  return `$.run.volumes: the data in ${sources.join(', ')} is no longer used, but kept: ${places}`;
+}
+
+async function readVolumes(context: OpContext, service: string): Promise<Volume[]> {
+  return (await listKind(context, 'volume', [service])).flatMap((found) => (entryOf(found)?.record as Volume | undefined) ?? []);
+}
+
+export async function readInstances(context: OpContext, service: string): Promise<ServiceInstance[]> {
+  return (await listKind(context, 'instance', [service])).flatMap((found) => (entryOf(found)?.record as ServiceInstance | undefined) ?? []);
 }
 
 /** Adds a note if a service that holds a database gets further instances. */
@@ -323,8 +341,7 @@ export const toStartWithout = 'to start without it, an operator deletes its volu
 
 /** Locations of a service's data, such as `db/0 on node-1`; undefined if it has none. */
 export async function dataOf(context: OpContext, service: string): Promise<string | undefined> {
-  const volumes = (await listKind(context, 'volume', [service])).flatMap((found) => (entryOf(found)?.record as Volume | undefined) ?? []);
-  const places = volumes.map(({ node_id: node, slot }) => `${service}/${slot} on ${node}`);
+  const places = (await readVolumes(context, service)).map(({ node_id: node, slot }) => `${service}/${slot} on ${node}`);
   return places.length === 0 ? undefined : places.join(', ');
 }
 

@@ -6,6 +6,7 @@ import { count } from '#model/count.ts';
 import { revisionOf } from '#model/digest.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { MTLSPolicy, Service } from '#model/generated.ts';
+import { ownField } from '#model/json.ts';
 import type { AnyRecord } from '#model/kinds.ts';
 import { type ImagesContext, sendBuiltImages } from '#ops/agents/images.ts';
 import { type Change, plannedOf, subjectOf } from '#ops/apply/change.ts';
@@ -38,6 +39,7 @@ import { convertRecords } from './convert.ts';
 import { type Placed, placePaths, readFacts, refuseUnsent, sendDirectories, type StackContext } from './directories.ts';
 import type { StackEvent } from './events.ts';
 import { findExisting } from './existing.ts';
+import { checkLeftData, type LeftFacts } from './left-behind.ts';
 import { readStack, type StackRecords } from './records.ts';
 import { deleteUnused, type PlannedSecret, protectValues, putSecrets, secretNames } from './secrets.ts';
 
@@ -60,12 +62,15 @@ async function* planStack(
   // Without a name, the conversion would create services that belong to no stack.
   if (typeof stack !== 'string') throw new PhotonError('invalid_argument', 'the name of the stack is missing');
   let placed: Placed = { places: new Map(), transfers: [], unsent: new Map() };
+  let ofData: LeftFacts | undefined;
   const others = recordsOf<Service>(await listKind(context, 'service')).filter((one) => one.stack !== stack);
   const converted = yield* convertRecords(context, { bundle, stack, environment }, services, async function* (first) {
     const { project, relative, services: desired } = first;
     const given = { stack, present: services, machineId: bundle.machine_id, dataOn, ignoreDataOn };
     const readImages = Object.keys(bundle.image_volumes ?? {});
     const facts = { ...given, desired, project, readImages, relative, ...(await readFacts(context, first)) };
+    const pathsOf = ({ run }: Service) => ownField(bundle.image_volumes ?? {}, run?.image ?? '') as string[] | undefined;
+    ofData = { ...facts, declared: new Map(desired.map((one) => [one.name, pathsOf(one)])), inactive: first.inactive };
     const { desired: confined, notes, places, taken, warnings } = await findExisting(context, facts);
     for (const message of warnings) yield { type: 'warning', message };
     for (const message of notes) yield { type: 'note', message };
@@ -93,6 +98,7 @@ async function* planStack(
   const supplied = secrets.map(({ value: _value, ...id }) => id);
   const changes = await planChanges(context, manifests, { supplied });
   refuseForeign(stack, changes);
+  if (ofData) await checkLeftData(context, changes.filter(isService), ofData);
   return {
     changes,
     present,
@@ -114,8 +120,8 @@ export async function* diffStack(context: StackContext, input: DeployInput): Asy
 /**
  * Returns the written records, the current run of each job, and the deleted records; stops after a step in which one has an `error`.
  * Throws `invalid_record` after the findings if a key is refused, `invalid_argument` if a record belongs to another stack or to none,
- * `GrantNeeded`, and as `findExisting`, `protectValues` and `refuseRenames`. For a bundle with built images, it needs an `ImagesContext`, and
- * throws as `sendBuiltImages`.
+ * `GrantNeeded`, and as `findExisting`, `protectValues`, `refuseRenames` and `checkLeftData`. For a bundle with built images, it needs an
+ * `ImagesContext`, and throws as `sendBuiltImages`.
  */
 export async function* deployStack(
   context: StackContext | (StackContext & ImagesContext),

@@ -1,0 +1,85 @@
+// Finds the data in volumes of images that a change leaves behind. No record of a service names these volumes. Pure.
+// Guarantees: data that an earlier change has left is not found again. An image that could not be read counts as having the same volumes.
+import { dataVolumes, isGlobal, replicasOf, runOfSlot, volumeOfSlot } from '#model/defaults.ts';
+import type { Run, Service, ServiceInstance, Volume } from '#model/generated.ts';
+import { isImageVolume, unmountedPaths, volumeAt, volumePrefixOf } from '#model/slot-volumes.ts';
+import { copiesOf, databaseSuffix } from '#plan/shared/copy-ids.ts';
+
+/** A service before and after a change. `declared`: the paths of the volumes of its new image, if that was read. */
+export interface ServiceChange {
+  before: Service | undefined;
+  after: Service;
+  declared?: readonly string[] | undefined;
+}
+
+export interface LeftData {
+  source: string;
+  record: Volume;
+  isDatabase: boolean;
+}
+
+/** Returns the names of a slot's volumes at these paths. */
+const namesAt = (prefix: string, paths: readonly string[], slot: number): string[] =>
+  paths.map((path) => volumeOfSlot(volumeAt(prefix, path), slot));
+
+const targetsOf = ({ tmpfs = [], volumes = [] }: Run): string[] => [
+  ...volumes.map(({ target }) => target),
+  ...tmpfs.map(({ path }) => path),
+];
+
+function imageVolumesOf(run: Run, declared: readonly string[], slot: number): string[] {
+  const { image_volumes: prefix, volume_paths: paths = [] } = run;
+  return prefix === undefined ? [] : namesAt(prefix, unmountedPaths([...declared, ...paths], targetsOf(run)), slot);
+}
+
+function mounts({ run = {} }: Service, source: string, slot: number, declared?: readonly string[]): boolean {
+  if (runOfSlot(run, slot).volumes?.some((one) => one.source === source)) return true;
+  if (declared) return imageVolumesOf(run, declared, slot).includes(source);
+  return isImageVolume(source, { run, slot }) && !namesAt(run.image_volumes ?? '', targetsOf(run), slot).includes(source);
+}
+
+function unusedIn(record: Volume, { after, declared }: ServiceChange): LeftData[] {
+  const slot = Number(record.slot);
+  if (after.kind === 'job' || (!isGlobal(after) && slot >= Math.max(1, replicasOf(after)))) return [];
+  return record.sources
+    .filter((source) => volumePrefixOf(source) !== undefined && !mounts(after, source, slot, declared))
+    .map((source) => ({ source, record, isDatabase: copiesOf(record).get(source)?.endsWith(databaseSuffix) === true }));
+}
+
+/** Returns what a service leaves because of a new mount or another image. `instances`: its own. */
+export function leftByUpdate(change: ServiceChange, volumes: readonly Volume[], instances: readonly ServiceInstance[]): LeftData[] {
+  const { after, before, declared = [] } = change;
+  const { name, run = {} } = after;
+  // A record keeps the volumes of all previous revisions.
+  const wasUsed = ({ record, source }: LeftData): boolean => {
+    const slot = Number(record.slot);
+    if (before && !mounts(before, source, slot)) return false;
+    const ready = instances.filter((one) => one.slot === slot && one.state === 'ready');
+    if (ready.length > 0) return ready.some((one) => copiesOf(one).has(source));
+    const next = [...dataVolumes(runOfSlot(run, slot)).map((one) => one.source), ...imageVolumesOf(run, declared, slot)];
+    return next.length === 0 || next.some((one) => !record.sources.includes(one));
+  };
+  return volumes.flatMap((record) => (record.service === name ? unusedIn(record, change).filter(wasUsed) : []));
+}
+
+/**
+ * Returns the data that a new service of a stack had under another name: that of a service which the compose files no longer have, with
+ * the same image in any version or, once it is deleted, with a volume at the same path. `names`: all services of the files.
+ */
+export function leftByRename(
+  change: ServiceChange,
+  volumes: readonly Volume[],
+  { names, present }: { names: readonly string[]; present: readonly Service[] },
+): LeftData[] {
+  const { after, before, declared = [] } = change;
+  if (before || volumes.some(({ service }) => service === after.name)) return [];
+  const repositoryOf = ({ run }: Service): string | undefined => run?.image?.replace(/[:@][^/]*$/, '');
+  const paths = [...declared, ...(after.run?.volume_paths ?? [])];
+  const isAlike = ({ record, source }: LeftData): boolean => {
+    const [prefix = '', slot] = [volumePrefixOf(source), Number(record.slot)];
+    const previous = present.find(({ name }) => name === record.service);
+    if (previous) return repositoryOf(previous) === repositoryOf(after) && mounts(previous, source, slot);
+    return prefix.startsWith(`${after.stack}_`) && namesAt(prefix, paths, slot).includes(source);
+  };
+  return volumes.flatMap((record) => (names.includes(record.service) ? [] : unusedIn(record, change).filter(isAlike)));
+}

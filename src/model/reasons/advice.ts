@@ -422,6 +422,12 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
     `mount its directory instead; or, if the app only reads it, add :ro. To acknowledge that it needs no backup: photoncloud-ctl backup exclude ${shellWord(source)}`,
   job_volume_no_backup: (_, { source }) =>
     `mount it writable in a service too. To acknowledge that it needs no backup: photoncloud-ctl backup exclude ${shellWord(source)}`,
+  network_volume_no_backup: (_, { source }) =>
+    `back it up on its server; or, if the app only reads it, mount it read-only. To acknowledge this: photoncloud-ctl backup exclude ${shellWord(source)}`,
+  recover_blocked: (_, { source }) =>
+    source.startsWith('/')
+      ? 'use a named volume instead, or remove recover'
+      : `back it up: photoncloud-ctl backup include ${shellWord(source)}; or remove recover. A cache without a database may start empty beside other data, if backup.exclude of each service that writes it names it`,
   data_backup_failed: (_, { slot }) => `fix that; the controller retries, or run photoncloud-ctl backup run ${slot}`,
   data_verify_failed: (_, { slot }) =>
     `do not rely on this backup. Fix the cause; for a damaged repository, set another backup.target. Then: photoncloud-ctl backup run ${slot}`,

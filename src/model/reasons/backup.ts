@@ -17,6 +17,8 @@ export const backupReasons = {
   bind_mount_no_backup: row({ source: 'text' }, ({ source }) => `the bind mount ${source} is not backed up`),
   file_no_backup: row({ source: 'text' }, ({ source }) => `${source} is not backed up: it is the bind mount of a single file`),
   job_volume_no_backup: row({ source: 'text' }, ({ source }) => `${source} is not backed up: only a job writes to it`),
+  network_volume_no_backup: row({ source: 'text' }, ({ source }) => `${source} is not backed up: it is on a network file system`),
+  recover_blocked: row({ source: 'text', problem: 'text' }, ({ problem, source }) => `recover cannot succeed: ${source} ${problem}`),
   backups_unprotected: row(
     { target: 'text' },
     ({ target }) => `the target ${target} is a directory, which is no protection: root on a node can delete its backups`,

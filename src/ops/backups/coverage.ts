@@ -5,24 +5,31 @@ import type { OpContext } from '#ops/context.ts';
 import { changeRecord } from '#ops/records/change.ts';
 import { checkExists } from '#ops/records/read.ts';
 import { readSnapshot } from '#ops/records/snapshot.ts';
-import { backupSettingsOf, coverageOf, isSingleFile } from '#plan/backups/settings.ts';
+import { backupSettingsOf, coverageOf, isSingleFile, networkDataOf } from '#plan/backups/settings.ts';
 import { dataOf } from '#plan/backups/subject.ts';
 
 /**
  * Includes or excludes the volume or bind mount of this name, or else all those of the service of this name. Throws `not_found`,
- * `invalid_argument` for a single file, and `conflict` if the settings of a service prevent the change from taking effect.
+ * `invalid_argument` for a single file or a network file system, and `conflict` if the settings of a service prevent the change from
+ * taking effect.
  */
 export async function includeInBackups(context: OpContext, input: { name: string; isIncluded: boolean }): Promise<{ sources: string[] }> {
   await checkExists(context);
   const [name, { isIncluded }] = [input.name.replace(/(?<=.)\/+$/, ''), input];
   const { tables } = (await readSnapshot(context)).snapshot;
+  const allDataOf = (service: Service): string[] => [...dataOf(service, tables), ...networkDataOf(service.run)];
   const writersOf = (source: string): Service[] =>
-    [...tables.services.values()].flatMap(({ record }) => (dataOf(record, tables).includes(source) ? record : []));
+    [...tables.services.values()].flatMap(({ record }) => (allDataOf(record).includes(source) ? record : []));
   const named = tables.services.get(name)?.record;
-  const sources = writersOf(name).length > 0 ? [name] : named ? dataOf(named, tables) : [];
-  if (sources.length === 0)
+  const all = writersOf(name).length > 0 ? [name] : named ? allDataOf(named) : [];
+  if (all.length === 0)
     throw new PhotonError('not_found', `${name} is neither data that a service writes, nor a service with data`, {
       next: 'Take the name from: photoncloud-ctl volume list',
+    });
+  const sources = all.filter((source) => !isIncluded || writersOf(source).some(({ run }) => !networkDataOf(run).includes(source)));
+  if (sources.length === 0)
+    throw new PhotonError('invalid_argument', `${all[0]} is on a network file system, which the cluster does not back up`, {
+      next: 'Back it up on its server',
     });
   const file = sources.find((source) => writersOf(source).some(({ run }) => isSingleFile(source, run)));
   if (isIncluded && file !== undefined)

@@ -1,6 +1,6 @@
 // The effective backup settings of a service. Pure.
 // Guarantees: each field of the service replaces that of the cluster. Those of a stack are in the records of its services.
-import { dataVolumes, slotSuffix } from '#model/defaults.ts';
+import { dataVolumes, isMachineFile, slotSuffix } from '#model/defaults.ts';
 import type { ParsedEntry } from '#model/entry.ts';
 import type { BackupSettings, BackupTarget, ClusterMeta, Service } from '#model/generated.ts';
 import type { Schedule } from '#plan/cluster/state/snapshot.ts';
@@ -71,7 +71,8 @@ export function settingsTablesOf(all: readonly ParsedEntry[]): SettingsTables {
 
 /**
  * Returns whether the backups of a service contain one of its volumes. A bind mount may hold terabytes, so it is `undecided` until a list
- * names it. A directory of the stack counts as a volume. No backup can contain the bind mount of a single file.
+ * names it. A directory of the stack counts as a volume. No backup can contain the bind mount of a single file, or a network
+ * file system.
  */
 export function coverageOf(
   source: string,
@@ -83,10 +84,16 @@ export function coverageOf(
   const isFullName = (entry: string): boolean => entry === source || entry === name;
   const isOwnName = (entry: string): boolean => isFullName(entry) || `${stack}_${entry}` === name || `${stack}:${entry}` === origin;
   const isIn = (list: 'include' | 'exclude') => backup?.[list]?.some(isOwnName) || meta?.record.backup?.[list]?.some(isFullName);
-  if (isSingleFile(source, run)) return isIn('exclude') ? 'excluded' : 'undecided';
+  if (isSingleFile(source, run) || networkDataOf(run).includes(name)) return isIn('exclude') ? 'excluded' : 'undecided';
   if (isIn('include')) return 'included';
   if (isIn('exclude')) return 'excluded';
   return !source.startsWith('/') || origin !== undefined ? 'included' : 'undecided';
+}
+
+/** Returns the volumes with `local: false` that a service writes. No record says on which node to back them up. */
+export function networkDataOf(run: Service['run']): string[] {
+  const written = (run?.volumes ?? []).filter(({ local, read_only: isReadOnly }) => local === false && !isReadOnly);
+  return [...new Set(written.map(({ source }) => source))].filter((source) => !isMachineFile(source));
 }
 
 /** Returns whether a source is the bind mount of a single file. */

@@ -91,3 +91,30 @@ test('a single file is reported, even if a list includes it', () => {
 test('a backup contains no file of the machine, which no restore would write', () => {
   assert.deepEqual(outcome({ include: ['/var/run/docker.sock'] })[0], ['shop_cache', '/opt/shop/data']);
 });
+
+test('a writable volume on a network file system is reported until a list excludes it', () => {
+  const mounts = ['shop_nas', 'films'].map((source) => ({ source, target: `/${source}`, local: false, read_only: source === 'films' }));
+  const service = appOf('web', { run: { image: 'app:1', volumes: mounts } });
+  const reasons = (backup?: BackupSettings) => (unsavedData([service], [], tablesOf(backup)).get('web') ?? []).map(({ reason }) => reason);
+  assert.deepEqual([reasons(), reasons({ include: ['shop_nas'] })], [['network_volume_no_backup'], ['network_volume_no_backup']]);
+  assert.deepEqual(reasons({ exclude: ['shop_nas'] }), []);
+});
+
+test('a volume for which recover would fail is reported before a loss', () => {
+  const blocks = (sources: string[], own: string[], { copy = '1', ofCluster = [] as string[], isShared = false } = {}): string => {
+    const run = { image: 'app:1', volumes: sources.map((source, index) => ({ source, target: `/${index}` })) };
+    const services = [appOf('db', { run, recover: { max_age_s: 60 }, backup: { exclude: own } }), appOf('cron', { run })];
+    const records = (isShared ? ['db', 'cron'] : ['db']).map((name) => ({ ...recordOf(name), sources, copies: { cache: copy } }));
+    return (unsavedData(services, records, tablesOf({ exclude: ofCluster })).get('db') ?? []).map(({ message }) => message).join('\n');
+  };
+  const both = ['data', 'cache'];
+  assert.match(blocks(both, [], { ofCluster: ['cache'] }), /^recover cannot succeed: cache .* not in backup.exclude of db$/);
+  assert.match(blocks(both, ['cache'], { copy: '1.db' }), /^recover cannot succeed: cache .* has held a database.*$/);
+  assert.match(blocks(both, ['cache'], { ofCluster: ['cache'], isShared: true }), /backup.exclude of cron$/);
+  assert.match(blocks(['cache'], ['cache']), /no other data to restore$/);
+  assert.match(blocks(['data', '/srv/a'], ['/srv/a']), /\/srv\/a is a bind mount/);
+  assert.deepEqual(
+    [blocks([...both, '/run/docker.sock'], []), blocks(both, ['cache']), blocks(both, ['cache'], { copy: '1.db', isShared: true })],
+    ['', '', ''],
+  );
+});

@@ -1,14 +1,15 @@
-// Finds data that no schedule backs up, unless a user has opted out for it. Pure.
+// Finds data that no schedule backs up, unless a user has opted out for it, and data for which `recover` would fail. Pure.
 import { dataVolumes, isMachineFile } from '#model/defaults.ts';
 import type { Service, Volume } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
 import { marker } from '#plan/databases/records.ts';
+import { copiesOf, databaseSuffix } from '#plan/shared/copy-ids.ts';
 import { isOneOff } from '#plan/stacks/one-off.ts';
 import type { ExplainedReason } from '#plan/why/explained-reason.ts';
-import { backupSettingsOf, coverageOf, isSingleFile, type SettingsTables } from './settings.ts';
+import { backupSettingsOf, coverageOf, isSingleFile, networkDataOf, type SettingsTables } from './settings.ts';
 import { usedSourcesOf } from './subject.ts';
 
-/** Returns, by the name of each service with such data, why it has no backups. */
+/** Returns, by the name of each service with such data, why it has no backups or cannot be recovered. */
 export function unsavedData(
   services: readonly Service[],
   volumes: readonly Volume[],
@@ -17,14 +18,13 @@ export function unsavedData(
   const records = Map.groupBy(volumes, ({ service }) => service);
   const writers = services.flatMap((service) => {
     // No record shows where a job has written. Those of `run` and `db upgrade` use the volumes of a service.
-    const ofJob =
-      service.kind === 'job' && !isOneOff(service) && !service.metadata?.[marker]
-        ? dataVolumes(service.run).map(({ source }) => ({ source, place: source }))
-        : [];
+    if (service.kind === 'job' && (isOneOff(service) || service.metadata?.[marker])) return [];
+    const ofJob = service.kind === 'job' ? dataVolumes(service.run).map(({ source }) => source) : [];
+    const unplaced = [...ofJob, ...networkDataOf(service.run)].map((source) => ({ source, place: source }));
     const recorded = (records.get(service.name) ?? []).flatMap((volume) =>
       usedSourcesOf(volume, service).map((source) => ({ source, place: `${volume.node_id} ${source}` })),
     );
-    const data = [...ofJob, ...recorded]
+    const data = [...unplaced, ...recorded]
       .map((one) => ({ ...one, coverage: coverageOf(one.source, service, tables) }))
       .filter(({ coverage, source }) => coverage !== 'excluded' && !isMachineFile(source));
     return data.length === 0 ? [] : [{ service, data, ...backupSettingsOf(service, tables) }];
@@ -38,13 +38,67 @@ export function unsavedData(
   for (const { data, isEnabled, schedule, service } of writers) {
     const sources = [...new Set(data.flatMap(({ place, source }) => (saved.has(place) ? [] : source)))];
     if (!isEnabled || sources.length === 0) continue;
-    const reason = service.kind === 'job' ? 'job_volume_no_backup' : 'bind_mount_no_backup';
     found.set(
       service.name,
       schedule
-        ? sources.map((source) => explain(isSingleFile(source, service.run) ? 'file_no_backup' : reason, { source }))
+        ? sources.map((source) => explain(whyUnsaved(service, source), { source }))
         : [explain('no_backup_target', { services: service.name })],
     );
   }
+  for (const service of services.filter(({ recover }) => recover)) {
+    const blocks = recoverBlocks(service, services, records, tables);
+    if (blocks.length > 0) found.set(service.name, [...(found.get(service.name) ?? []), ...blocks]);
+  }
   return found;
+}
+
+function whyUnsaved({ kind, run }: Service, source: string) {
+  if (networkDataOf(run).includes(source)) return 'network_volume_no_backup';
+  if (isSingleFile(source, run)) return 'file_no_backup';
+  return kind === 'job' ? 'job_volume_no_backup' : 'bind_mount_no_backup';
+}
+
+/**
+ * Returns why a restore must not let a volume without backups start empty. An entry in the cluster's list may only acknowledge a problem, so
+ * it counts only after a total loss, when no disk has the data. `records`: those of the service.
+ */
+export function whyNotEmpty(
+  tables: SettingsTables,
+  { records, service }: { service: Service; records: readonly Volume[] },
+  source: string,
+  loss: 'node' | 'total',
+): string | undefined {
+  if (source.startsWith('/') || service.run?.volumes?.some((one) => one.external && one.source === source)) return 'belongs to the machine';
+  if (records.some((record) => copiesOf(record).get(source)?.endsWith(databaseSuffix)))
+    return 'has held a database, or a file such as *.db';
+  const lists = loss === 'total' ? [tables] : [tables, { meta: undefined }];
+  return lists.every((one) => coverageOf(source, service, one) === 'excluded') ? undefined : `is not in backup.exclude of ${service.name}`;
+}
+
+/** Returns a reason for each volume for which `recover` would fail after the loss of its node. `records`: by service. */
+function recoverBlocks(
+  own: Service,
+  services: readonly Service[],
+  records: ReadonlyMap<string, readonly Volume[]>,
+  tables: SettingsTables,
+): ExplainedReason[] {
+  const problems = new Map<string, string>();
+  for (const volume of records.get(own.name) ?? []) {
+    const writersOf = (source: string) =>
+      services
+        .map((service) => ({ service, records: records.get(service.name) ?? [] }))
+        .filter((one) => one.records.some((it) => it.node_id === volume.node_id && usedSourcesOf(it, one.service).includes(source)));
+    const sources = usedSourcesOf(volume, own).filter((source) => !isMachineFile(source));
+    const unsaved = sources.filter(
+      (source) => !writersOf(source).some(({ service }) => coverageOf(source, service, tables) === 'included'),
+    );
+    for (const source of sources)
+      if (source.startsWith('/')) problems.set(source, 'is a bind mount, which only an operator restores');
+      else if (unsaved.includes(source)) {
+        const [why] = writersOf(source).flatMap((writer) => whyNotEmpty(tables, writer, source, 'node') ?? []);
+        if (why !== undefined) problems.set(source, `is not backed up, and ${why}`);
+        else if (unsaved.length === sources.length) problems.set(source, 'is not backed up, and the service has no other data to restore');
+      }
+  }
+  return [...problems].map(([source, problem]) => explain('recover_blocked', { source, problem }));
 }

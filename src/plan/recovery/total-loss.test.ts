@@ -331,3 +331,11 @@ test('a directory of a stack below /tmp is restored', () => {
   assert.deepEqual(cluster.placesOf(), []);
   assert.deepEqual([cluster.run(), cluster.moves()[0]?.volumes, cluster.placesOf()], [1, [source], ['new']]);
 });
+
+test('a writable volume on a network file system is named as not backed up', () => {
+  const cluster = new LostCluster('new', []);
+  const volumes = ['nas', 'films'].map((source) => ({ source, target: `/${source}`, local: false, read_only: source === 'films' }));
+  cluster.put('service', serviceOf('db', { run: { image: 'app:1', volumes } }));
+  cluster.lose();
+  assert.match(restoreWarnings(cluster.tables).join('\n'), /^db: the volume nas is not backed up, .* file server still has$/);
+});

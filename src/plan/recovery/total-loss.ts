@@ -10,6 +10,7 @@ import { releaseVolumeCommand, restoreCommand } from '#model/reasons/commands.ts
 import { shellWord } from '#model/shell-word.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { harmlessFiles } from '#plan/access/host-access.ts';
+import { networkDataOf } from '#plan/backups/settings.ts';
 import { dataOf } from '#plan/backups/subject.ts';
 import { type PlanContext, remove, replace } from '#plan/cluster/context.ts';
 import { allows } from '#plan/cluster/placement/rules.ts';
@@ -218,9 +219,13 @@ export function restoreWarnings(tables: ClusterTables): string[] {
   const empty = [...tables.services.values()].flatMap(({ record }) => {
     // The jobs of `run` and `db upgrade` use the volumes of a service.
     if (record.kind === 'job' && (isOneOff(record) || record.metadata?.[marker])) return [];
-    return [...new Set([...shareableVolumes(record.run), ...dataOf(record, tables)])]
+    const remote = networkDataOf(record.run);
+    return [...new Set([...shareableVolumes(record.run), ...dataOf(record, tables), ...remote])]
       .filter((source) => !source.startsWith('/') && !awaited.has(source) && isUnsaved(tables, source))
-      .map((source) => `${record.name}: the volume ${source} is not backed up, and starts empty on a new machine`);
+      .map((source) => {
+        const result = remote.includes(source) ? 'has only the files that its file server still has' : 'starts empty on a new machine';
+        return `${record.name}: the volume ${source} is not backed up, and ${result}`;
+      });
   });
   const paths = unsavedPaths(tables)
     .filter((path) => !tables.meta?.record.restore?.missing?.paths.includes(path))

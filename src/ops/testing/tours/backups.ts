@@ -72,6 +72,11 @@ export const tour: Tour = async (ops, context) => {
   const file = { source: '/srv/films.db', target: '/films.db', file: true };
   await putAs(context, keyOf('demo', 'service', 'films'), { ...films, backup: {}, run: { image: 'films:1', volumes: [file] } });
   await assert.rejects(ops.includeInBackups(context, { name: 'films', isIncluded: true }), /films\.db is a single file/);
+  const withNas = { image: 'films:1', volumes: [...volumes, { source: 'nas', target: '/nas', external: true, local: false }] };
+  await putAs(context, keyOf('demo', 'service', 'films'), { ...films, backup: {}, run: withNas });
+  assert.deepEqual(await ops.includeInBackups(context, { name: 'nas', isIncluded: false }), { sources: ['nas'] });
+  await assert.rejects(ops.includeInBackups(context, { name: 'nas', isIncluded: true }), /nas is on a network file system/);
+  assert.deepEqual(await ops.includeInBackups(context, { name: 'films', isIncluded: true }), { sources: ['/srv/media', 'cache'] });
 
   assert.deepEqual(
     (await ops.listBackupTargets(context)).map((one) => [one.name, one.is_default, one.backups]),

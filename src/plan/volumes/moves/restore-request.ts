@@ -8,10 +8,10 @@ import { isImageVolume } from '#model/slot-volumes.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { backupSettingsOf, coverageOf } from '#plan/backups/settings.ts';
 import { usedSourcesOf } from '#plan/backups/subject.ts';
+import { whyNotEmpty } from '#plan/backups/unsaved.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { requestedIn } from '#plan/cluster/services/requested-revision.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
-import { copiesOf, databaseSuffix } from '#plan/shared/copy-ids.ts';
 import type { SlotId } from '#plan/volumes/holds.ts';
 import { type Group, groupOf, type Obstacle, whyTied } from './group.ts';
 import { concerns, newMove, slotName } from './move.ts';
@@ -63,16 +63,11 @@ export function isUnsaved(tables: ClusterTables, source: string): boolean {
 
 export const isUnsavedPath = (tables: ClusterTables, source: string): boolean => source.startsWith('/') && isUnsaved(tables, source);
 
-/**
- * Returns whether a restore lets a named volume start empty: it is excluded from backups, is in none, and has held no database. An entry in
- * the cluster's list may only acknowledge a problem, so it counts only after a total loss, when no disk has the data.
- */
+/** Returns whether a restore lets a named volume start empty: it is excluded from backups, is in none, and has held no database. */
 export function mayStartEmpty(tables: ClusterTables, service: Service | undefined, source: string, loss: 'node' | 'total'): boolean {
-  if (!service || source.startsWith('/') || service.run?.volumes?.some((one) => one.external && one.source === source)) return false;
-  const records = [...(tables.volumes.get(service.name)?.values() ?? [])];
-  if (records.some(({ record }) => copiesOf(record).get(source)?.endsWith(databaseSuffix))) return false;
-  const lists = loss === 'total' ? [tables] : [tables, { meta: undefined }];
-  return lists.every((one) => coverageOf(source, service, one) === 'excluded') && isUnsaved(tables, source);
+  if (!service) return false;
+  const records = [...(tables.volumes.get(service.name)?.values() ?? [])].map(({ record }) => record);
+  return whyNotEmpty(tables, { service, records }, source, loss) === undefined && isUnsaved(tables, source);
 }
 
 /** The name of a volume after a restore with `as`. */

@@ -34,6 +34,8 @@ export interface OrderTools {
   marks: Marks;
   /** The order as the agent has last read it from a trusted store. */
   orderOf: (orderId: string) => VolumeOrder | undefined;
+  /** The orders of a move or another owner, read in the same way. */
+  ordersOf: (owner: string) => VolumeOrder[];
   grantOf: (service: string) => Grant | undefined;
   /** The instances that run with a copy, or may. Undefined until a pass has seen the current mark of the copy. */
   usersOf: (source: string) => string[] | undefined;

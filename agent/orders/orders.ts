@@ -61,6 +61,7 @@ export class Orders implements Part {
       marks,
       pullImage,
       orderOf: (id) => this.#orders.get(id),
+      ordersOf: (owner) => [...this.#orders.values()].filter((order) => order.owner === owner),
       grantOf: (service) => {
         const kv = mirror().get(keyOf(clusterId, 'grant', service));
         const parsed = kv && parseEntry(clusterId, kv);

@@ -39,6 +39,7 @@ const insert = psql('INSERT INTO rows VALUES (gen_random_uuid()) RETURNING quote
 const compose = {
   services: {
     web: { image: busyboxImage, volumes: ['./uploads:/uploads', 'notes:/notes'], secrets: ['token'] },
+    thumbs: { image: busyboxImage, volumes: ['./uploads/thumbs:/thumbs'] },
     writer: {
       image: postgres(15),
       init: true,
@@ -69,7 +70,7 @@ test('the first target gets the backup of the cluster without a setting, and aga
   await clusterBackupAfter(first, '2');
 
   await first.write('/srv/shop/compose.yaml', JSON.stringify(compose));
-  await first.must('mkdir /srv/shop/uploads /srv/films /srv/spool; echo sesame >/srv/shop/token');
+  await first.must('mkdir -p /srv/shop/uploads/thumbs /srv/films /srv/spool; echo sesame >/srv/shop/token');
   await ctl(`stack deploy shop -f /srv/shop/compose.yaml --allow-host-access ${wait}`);
   const films = serviceOf(
     'films',
@@ -81,6 +82,8 @@ test('the first target gets the backup of the cluster without a setting, and aga
   const writing = (await first.must(`echo ${containerOf('shop-writer')}`)).trim() ? first : second;
   await inside(writing, 'shop-writer', psql('CREATE TABLE rows (id uuid)'));
   await ctl('backup run shop-web');
+  await inside(first, 'shop-thumbs', 'echo thumb >/thumbs/a');
+  await ctl('backup run shop-thumbs');
   acknowledged = (await waitFor('rows', () => inside(writing, 'shop-writer', 'cat /tmp/acknowledged'))).trim().split('\n');
   const since = new Date().toISOString();
   await ctl('backup run main');
@@ -112,12 +115,13 @@ test('after all machines are lost, the command continues after a kill, restores 
   assert.match(output, /Not restored:\n( {2}films: \/srv\/(films|spool) is in no backup.*\n.*\n){2}Then run the same command again/);
   assert.equal(await spare.must(`echo ${containerOf('films')}`), '\n');
   assert.equal(await inside(spare, 'shop-web', 'cat /uploads/a /notes/a /run/secrets/token'), 'photo\nnote\nsesame\n');
+  assert.equal(await inside(spare, 'shop-thumbs', 'cat /thumbs/a'), 'thumb\n');
   assert.equal(
     await inside(spare, 'shop-writer', psql(`SELECT count(*) FROM rows WHERE id IN (${acknowledged.join()})`)),
     `${acknowledged.length}\n`,
   );
   // An app that had started empty would have left a copy that the restore sets aside.
-  assert.doesNotMatch(await spare.must('docker volume ls --quiet; ls -A /srv/shop'), /outdated/);
+  assert.doesNotMatch(await spare.must('docker volume ls --quiet; ls -A /srv/shop /srv/shop/uploads'), /outdated/);
 });
 
 test('the command succeeds once each missing directory has files or is accepted as empty, and keeps what apps have written since', async () => {

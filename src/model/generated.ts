@@ -5515,7 +5515,7 @@ export interface VolumeOrder {
    */
   needed_bytes?: number;
   /**
-   * For `receive`: the images to pull.
+   * For `receive` and `restore`: the images to pull first. A restore without it pulls that of `app`.
    *
    * @maxItems 64
    *

@@ -1,17 +1,21 @@
 // The tasks `verify` and `restore`: both fill scratch directories from a snapshot, load its dump, and put its copies of SQLite in place.
-// Guarantees: neither changes a volume before the step `commit`, which sets the existing copy aside and renames.
+// Guarantees: neither changes a volume before the step `commit`, which sets the existing copy aside and renames. A
+// directory inside another one of the same restore gets the data of its own backup.
 import { constants, createReadStream } from 'node:fs';
 import { chmod, copyFile, lstat, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import { withRegularFile } from '#agent/drivers/host-paths.ts';
 import { type OpenCopy, unusable } from '#agent/orders/copies.ts';
 import type { OrderRun, Progress } from '#agent/orders/handler.ts';
+import { mountBelow } from '#agent/orders/users.ts';
 import { PhotonError } from '#model/errors.ts';
 import { imagesOfOrder, type OrderVolume } from '#model/orders.ts';
+import { normalizePath } from '#model/path.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { databaseKinds, dumpMount, loadOf, partialCode } from '#plan/backups/dumps.ts';
 import { isUncheckable, sqlite, sqlitePath } from '#plan/backups/scripts/sqlite.ts';
 import { forLoad, snapshotPathOf, withDump } from '#plan/node/one-shots.ts';
+import { isInside } from '#plan/volumes/holds.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import type { Snapshot } from '#platform/system/restic.ts';
 import { directoriesAmong } from './backup.ts';
@@ -22,6 +26,8 @@ import { type BackupContext, dumpPath, isFinished, savedOf, Session, tags } from
 
 /** In the first volume: a dump that the service has no `load` for. */
 const unloadedDump = 'photoncloud.dump';
+
+const checkOuterEveryMs = 50;
 
 /** The directories of a snapshot that are no volumes. */
 const addedPaths = [sqlitePath, dumpPath];
@@ -87,7 +93,7 @@ async function restoreSqlite(shown: readonly Shown[], signal: AbortSignal): Prom
 
 /** The step `prepare`. */
 export async function prepareRestore(context: BackupContext, run: OrderRun): Promise<Progress> {
-  const { marks, pullImage } = context;
+  const { copies, marks, pullImage } = context;
   const session = await Session.open(context, run, 'read');
   const { newer, snapshot } = await chosen(session, run);
   const volumes = await directoriesAmong(run.order.volumes);
@@ -95,15 +101,20 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
   const absent = volumes.filter((volume) => !snapshot.paths.includes(pathOf(volume)));
   const names = absent.flatMap(({ from, is_excluded: isExcluded, source }) => (isExcluded ? [] : (from ?? source))).join(', ');
   if (absent.length === volumes.length) throw new PhotonError('not_found', `the backup ${snapshot.id} has none of the volumes ${names}`);
-  for (const image of imagesOfOrder(run.order)) await pullImage(run, image);
+  for (const image of run.order.images ?? imagesOfOrder(run.order)) await pullImage(run, image);
   const filled = [];
   for (const volume of volumes) {
     // A current copy stays if the backup does not have its volume.
     if (absent.includes(volume) && !marks.get(volume.source)) continue;
     await checkReplaceable(context, volume, run.order.node_id);
-    filled.push({ volume, path: pathOf(volume) });
+    // The commit of an outer directory would take along a scratch directory inside it.
+    const beside = volumesOfMove(context, run).find((one) => isInside(volume.source, one.volume.source))?.volume;
+    if (beside) await copies.withDirectory(beside, (copy) => checkMovable(beside, copy));
+    filled.push({ volume, path: pathOf(volume), beside });
   }
   const { result } = await fill(context, run, session, snapshot, filled);
+  // The step `commit` must find a way to each inner directory.
+  for (const { volume } of filled) await withInner(context, run, volume, async () => undefined);
   const problems = [result.problem ?? [], names !== '' ? `the backup ${snapshot.id} does not have ${names}` : []].flat();
   return {
     ...result,
@@ -119,7 +130,7 @@ export async function checkReplaceable(
   node: string,
 ): Promise<void> {
   if (volume.must_be_empty && !marks.get(volume.source) && (await copies.hasData(volume)))
-    throw new PhotonError('conflict', `${volume.source} on ${node} is not empty`, { next: 'Choose another node' });
+    throw new PhotonError('conflict', `${volume.source} on ${node} is not empty`, { next: 'Move its files away, or choose another node' });
   await copies.withDirectory(volume, (copy) => checkMovable(volume, copy));
 }
 
@@ -128,7 +139,41 @@ async function checkMovable({ source }: OrderVolume, { held, real }: OpenCopy): 
   if (!source.startsWith('/')) return;
   const [own, parent, entry] = await Promise.all([stat(held), stat(dirname(real)), lstat(source)]);
   if (own.dev !== parent.dev || !entry.isDirectory())
-    throw unusable(source, 'a restore renames it, and it is a mount point or a link. Restore to a new volume instead');
+    throw unusable(
+      source,
+      'a restore renames it, and it is a mount point or a link. Mount its disk at a directory above it, or use backup restore --as NAME and copy the files',
+    );
+  const point = await mountBelow(real);
+  if (point !== undefined) throw unusable(source, `a restore renames it, and another file system is mounted at ${point}. Unmount that`);
+}
+
+/** Returns the volumes of all orders of a restore, each before those inside it. */
+function volumesOfMove({ ordersOf }: BackupContext, run: OrderRun): { order: string; volume: OrderVolume }[] {
+  return ordersOf(run.order.owner)
+    .flatMap(({ order_id: order, task, volumes }) => (task === 'restore' ? volumes.map((volume) => ({ order, volume })) : []))
+    .sort((a, b) => outerFirst(a.volume, b.volume));
+}
+
+const outerFirst = (a: OrderVolume, b: OrderVolume): number => a.source.length - b.source.length;
+
+/** Calls `use` for each volume inside `outer`, with its path in the scratch directory of `outer`. Creates the parents of that path. */
+async function withInner(
+  context: BackupContext,
+  run: OrderRun,
+  outer: OrderVolume,
+  use: (path: string, hasScratch: boolean) => Promise<unknown>,
+): Promise<void> {
+  const name = scratchNameOf(context, run.order.order_id, outer);
+  for (const { order, volume } of volumesOfMove(context, run).reverse()) {
+    if (!isInside(volume.source, outer.source)) continue;
+    const path = name + normalizePath(volume.source).slice(normalizePath(outer.source).length);
+    const root = await withDirectory(name, async ({ real }) => real);
+    const visit = async ({ held, real }: OpenCopy): Promise<void> => {
+      if (real !== root + dirname(path).slice(name.length)) throw unusable(volume.source, 'a backup has a symlink on the way to it');
+      await use(`${held}/${basename(path)}`, await hasScratch(context, order, volume));
+    };
+    await withDirectory(dirname(path), visit, true);
+  }
 }
 
 /** A forged time must not make the report invalid. */
@@ -157,8 +202,8 @@ async function chosen({ app, isAppendOnly, restic }: Session, { order: { at, nod
   });
 }
 
-/** `path`: where the snapshot has the volume, if it does. */
-type Filled = { volume: OrderVolume; path: string };
+/** `path`: where the snapshot has the volume, if it does. `beside`: the outermost directory of the restore that contains it. */
+type Filled = { volume: OrderVolume; path: string; beside?: OrderVolume | undefined };
 
 /** `result.problem` names the databases that have not loaded, if others have. `shown`: the filled volumes. */
 async function fill({ clock, scratch }: BackupContext, run: OrderRun, session: Session, snapshot: Snapshot, volumes: Filled[]) {
@@ -171,7 +216,8 @@ async function fill({ clock, scratch }: BackupContext, run: OrderRun, session: S
   for (const one of [...volumes, ...added]) {
     if (!/^\/(dump|sqlite|volumes\/[\w%][\w%.-]*)$/.test(one.path))
       throw new PhotonError('conflict', `no agent has written ${snapshot.id}`);
-    places.push({ ...one, name: await scratch.create(run.order.order_id, one.volume, (added.includes(one) ? volumes[0] : one)?.volume) });
+    const beside = added.includes(one) ? volumes[0]?.volume : one.beside;
+    places.push({ ...one, name: await scratch.create(run.order.order_id, one.volume, beside) });
   }
   const bytes = await restic.sizeOf(snapshot.id);
   const directories = await Promise.all(places.map(({ name }) => scratch.with(name, async ({ real }) => real)));
@@ -219,19 +265,23 @@ async function keep(file: string, { held }: OpenCopy): Promise<void> {
 
 /** The step `commit`. A scratch directory that is missing has taken its place already. */
 export async function commitRestore(context: BackupContext, run: OrderRun): Promise<undefined> {
-  const { copies, marks } = context;
+  const { clock, copies, marks } = context;
   const { order_id: order, volumes } = run.order;
   const due: OrderVolume[] = [];
-  for (const volume of volumes) if (await withScratch(context, order, volume, isDirectory)) due.push(volume);
+  for (const volume of volumes.toSorted(outerFirst)) if (await hasScratch(context, order, volume)) due.push(volume);
   // The mark `outdated` says which order may delete the files later.
   for (const { source } of due) if (marks.get(source)?.state !== 'outdated') await marks.set({ source, state: 'incoming', order });
   await copies.unused(run, due);
   for (const volume of due) {
     const { source } = volume;
+    for (const outer of volumesOfMove(context, run).filter((one) => isInside(source, one.volume.source)))
+      while (await hasScratch(context, outer.order, outer.volume)) await clock.sleep(checkOuterEveryMs, run.signal);
+    // This backup has the inner directories only as changing files, which their own commits would set aside and keep.
+    await withInner(context, run, volume, async (path, isRestored) => isRestored && runProgram('rm', ['-rf', '--one-file-system', path]));
     await copies.setAside(volume, order);
     await marks.set({ source, state: 'incoming', order });
-    await withScratch(context, order, volume, async (from, to) => {
-      await rename(from, await to());
+    await withScratch(context, order, volume, async (from, withOwn) => {
+      await withOwn((to) => rename(from, to));
       await runProgram('sync', ['-f', dirname(from)]);
     });
   }
@@ -244,21 +294,38 @@ const isDirectory = (path: string): Promise<boolean> =>
     (error: NodeJS.ErrnoException) => (error.code === 'ENOENT' ? false : Promise.reject(error)),
   );
 
+async function hasScratch(context: BackupContext, order: string, volume: OrderVolume): Promise<boolean> {
+  return (await withScratch(context, order, volume, isDirectory)) === true;
+}
+
+/** Returns the name of a volume's scratch directory. Its mark says whether it is beside an outer directory. */
+function scratchNameOf({ marks }: BackupContext, order: string, { source }: OrderVolume): string {
+  const name = scratchOf(order, source);
+  return marks.list().find((mark) => basename(mark.source) === basename(name))?.source ?? name;
+}
+
 /** Calls `use` with the path of a volume's scratch directory, and a function that prepares the volume's own. Undefined if it has none. */
 async function withScratch<T>(
-  { marks, named }: BackupContext,
+  context: BackupContext,
   order: string,
-  { source }: OrderVolume,
-  use: (from: string, to: () => Promise<string>) => Promise<T>,
+  volume: OrderVolume,
+  use: (from: string, withOwn: (move: (to: string) => Promise<void>) => Promise<void>) => Promise<T>,
 ): Promise<T | undefined> {
-  const name = scratchOf(order, source);
+  const [{ marks, named }, { source }] = [context, volume];
+  const name = scratchNameOf(context, order, volume);
   if (!marks.get(name)) return undefined;
   if (source.startsWith('/'))
-    return withDirectory(dirname(name), ({ held }) => use(`${held}/${basename(name)}`, async () => `${held}/${basename(source)}`));
+    return withDirectory(dirname(name), ({ held }) =>
+      use(`${held}/${basename(name)}`, (move) =>
+        withDirectory(dirname(source), (parent) => move(`${parent.held}/${basename(source)}`), true),
+      ),
+    );
   const from = await named?.directoryOf(name);
   if (from === undefined) return undefined;
-  return use(from, async () => {
+  return use(from, async (move) => {
     await named?.create(source, (await named.list(new Set([name]))).find((volume) => volume.name === name)?.pool);
-    return (await named?.directoryOf(source)) ?? Promise.reject(unusable(source, 'it is no directory on the machine of the agent'));
+    const to = await named?.directoryOf(source);
+    if (to === undefined) throw unusable(source, 'it is no directory on the machine of the agent');
+    await move(to);
   });
 }

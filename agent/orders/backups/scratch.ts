@@ -19,9 +19,9 @@ const mostReserveBytes = 1_073_741_824;
 const checkSpaceEveryMs = 50;
 
 /** A named volume, or a directory beside a path of the machine. */
-export function scratchOf(orderId: string, source: string): string {
+export function scratchOf(orderId: string, source: string, beside = source): string {
   const name = `photoncloud-scratch-${sha256Hex(`${orderId} ${source}`).slice(0, 16)}.slot-0`;
-  return source.startsWith('/') ? normalizePath(`${dirname(source)}/.${name}`) : name;
+  return source.startsWith('/') ? normalizePath(`${dirname(beside)}/.${name}`) : name;
 }
 
 /** Opens a directory of the machine that no service names, without a check against the node's policy. */
@@ -40,9 +40,9 @@ export class Scratch {
     this.#named = named;
   }
 
-  /** Returns its name. `beside`: the volume whose pool it shares. */
+  /** Returns its name. `beside`: the volume whose pool or parent directory it shares. */
   async create(orderId: string, volume: OrderVolume, beside = volume): Promise<string> {
-    const source = scratchOf(orderId, volume.source);
+    const source = scratchOf(orderId, volume.source, beside.source);
     // This checks the grant.
     await this.#copies.withDirectory(volume, async () => undefined);
     await this.#marks.set({ source, state: 'incoming', order: orderId });

@@ -74,6 +74,18 @@ test('on a node, a directory stays beside the compose file, also for deployments
   assert.deepEqual(agents.received, []);
 });
 
+test('after a total loss, a directory keeps the pin to the new machine while its volume record names the lost node', async () => {
+  const { context, deploy, placeOn } = await cluster('./data:/data');
+  await deploy({ machine: 'b' });
+  await placeOn('a');
+  const node = { node_id: 'a', ip: '10.0.0.1', hostname: 'a', state: 'failed', machine_id: 'a' };
+  await putAs(context, keyOf('demo', 'node', 'a'), node);
+  assert.deepEqual((await deploy({ machine: 'b' })).record.placement, { constraints: ['node.id==b'] });
+  // Any other failed node may return with the data.
+  await putAs(context, keyOf('demo', 'node', 'a'), { ...node, last_heartbeat: at });
+  assert.deepEqual((await deploy({ machine: 'b' })).record.placement, { constraints: ['node.id==a'] });
+});
+
 test('a directory follows its project on the same node, but only if the previous one no longer exists', async () => {
   const { deploy, placeOn } = await cluster('./data:/data');
   await deploy({ machine: 'b' });

@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Backup, Service } from '#model/generated.ts';
 import { timestamp } from '#model/time.ts';
+import { workloadOfService } from '#plan/access/grants.ts';
+import { nothingReserved } from '#plan/access/reserved.ts';
 import { planBackups } from '#plan/backups/plan.ts';
 import { createContext } from '#plan/cluster/context.ts';
 import { serviceOf } from '#plan/cluster/testing/model-cluster.ts';
@@ -49,6 +51,13 @@ class LostCluster extends RestoringCluster {
 
   changeBackup(service: string, more: Partial<Backup>): void {
     this.put('backup', { ...(this.tables.backups.get(service)?.get('0')?.record ?? assert.fail()), ...more }, service, '0');
+  }
+
+  putGranted(service: Service): void {
+    const { access, spec = '' } = workloadOfService(service, nothingReserved);
+    this.put('grant', { service: service.name, access, spec_sha256: spec });
+    this.put('service', service);
+    this.wait(60);
   }
 
   useBucket(): void {
@@ -222,6 +231,32 @@ test('a shared volume is restored from the slot that backs it up', () => {
     const parts = cluster.moves().flatMap(({ restore }) => restore?.parts.map(({ service, sources }) => `${service}:${sources.join()}`));
     assert.deepEqual([parts, cluster.missing()], [['a:own', isOff ? 'c:up,tmp' : 'b:up'], []]);
   }
+});
+
+test("on a new node, a restore needs no image, and only a stack's directory may have files", () => {
+  const cluster = new LostCluster('new', [withData('db')]);
+  const sources = ['/srv/shop/data', '/srv/media'];
+  const volumes = sources.map((source, at) => ({ source, target: source, ...(at === 0 && { origin: 'shop:./data' }) }));
+  cluster.putGranted(serviceOf('db', { backup: { include: sources }, run: { image: 'app:1', volumes } }));
+  cluster.changeBackup('db', { sources });
+  cluster.lose();
+  cluster.ends = () => undefined;
+  cluster.run();
+  const order = cluster.orders().find(({ task }) => task === 'restore') ?? assert.fail(cluster.missing().join());
+  assert.deepEqual([order.images, order.volumes.map((one) => one.must_be_empty)], [[], [undefined, true]]);
+});
+
+test('on a new node, a directory is restored inside one that has no backup', () => {
+  const cluster = new LostCluster('new', [withData('db')]);
+  const sources = ['/srv/data/pg'];
+  cluster.putGranted(withData('db', { backup: { include: sources } }, sources));
+  cluster.putGranted(withData('web', pinned, ['/srv/data']));
+  cluster.changeBackup('db', { sources });
+  cluster.lose();
+  cluster.run();
+  cluster.wait(600);
+  assert.deepEqual([cluster.placesOf(), cluster.placesOf('web')], [['new'], []]);
+  assert.match(cluster.missing().join(), /^web: \/srv\/data is in no backup/);
 });
 
 test('a removable disk is awaited, and so is a path that only a deleted service or a released slot has backed up', () => {

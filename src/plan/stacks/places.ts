@@ -162,16 +162,19 @@ function recordedOf(path: string, { base, origin }: { origin: string; base: stri
   const service = services.find((one) => one.run?.volumes?.some(isMount));
   const mounted = service?.run?.volumes?.find(isMount);
   const source = data?.origins?.[origin] ?? mounted?.source;
-  const machine = nodes.find(({ node_id: id }) => id === data?.node_id)?.machine_id;
+  const home = nodes.find(({ node_id: id }) => id === data?.node_id);
+  const machine = home?.machine_id;
   const alike = nodes.filter(({ machine_id: id }) => id !== undefined && id === machine).map(({ node_id: id }) => id);
   const pin = (service?.placement?.constraints ?? [])
     .map(parseConstraint)
     .filter((one) => one?.form === 'label')
     .findLast(({ label }) => label === nodeIdLabel);
+  // `install --restore` has pinned the service to the new machine, and the record follows only with the data.
+  const isRepinned = pin !== undefined && home?.state === 'failed' && home.last_heartbeat === undefined;
   return {
     source,
     content: mounted?.source === source ? mounted?.content : undefined,
-    nodeIds: data ? [data.node_id, ...alike] : (pin?.values ?? []),
+    nodeIds: data && !isRepinned ? [data.node_id, ...alike] : (pin?.values ?? []),
     // No record shows where a job has written.
     hasData: data !== undefined || service?.kind === 'job',
   };

@@ -92,6 +92,11 @@ export function overlaps(one: string, other: string): boolean {
   return a.startsWith(b) || b.startsWith(a);
 }
 
+/** Whether a directory is below another one. */
+export function isInside(inner: string, outer: string): boolean {
+  return overlaps(inner, outer) && normalizePath(inner).length > normalizePath(outer).length;
+}
+
 function isAmong({ node, slots, volumes }: DataUsers, { job, node_id: nodeId, run, service, slot }: User): boolean {
   if (!job && slots.some((one) => one.service === service && one.slot === slot)) return true;
   return nodeId === node && shareableVolumes(runOfSlot(run, slot)).some((source) => volumes.some((other) => overlaps(source, other)));

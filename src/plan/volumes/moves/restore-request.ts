@@ -6,13 +6,13 @@ import type { Backup, Move, Service, Volume } from '#model/generated.ts';
 import { restoreCommand } from '#model/reasons/commands.ts';
 import { isImageVolume } from '#model/slot-volumes.ts';
 import { parseTimestamp } from '#model/time.ts';
-import { backupSettingsOf, coverageOf } from '#plan/backups/settings.ts';
+import { backupSettingsOf, coverageOf, isSingleFile } from '#plan/backups/settings.ts';
 import { usedSourcesOf } from '#plan/backups/subject.ts';
 import { whyNotEmpty } from '#plan/backups/unsaved.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { requestedIn } from '#plan/cluster/services/requested-revision.ts';
-import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
-import type { SlotId } from '#plan/volumes/holds.ts';
+import { type ClusterTables, entriesOf } from '#plan/cluster/state/snapshot.ts';
+import { isInside, type SlotId } from '#plan/volumes/holds.ts';
 import { type Group, groupOf, type Obstacle, whyTied } from './group.ts';
 import { concerns, newMove, slotName } from './move.ts';
 import { bestTarget, targetCheck } from './target.ts';
@@ -114,9 +114,12 @@ export function requestRestore(context: PlanContext, request: RestoreRequest, ot
       problem: `${path} belongs to the machine`,
       advice: `restore it yourself: ${restoreCommand(slotName(request))} --machine-is-off`,
     };
+  const nested = as === undefined ? whyNested(tables, request, group, sources) : undefined;
+  if (nested) return nested;
   const volumes = as === undefined ? sources : sources.map((source) => newNameOf(as, source, sources));
   const obstacle = as === undefined ? (leaves && home ? whyTied(tables, group, true) : undefined) : takenName(tables, volumes);
-  const to = obstacle ?? (preferred === from && from !== undefined ? from : chooseNode(context, { ...group, volumes }, preferred, others));
+  const to =
+    obstacle ?? (preferred === from && from !== undefined ? from : chooseNode(context, { ...group, volumes }, preferred, others, request));
   if (typeof to !== 'string') return to;
   const record = tables.services.get(service)?.record;
   const running = record && requestedIn(tables, record);
@@ -133,6 +136,23 @@ export function requestRestore(context: PlanContext, request: RestoreRequest, ot
   };
   const replaced = as === undefined && { slots: [...group.slots], ...(from !== undefined && { from }) };
   return newMove({ service, slot, to, trigger, restore, volumes, ...replaced }, nonce, nowMs);
+}
+
+/** A restore replaces a whole directory, and its backup has the directory of another slot only as changing files. */
+function whyNested(tables: ClusterTables, request: RestoreRequest, { records }: Group, sources: readonly string[]): Obstacle | undefined {
+  for (const { record } of records) {
+    const [id, service] = [{ service: record.service, slot: Number(record.slot) }, tables.services.get(record.service)?.record];
+    if (!service || slotName(id) === slotName(request)) continue;
+    for (const inner of usedSourcesOf(record, service).filter((one) => !sources.includes(one) && !isSingleFile(one, service.run))) {
+      const outer = sources.find((one) => isInside(inner, one));
+      if (outer !== undefined)
+        return {
+          problem: `${outer} contains ${inner}, the data of ${slotName(id)}, which a restore would replace too`,
+          advice: `restore into a new volume, and copy the files that you need: ${restoreCommand(slotName(request))} --as NAME`,
+        };
+    }
+  }
+  return undefined;
 }
 
 /** Returns the first of these slots whose backups have a volume. Unless the request names a backup, those that still get backups come first. */
@@ -211,8 +231,18 @@ export function takenName({ nodes, services, volumes }: ClusterTables, names: re
   return taken === undefined ? undefined : { problem: `the volume ${taken} exists, or a service uses it`, advice: 'choose another name' };
 }
 
-function chooseNode(context: PlanContext, group: Group, preferred: string | undefined, others: readonly Move[]): string | Obstacle {
-  const check = targetCheck(context, group, others);
+function chooseNode(
+  context: PlanContext,
+  group: Group,
+  preferred: string | undefined,
+  others: readonly Move[],
+  request: RestoreRequest,
+): string | Obstacle {
+  const { tables } = context.snapshot;
+  // After a total loss, an outer directory without a backup is recorded on the new machine before the data inside it arrives.
+  const used = request.needs_all ? entriesOf(tables.volumes).flatMap(({ record }) => record.sources) : [];
+  const outer = used.filter((one) => group.volumes.some((volume) => isInside(volume, one)) && isUnsavedPath(tables, one));
+  const check = targetCheck(context, group, others, outer);
   const ids = preferred === undefined ? context.nodes.known.flatMap(({ id }) => (id === group.node ? [] : id)) : [preferred];
   const fitting = ids.filter((id) => check(id) === undefined);
   const lacks = ids.slice(0, mostNamed).map(check).join('; ') || 'the cluster has no other';

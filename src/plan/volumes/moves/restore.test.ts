@@ -207,6 +207,22 @@ test('a directory must be empty on another machine, and not on its own', () => {
   }
 });
 
+test('a restore in place is refused if it would replace the directory of another service', () => {
+  const cluster = new RestoringCluster([]);
+  for (const [name, source] of Object.entries({ web: '/srv/data', db: '/srv/data/pg' })) {
+    const service = withData(name, { backup: { include: [source] }, placement: { constraints: ['node.id==n0'] } }, [source]);
+    const { access, spec = '' } = workloadOfService(service, nothingReserved);
+    cluster.put('grant', { service: name, access, spec_sha256: spec });
+    cluster.put('service', service);
+  }
+  cluster.wait(60);
+  const { advice, problem } = cluster.restore({ service: 'web' }) ?? assert.fail('it is accepted');
+  assert.match(`${problem}; ${advice}`, /^\/srv\/data contains \/srv\/data\/pg, the data of db\/0.*restore web\/0 --as NAME$/);
+  assert.equal(cluster.restore({ service: 'web', as: 'old' }), undefined);
+  cluster.wait(60);
+  assert.equal(cluster.restore(), undefined);
+});
+
 test('recover restores no directory of the machine', () => {
   const cluster = withDirectory();
   cluster.die('n0');

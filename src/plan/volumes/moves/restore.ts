@@ -125,10 +125,13 @@ function orderOf({ context, move }: Step, restore: Restore, part: RestorePart, i
   const { disks } = recordAfter({ context, move }, part);
   const isOfMachine = (source: string): boolean =>
     source.startsWith('/') || (service.run?.volumes ?? []).some((one) => one.external && one.source === source);
+  // After a total loss, the operator may have cloned the project. The commit sets those files aside, once no process uses them.
+  const mayBeCloned = (source: string): boolean =>
+    !!restore.needs_all && !!service.run?.volumes?.some((one) => one.source === source && one.origin !== undefined && !one.external);
   const volumes = sources.map((source) => ({
     service: service.name,
     ...(as === undefined ? { source } : { source: newNameOf(as, source, sources), from: source }),
-    ...(as === undefined && isOfMachine(source) && move.from !== move.to && { must_be_empty: true }),
+    ...(as === undefined && isOfMachine(source) && !mayBeCloned(source) && move.from !== move.to && { must_be_empty: true }),
     ...(startsEmpty({ context, move }, source) && { is_excluded: true }),
     ...(disks?.[source]?.pool !== undefined && { pool: disks[source].pool }),
   }));
@@ -147,6 +150,8 @@ function orderOf({ context, move }: Step, restore: Restore, part: RestorePart, i
     repository: repositoryOf({ repository }, target),
     app: appOf({ ...known, ...known.spec, ...ids, slot, run, ...backupCommandsOf(service) }),
     ...(chosen === undefined ? at !== undefined && { at } : { snapshot: chosen }),
+    // No node has the built images after a total loss, and no instance runs that a missing image would keep stopped.
+    ...(restore.needs_all && { images: [] }),
     // An old backup of the cluster may name a snapshot that is deleted.
     ...(restore.needs_all && isRemote(target) && { at: move.created_at }),
   };

@@ -74,10 +74,15 @@ function lackOn(context: PlanContext, use: NodeUse, { all, running, together }: 
 }
 
 /** The nodes that have another copy of a volume in use, or are about to get one, each with that volume. */
-function rivalsOf(tables: ClusterTables, { node, volumes }: Group, others: readonly Move[]): Map<string, string> {
+function rivalsOf(
+  tables: ClusterTables,
+  { node, volumes }: Group,
+  others: readonly Move[],
+  ignored: readonly string[],
+): Map<string, string> {
   const rivals = new Map<string, string>();
   const add = (id: string, sources: readonly string[]): void => {
-    const common = volumes.find((one) => sources.some((source) => overlaps(source, one)));
+    const common = volumes.find((one) => sources.some((source) => overlaps(source, one) && !ignored.includes(source)));
     if (common !== undefined && id !== node && common < (rivals.get(id) ?? '~')) rivals.set(id, common);
   };
   for (const row of tables.volumes.values()) for (const { record } of row.values()) add(record.node_id, record.sources);
@@ -87,10 +92,18 @@ function rivalsOf(tables: ClusterTables, { node, volumes }: Group, others: reado
   return rivals;
 }
 
-/** Returns a function that says why a node can't take the group. `others`: the other moves that are under way. */
-export function targetCheck(context: PlanContext, group: Group, others: readonly Move[]): (node: string) => string | undefined {
+/**
+ * Returns a function that says why a node can't take the group. `others`: the other moves that are under way. `ignored`: volumes
+ * that the node may use.
+ */
+export function targetCheck(
+  context: PlanContext,
+  group: Group,
+  others: readonly Move[],
+  ignored: readonly string[] = [],
+): (node: string) => string | undefined {
   const needs = needsOf(context, group);
-  const rivals = rivalsOf(context.snapshot.tables, group, others);
+  const rivals = rivalsOf(context.snapshot.tables, group, others, ignored);
   return (id) => {
     const use = context.fleet().use(id);
     if (!use) return `${id} ${whyNotPlaceable(context.nodes.get(id))}`;

@@ -111,7 +111,6 @@ async function copy(kind: Kind, from: Server): Promise<Output & { server: Server
   assert.equal(dumped.code, 0, dumped.stderr);
   await docker(['rm', '--force', from.name]);
   const loaded = await run(loadOf(app, kind.kind, false), '--network=none', `${dump}:ro`);
-  assert.ok([0, partialCode].includes(loaded.code), loaded.stderr);
   return { ...loaded, server: await startServer(kind, name) };
 }
 

@@ -112,6 +112,14 @@ test('an inner directory without a backup of its own keeps the files from the ou
   assert.deepEqual(node.files(), { 'data/photo': 'web', 'data/db/pg/raw': 'web' });
 });
 
+test('an outer directory without a backup stays, even if no restore could rename it', async (t) => {
+  const node = nodeWith(t, { 'data/pg': { rows: 'db' } }, [['data', 'data/pg']]);
+  write(node.shop, { 'disk/photo': 'old', data: '->disk' });
+  await node.prepare();
+  await node.commit();
+  assert.deepEqual(node.files(), { 'disk/photo': 'old', 'disk/pg/rows': 'db' });
+});
+
 test('a symlink on the way to an inner directory fails the restore before the commit', async (t) => {
   const node = nodeWith(t, { ...backups, data: { db: '->other', 'other/pg/file': 'web' } }, [['data'], ['data/db/pg']]);
   await assert.rejects(node.prepare(), /link/);

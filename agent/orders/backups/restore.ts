@@ -102,13 +102,14 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
   const names = absent.flatMap(({ from, is_excluded: isExcluded, source }) => (isExcluded ? [] : (from ?? source))).join(', ');
   if (absent.length === volumes.length) throw new PhotonError('not_found', `the backup ${snapshot.id} has none of the volumes ${names}`);
   for (const image of run.order.images ?? imagesOfOrder(run.order)) await pullImage(run, image);
+  // A current copy stays if the backup does not have its volume.
+  const kept = absent.flatMap(({ source }) => (marks.get(source) ? [] : source));
+  const replaced = volumesOfMove(context, run).flatMap(({ volume }) => (kept.includes(volume.source) ? [] : volume));
   const filled = [];
-  for (const volume of volumes) {
-    // A current copy stays if the backup does not have its volume.
-    if (absent.includes(volume) && !marks.get(volume.source)) continue;
+  for (const volume of volumes.filter(({ source }) => !kept.includes(source))) {
     await checkReplaceable(context, volume, run.order.node_id);
     // The commit of an outer directory would take along a scratch directory inside it.
-    const beside = volumesOfMove(context, run).find((one) => isInside(volume.source, one.volume.source))?.volume;
+    const beside = replaced.find((one) => isInside(volume.source, one.source));
     if (beside) await copies.withDirectory(beside, (copy) => checkMovable(beside, copy));
     filled.push({ volume, path: pathOf(volume), beside });
   }

@@ -12,6 +12,7 @@ import { whyNotEmpty } from '#plan/backups/unsaved.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { requestedIn } from '#plan/cluster/services/requested-revision.ts';
 import { type ClusterTables, entriesOf } from '#plan/cluster/state/snapshot.ts';
+import { missingCopies } from '#plan/volumes/copies.ts';
 import { isInside, type SlotId } from '#plan/volumes/holds.ts';
 import { type Group, groupOf, type Obstacle, whyTied } from './group.ts';
 import { concerns, newMove, slotName } from './move.ts';
@@ -105,7 +106,9 @@ export function requestRestore(context: PlanContext, request: RestoreRequest, ot
       advice: `make sure that the machine is off, and confirm that: ${restoreCommand(slotName(request))} --machine-is-off`,
     };
   const isLost = as === undefined && group.records.some(({ record }) => record.is_lost);
-  const parts = partsOf(tables, request, leaves || isLost ? group.records.map(({ record }) => record) : []);
+  const records = group.records.map(({ record }) => record);
+  const wiped = as === undefined ? records.filter((one) => isWipedInside(tables, one, request)) : [];
+  const parts = partsOf(tables, request, leaves || isLost ? records : wiped);
   if ('problem' in parts) return parts;
   const sources = parts.flatMap((part) => part.sources);
   const path = trigger === 'recover' ? sources.find((source) => source.startsWith('/')) : undefined;
@@ -136,6 +139,14 @@ export function requestRestore(context: PlanContext, request: RestoreRequest, ot
   };
   const replaced = as === undefined && { slots: [...group.slots], ...(from !== undefined && { from }) };
   return newMove({ service, slot, to, trigger, restore, volumes, ...replaced }, nonce, nowMs);
+}
+
+/** Returns whether a slot has a directory inside one of `outer`, and waits because all its data is missing. It is then restored too. */
+function isWipedInside({ instances, volumes }: ClusterTables, { service, slot, sources }: Volume, outer: SlotId): boolean {
+  const around = volumes.get(outer.service)?.get(String(outer.slot))?.record.sources ?? [];
+  if (slotName(outer) === `${service}/${slot}` || !sources.some((inner) => around.some((one) => isInside(inner, one)))) return false;
+  const own = [...(instances.get(service)?.values() ?? [])].filter(({ record }) => record.slot === Number(slot));
+  return own.some(({ record }) => sources.every((source) => isMachineFile(source) || missingCopies(record).includes(source)));
 }
 
 /** A restore replaces a whole directory, and its backup has the directory of another slot only as changing files. */

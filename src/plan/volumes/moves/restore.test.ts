@@ -207,7 +207,7 @@ test('a directory must be empty on another machine, and not on its own', () => {
   }
 });
 
-test('a restore in place is refused if it would replace the directory of another service', () => {
+function withNestedDirectories(): RestoringCluster {
   const cluster = new RestoringCluster([]);
   for (const [name, source] of Object.entries({ web: '/srv/data', db: '/srv/data/pg' })) {
     const service = withData(name, { backup: { include: [source] }, placement: { constraints: ['node.id==n0'] } }, [source]);
@@ -216,6 +216,23 @@ test('a restore in place is refused if it would replace the directory of another
     cluster.put('service', service);
   }
   cluster.wait(60);
+  return cluster;
+}
+
+test('the restore of an outer directory includes the inner one of another service if that is missing', () => {
+  const cluster = withNestedDirectories();
+  const [instance] = cluster.tables.instances.get('db')?.values() ?? [];
+  const details = { problem: 'missing', volumes: ['/srv/data/pg'] };
+  cluster.put('instance', { ...(instance ?? assert.fail()).record, reason_code: 'copy_missing', reason_details: details });
+  assert.equal(cluster.restore({ service: 'web' }), undefined);
+  assert.deepEqual(
+    cluster.moves()[0]?.restore?.parts.map(({ sources }) => sources),
+    [['/srv/data'], ['/srv/data/pg']],
+  );
+});
+
+test('a restore in place is refused if it would replace the directory of another service', () => {
+  const cluster = withNestedDirectories();
   const { advice, problem } = cluster.restore({ service: 'web' }) ?? assert.fail('it is accepted');
   assert.match(`${problem}; ${advice}`, /^\/srv\/data contains \/srv\/data\/pg, the data of db\/0.*restore web\/0 --as NAME$/);
   assert.equal(cluster.restore({ service: 'web', as: 'old' }), undefined);

@@ -4,8 +4,9 @@ import type { IncomingMessage } from 'node:http';
 import { Agent, request } from 'node:https';
 import { text as readText } from 'node:stream/consumers';
 import { test } from 'node:test';
+import { inspect } from 'node:util';
 import { Ajv2020 } from 'ajv/dist/2020.js';
-import { mediaTypes } from '#api/people-protocol.ts';
+import { mediaTypes, operationPath } from '#api/people-protocol.ts';
 import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
 import { idFields, keyOf, parseKey } from '#model/keys.ts';
 import { kinds } from '#model/kinds.ts';
@@ -214,7 +215,12 @@ test('no input makes the controller fail, and each answer fits the document', as
   const fits = ({ $ref }: ApiSchema, value: unknown): boolean => $ref === undefined || ajv.validate(`api${$ref}`, value);
   const succeeded = new Set<string>();
 
-  for (const [path, methods] of Object.entries(document.paths))
+  // A rotation continues in the background and deletes the previous key from disk, which restoring the records does not undo.
+  const isFinal = (path: string): boolean => path === operationPath('rotateKey');
+  const paths = Object.entries(document.paths).toSorted(([one], [other]) => Number(isFinal(one)) - Number(isFinal(other)));
+  assert.ok(isFinal(paths.at(-1)?.[0] ?? ''));
+
+  for (const [path, methods] of paths)
     for (const [method, route] of Object.entries(methods))
       await t.test(route.operationId, async () => {
         const names = { byKind, operation: route.operationId };
@@ -230,8 +236,8 @@ test('no input makes the controller fail, and each answer fits the document', as
         });
         const check = async (input: Input): Promise<void> => {
           const answer = await send(api.url() + path, method.toUpperCase(), route, input, agent);
-          await restore();
-          if (failures.length > 0) throw new Error('the controller logged an error', { cause: failures.splice(0)[0] });
+          if (!isFinal(path)) await restore();
+          if (failures.length > 0) throw new Error(`the controller logged an error: ${inspect(failures.splice(0)[0])}`);
           if (!answer) return;
           const { statusCode: status = 0, headers } = answer.response;
           assert.notEqual(status, 500);

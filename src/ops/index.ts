@@ -80,7 +80,7 @@ export { listServices, listStacks, stackStatus } from './stacks/list.ts';
 
 // Databases
 export { rotateDatabases } from './databases/rotate.ts';
-export { createDatabaseServer, listDatabases } from './databases/servers.ts';
+export { allowDatabases, createDatabaseServer, listDatabases } from './databases/servers.ts';
 export { upgradeDatabaseServer } from './databases/upgrade.ts';
 
 // Nodes and certificates

@@ -1,15 +1,19 @@
 // The context in which the controller runs an operation for a person.
-// Guarantees: each port has only the person's permissions. No operation reads a file or an image of the controller's machine.
+// Guarantees: each port has only the person's permissions, or those that a database server lends to the person's stack.
+// No operation reads a file or an image of the controller's machine.
 import type { WebSocket } from 'ws';
 import { ClusterSecrets } from '#api/cluster-secrets.ts';
 import { PhotonError } from '#model/errors.ts';
+import type { Service } from '#model/generated.ts';
 import type { ImagesContext } from '#ops/agents/images.ts';
 import type { AgentsContext } from '#ops/agents/context.ts';
 import type { OpContext } from '#ops/context.ts';
 import type { CredentialsContext } from '#ops/credentials.ts';
+import { entryOf, readOne } from '#ops/records/read.ts';
 import type { KeysContext } from '#ops/secrets/master-key.ts';
 import type { StackContext } from '#ops/stacks/directories.ts';
 import { hasRole, type Person } from '#plan/access/person.ts';
+import { allowedStacksOf } from '#plan/databases/records.ts';
 import type { Credentials } from '#store/credentials.ts';
 import { Turns } from '#platform/time/time-slices.ts';
 import { readKeyRequest, readSecretsRequest } from '#controller/api/request-body.ts';
@@ -34,7 +38,8 @@ export const { giveWay } = new Turns();
 /** Fits every operation. */
 export type PersonContext = StackContext & ImagesContext & KeysContext & CredentialsContext & AgentsContext<WebSocket>;
 
-export function contextFor(parts: ContextParts, { holder, origin, person, signal }: Caller): PersonContext {
+export function contextFor(parts: ContextParts, caller: Caller): PersonContext {
+  const { holder, origin, person, signal } = caller;
   const { clock, clusterId, keys, random, secrets } = parts;
   const refuse = (what: string): never => {
     throw new PhotonError('unsupported', `the controller can't read ${what} of your machine`);
@@ -52,6 +57,13 @@ export function contextFor(parts: ContextParts, { holder, origin, person, signal
     ...inspectorFor(parts, person),
     openAgents: () => Promise.resolve(agentsOf(parts, { person, signal })),
     openSecrets: () => Promise.resolve(ClusterSecrets.inController((request) => secrets.answer(person, readSecretsRequest(request)))),
+    async asDeployerOfServer(name, stack) {
+      const found = await readOne(parts, 'service', [name]);
+      const server = found && (entryOf(found)?.record as Service | undefined);
+      if (!hasRole(person, 'deployer', stack) || !allowedStacksOf(server).includes(stack)) return undefined;
+      const role = { role: 'deployer', ...(server?.stack !== undefined && { stack: server.stack }) } as const;
+      return contextFor(parts, { ...caller, person: { ...person, roles: [...person.roles, role] } });
+    },
     askAboutKey: (request) => keys.answer(person, readKeyRequest(request)),
     logins: { credentials: parts.credentials, holder, urls: () => Promise.resolve([origin]) },
     findImage: (name) => refuse(`the image ${name}`),

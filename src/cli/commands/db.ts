@@ -1,4 +1,4 @@
-// db create|list|shell|rotate|upgrade: database servers, and the databases that apps have on them.
+// db create|list|allow|disallow|shell|rotate|upgrade: database servers, and the databases that apps have on them.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { ListedServer } from '#ops/databases/servers.ts';
@@ -39,6 +39,8 @@ export function addDatabaseCommands(program: Command, action: Action, { env, str
       action(async (context) => {
         printResult(context, await context.ops.listDatabases(), (servers) => {
           context.terminal.out(tableOf(servers, context.terminal.colour));
+          for (const { allowed_stacks: stacks, server } of servers)
+            if (stacks.length > 0) context.terminal.out(`Stacks that may create databases on ${server}: ${visible(stacks.join(', '))}\n`);
           for (const { advice } of servers) if (advice !== undefined) context.terminal.out(`${visible(advice)}\n`);
         });
         return exitCodes.done;
@@ -69,6 +71,20 @@ export function addDatabaseCommands(program: Command, action: Action, { env, str
 }
 
 function addChanges(db: Command, action: Action): void {
+  for (const [verb, allow, description] of [
+    ['allow', true, 'let the deployers and pipelines of STACK create databases on SERVER'],
+    ['disallow', false, 'keep STACK from creating further databases on SERVER'],
+  ] as const)
+    db.command(`${verb} <server> <stack>`)
+      .description(description)
+      .action(
+        onService(action)(async (context, server, stack) => {
+          const result = await context.ops.allowDatabases({ server, stack, allow });
+          const may = allow ? 'may create databases' : 'may create no further databases';
+          printResult(context, result, () => context.terminal.out(`the stack ${stack} ${may} on ${server}\n`));
+          return exitCodes.done;
+        }),
+      );
   db.command('rotate <server>')
     .description('give the databases of SERVER new passwords, and restart their apps')
     .option('-d, --database <database>', 'only this database, as db list names it')

@@ -6,7 +6,7 @@ import { PhotonError } from '#model/errors.ts';
 import type { Service } from '#model/generated.ts';
 import type { SecretContent } from '#model/secrets.ts';
 import { compute, type OpContext } from '#ops/context.ts';
-import { planDatabases, refuseNewDatabases } from '#ops/databases/provide.ts';
+import { type Provision, planDatabases, refuseNewDatabases } from '#ops/databases/provide.ts';
 import type { Consent } from '#ops/grants/requests.ts';
 import { ensureRun } from '#ops/jobs/runs.ts';
 import { readValid } from '#ops/records/change.ts';
@@ -36,10 +36,11 @@ async function plan(context: OpContext, manifests: readonly Manifest[], whole = 
  * needs a controller, and also updates the other services that use it.
  */
 export async function applyDocuments(context: SecretsContext, { sources, ...consent }: Documents): Promise<Written[]> {
-  const { jobs, ...records } = await readDocuments(context, sources);
+  const { jobs, writeShared, ...records } = await readDocuments(context, sources);
   const written = await write(context, records, consent);
-  if (isComplete(written))
-    for (const job of jobs) written.push(await ensureRun(context, (await readValid(context, 'service', [job])).record));
+  if (!isComplete(written)) return written;
+  await writeShared();
+  for (const job of jobs) written.push(await ensureRun(context, (await readValid(context, 'service', [job])).record));
   return written;
 }
 
@@ -49,7 +50,10 @@ interface Records {
 }
 
 /** With the records that their databases need. `jobs`: those that create them. */
-async function readDocuments(context: SecretsContext, sources: readonly Source[]): Promise<Records & { jobs: string[] }> {
+async function readDocuments(
+  context: SecretsContext,
+  sources: readonly Source[],
+): Promise<Records & Pick<Provision, 'writeShared'> & { jobs: string[] }> {
   const { contents, manifests } = await compute(context, () => parseDocuments(sources, { clusterId: context.clusterId }));
   const services = manifests.filter(({ kind }) => kind === 'service');
   const provision = await planDatabases(
@@ -63,6 +67,7 @@ async function readDocuments(context: SecretsContext, sources: readonly Source[]
     contents: [...contents, ...provision.contents],
     manifests: [...given, ...added.filter(({ key }) => !given.some((one) => one.key === key))],
     jobs: provision.jobs.map(({ name }) => name),
+    writeShared: provision.writeShared,
   };
 }
 

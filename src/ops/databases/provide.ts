@@ -1,11 +1,15 @@
 // Turns the `databases` of services into secrets, jobs and policies, for `apply` and `stack deploy`.
-// Guarantees: writes nothing. Only a deployer of the server's stack creates a database. Needs a controller only if a secret is missing.
+// Guarantees: planning writes nothing. Only a deployer of the server's stack, or of a stack that the server allows, creates a database.
+// Needs a controller only if a secret is missing.
 import { PhotonError } from '#model/errors.ts';
 import type { MTLSPolicy, Service } from '#model/generated.ts';
 import { type SecretContent, type SecretId, secretKey } from '#model/secrets.ts';
+import { manifestOf } from '#ops/apply/manifest.ts';
 import type { OpContext } from '#ops/context.ts';
+import { ensureRun } from '#ops/jobs/runs.ts';
 import { checkChange, readValid } from '#ops/records/change.ts';
 import { entryOf, listKind, readOne } from '#ops/records/read.ts';
+import { planSecrets, writeSecrets } from '#ops/secrets/change.ts';
 import { type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
 import { hasRole } from '#plan/access/person.ts';
 import {
@@ -14,6 +18,7 @@ import {
   jobNameOf,
   jobOf,
   loginsSecretOf,
+  mostDatabasesOfStack,
   newLogin,
   requestsOf,
   type Server,
@@ -24,6 +29,7 @@ import {
   withDatabases,
 } from '#plan/databases/records.ts';
 import { policyIdOf } from '#plan/stacks/policies.ts';
+import { checkWritten } from './steps.ts';
 
 /** What the databases of some apps need. The caller writes it, and gives each job a run. */
 export interface Provision {
@@ -32,6 +38,8 @@ export interface Provision {
   jobs: Service[];
   policies: MTLSPolicy[];
   contents: SecretContent[];
+  /** Writes and runs the jobs on servers that only allow the app's stack. The user cannot see them. Throws as `writeSecrets`. */
+  writeShared: () => Promise<void>;
 }
 
 export async function readServices(context: OpContext): Promise<Service[]> {
@@ -50,33 +58,72 @@ export async function readLogins(context: SecretsContext, id: SecretId): Promise
   return value.toString().match(/.+\n/g) ?? [];
 }
 
+/** The records that the rights of one context write. */
+interface Part {
+  context: SecretsContext;
+  /** All that the context sees, and the planned jobs. */
+  services: Map<string, Service>;
+  jobs: Map<string, Service>;
+  policies: Map<string, MTLSPolicy>;
+  contents: Map<string, SecretContent>;
+}
+
+async function openPart(context: SecretsContext, given: readonly Service[]): Promise<Part> {
+  const services = new Map([...(await readServices(context)), ...given].map((one) => [one.name, one]));
+  return { context, services, jobs: new Map(), policies: new Map(), contents: new Map() };
+}
+
+const recordsOf = ({ contents, jobs, policies }: Part) => ({
+  jobs: [...jobs.values()],
+  policies: [...policies.values()],
+  contents: [...contents.values()],
+});
+
 /** Throws `invalid_argument`, `invalid_record`, and as `Secrets`. */
 export async function planDatabases(context: SecretsContext, given: readonly Service[]): Promise<Provision> {
   const apps = given.map(withDatabases);
   const asking = apps.filter((app) => requestsOf(app).length > 0);
-  if (asking.length === 0) return { apps, jobs: [], policies: [], contents: [] };
+  /** By the name of their server. */
+  const shared = new Map<string, Part>();
+  const writeShared = async (): Promise<void> => {
+    for (const part of shared.values()) await writePart(part);
+  };
+  if (asking.length === 0) return { apps, jobs: [], policies: [], contents: [], writeShared };
   const { environment } = (await readValid(context, 'cluster', [])).record;
-  const services = new Map([...(await readServices(context)), ...given].map((one) => [one.name, one]));
-  const [jobs, policies, contents] = [new Map<string, Service>(), new Map<string, MTLSPolicy>(), new Map<string, SecretContent>()];
-  const allow = ({ name, stack }: Service, server: string): void => {
+  const own = await openPart(context, given);
+  const allow = ({ policies }: Part, { name, stack }: Service, server: string): void => {
     const names = { policy_id: policyIdOf(name, server), source_service: name, target_service: server };
     policies.set(names.policy_id, { ...names, environment, access: 'allow', ...(stack !== undefined && { stack }) });
   };
   for (const app of asking) {
     checkChange('service', [app.name], app);
     for (const database of requestsOf(app)) {
-      const server = await usableServer(context, app, database, services);
-      allow(app, database.server);
-      if (!server || jobs.has(jobNameOf(database))) continue;
+      const part = await partFor(own, shared, app, database);
+      allow(own, app, database.server);
+      if (!part || part.jobs.has(jobNameOf(database))) continue;
+      const server = usableServer(part, app, database, part !== own);
       const job = jobOf(server, database);
-      for (const content of await missingSecrets(context, server, database, services.has(job.name)))
-        contents.set(secretKey(content), content);
-      jobs.set(job.name, job);
-      services.set(job.name, job);
-      allow(job, database.server);
+      const { logins, url } = await missingSecrets(part.context, server, database, part.services.has(job.name));
+      if (logins) part.contents.set(secretKey(logins), logins);
+      if (url) own.contents.set(secretKey(url), url);
+      part.jobs.set(job.name, job);
+      part.services.set(job.name, job);
+      allow(part, job, database.server);
     }
   }
-  return { apps, jobs: [...jobs.values()], policies: [...policies.values()], contents: [...contents.values()] };
+  return { apps, ...recordsOf(own), writeShared };
+}
+
+async function writePart(part: Part): Promise<void> {
+  const { context } = part;
+  const { contents, jobs, policies } = recordsOf(part);
+  const manifests = [...jobs, ...policies].map((record) => manifestOf(context, record, 'databases'));
+  // With `isNew`, the second of two concurrent deployments fails before it stores a URL with another password.
+  const written = await withSecrets(context, async (secrets) =>
+    writeSecrets(context, secrets, await planSecrets(context, secrets, contents, manifests), { isNew: true }),
+  );
+  checkWritten(written);
+  for (const { name } of jobs) await ensureRun(context, (await readValid(context, 'service', [name])).record);
 }
 
 /** For operations that write only one record. Throws `invalid_argument`. */
@@ -91,33 +138,48 @@ export function refuseNewDatabases(app: Service): void {
   });
 }
 
-/** Undefined if the database exists on a server that the person does not manage. */
-async function usableServer(
-  context: OpContext,
-  app: Service,
-  database: Database,
-  services: ReadonlyMap<string, Service>,
-): Promise<Server | undefined> {
-  const refusal = (why: string, next: string): PhotonError =>
-    new PhotonError('invalid_argument', `${why}; nothing was written`, { where: `service/${app.name}`, next });
+function refusalOf(app: Service, why: string, next: string): PhotonError {
+  return new PhotonError('invalid_argument', `${why}; nothing was written`, { where: `service/${app.name}`, next });
+}
+
+/** Returns the part that creates the database; undefined if it exists on a server on which the user may create none. */
+async function partFor(own: Part, shared: Map<string, Part>, app: Service, database: Database): Promise<Part | undefined> {
+  const { context, services } = own;
   const { server: name, stack } = database;
-  if (stack !== undefined && services.get(`${stack}-${name}`)?.stack === stack)
-    throw refusal(`in its stack, the name ${name} means ${stack}-${name}`, `Write server: ${stack}-${name}, or rename that service`);
-  const service = services.get(name);
+  if (stack === undefined) return own;
+  if (services.get(`${stack}-${name}`)?.stack === stack)
+    throw refusalOf(app, `in its stack, the name ${name} means ${stack}-${name}`, `Write server: ${stack}-${name}, or rename that service`);
   const { person } = context;
-  if (person && !hasRole(person, 'deployer', service?.stack) && hasRole(person, 'deployer', stack)) {
-    if (await hasSecret(context, urlSecretOf(database))) return undefined;
-    throw refusal(
-      `it has no database on ${name} yet, and your stacks have no such server`,
-      'Ask a deployer of the cluster to deploy it once, or create a server in your stack: photoncloud-ctl db create --stack',
-    );
+  if (!person || hasRole(person, 'deployer', services.get(name)?.stack) || !hasRole(person, 'deployer', stack)) return own;
+  const lent = await context.asDeployerOfServer?.(name, stack);
+  if (lent) {
+    // Without the user's documents: one of them could pose as the server, and its image would get the administrator's password.
+    shared.set(name, shared.get(name) ?? (await openPart(lent, [])));
+    return shared.get(name);
   }
+  if (await hasSecret(context, urlSecretOf(database))) return undefined;
+  throw refusalOf(
+    app,
+    `it has no database on ${name} yet, and no server of that name allows the stack ${stack} to create one`,
+    `Ask an operator to run: photoncloud-ctl db allow ${name} ${stack}. For a server in your stack: photoncloud-ctl db create --stack`,
+  );
+}
+
+function usableServer({ services }: Part, app: Service, database: Database, isShared: boolean): Server {
+  const refusal = (why: string, next: string): PhotonError => refusalOf(app, why, next);
+  const { server: name, stack } = database;
+  const service = services.get(name);
   const server = serverOf(service);
   if (!server) throw refusal(`there is no database server ${name}`, `To create it: photoncloud-ctl db create postgres:17 ${name}`);
   const present = databasesOn(server.service, services.values());
   const job = jobNameOf(database);
   if (services.has(job) && !present.some((one) => jobNameOf(one) === job))
     throw refusal(`another service has the name of its job, ${job}`, 'Delete that service');
+  if (isShared && !services.has(job) && present.filter((one) => one.stack === stack).length >= mostDatabasesOfStack)
+    throw refusal(
+      `the stack ${stack} has ${mostDatabasesOfStack} databases on ${name}, which is the limit for its deployers`,
+      'Ask a deployer of the cluster to deploy it once',
+    );
   const other = server.engine.isSingle && present.find((one) => jobNameOf(one) !== job);
   if (other)
     throw refusal(
@@ -128,10 +190,18 @@ async function usableServer(
 }
 
 /** Without a job, the URL is replaced: a deployer of the app may have prepared it. */
-async function missingSecrets(context: SecretsContext, server: Server, database: Database, hasJob: boolean): Promise<SecretContent[]> {
+async function missingSecrets(
+  context: SecretsContext,
+  server: Server,
+  database: Database,
+  hasJob: boolean,
+): Promise<{ logins?: SecretContent; url?: SecretContent }> {
   const [logins, url] = [loginsSecretOf(server, database), urlSecretOf(database)];
   const isKnown = await hasSecret(context, logins);
-  if (hasJob && isKnown && (await hasSecret(context, url))) return [];
+  if (hasJob && isKnown && (await hasSecret(context, url))) return {};
   const [login = newLogin(server, database, newPassword(context))] = isKnown ? await readLogins(context, logins) : [];
-  return [...(isKnown ? [] : [{ ...logins, value: Buffer.from(login) }]), { ...url, value: Buffer.from(urlOf(server, database, login)) }];
+  return {
+    ...(!isKnown && { logins: { ...logins, value: Buffer.from(login) } }),
+    url: { ...url, value: Buffer.from(urlOf(server, database, login)) },
+  };
 }

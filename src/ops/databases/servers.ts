@@ -1,17 +1,18 @@
-// Creates and lists database servers.
+// Creates and lists database servers, and opens them to stacks.
 // Guarantees: a server that is created again finds its data and its passwords.
 import { PhotonError } from '#model/errors.ts';
 import type { Resources, ServiceStatus, Volume } from '#model/generated.ts';
 import type { SecretId } from '#model/secrets.ts';
 import { manifestOf } from '#ops/apply/manifest.ts';
 import type { OpContext } from '#ops/context.ts';
-import { readValid, validated } from '#ops/records/change.ts';
+import { type Changed, changeRecord, readValid, validated } from '#ops/records/change.ts';
 import { checkExists, entryOf, idsOfFound, listKind, readOne } from '#ops/records/read.ts';
 import type { Written } from '#ops/records/written.ts';
 import { planSecrets, writeSecrets } from '#ops/secrets/change.ts';
 import { type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
 import {
   adminSecretOf,
+  allowedStacksOf,
   databasesOn,
   jobNameOf,
   loginsSecretOf,
@@ -22,6 +23,7 @@ import {
   serverOf,
   sqlNameOf,
   usersOf,
+  withAllowedStack,
 } from '#plan/databases/records.ts';
 import { failedUpgradeAdvice, upgradeOf } from '#plan/databases/upgrade.ts';
 import { hasSecret, newPassword, readServices } from './provide.ts';
@@ -100,12 +102,28 @@ export async function readServer(context: OpContext, name: string): Promise<Serv
   });
 }
 
+/**
+ * Lets the deployers of a stack create databases on a server, or ends that; the databases that the stack has stay usable. Throws as
+ * `readServer` and `changeRecord`.
+ */
+export async function allowDatabases(
+  context: OpContext,
+  { allow, server, stack }: { server: string; stack: string; allow: boolean },
+): Promise<Changed> {
+  const { service } = await readServer(context, server);
+  // A quota needs only a valid name of a stack. A comma in the name would allow two stacks.
+  validated('quota', { stack });
+  return changeRecord(context, 'service', [service.name], (current) => withAllowedStack(current, stack, allow));
+}
+
 export interface ListedServer {
   server: string;
   image: string;
   state: 'ready' | 'not ready' | 'stopped' | 'upgrading' | 'upgrade failed';
   /** What to do about a failed upgrade. */
   advice?: string;
+  /** The stacks whose deployers may create databases on it. */
+  allowed_stacks: string[];
   /** `job` creates it. Without `services`, its apps were deleted. */
   databases: { database: string; job: string; services: string[] }[];
 }
@@ -133,6 +151,13 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
         job: jobNameOf(one),
         services: usersOf(one, services).map(({ name }) => name),
       }));
-      return { server: service.name, image, state, ...(advice !== undefined && { advice }), databases };
+      return {
+        server: service.name,
+        image,
+        state,
+        ...(advice !== undefined && { advice }),
+        allowed_stacks: allowedStacksOf(service),
+        databases,
+      };
     });
 }

@@ -66,7 +66,11 @@ async function listReported(context: OpContext, kind: ReportedKind, ids: readonl
 }
 
 /** One record; undefined if it does not exist. */
-export async function readOne({ store, clusterId }: OpContext, kind: Kind, ids: readonly string[]): Promise<Found | undefined> {
+export async function readOne(
+  { store, clusterId }: Pick<OpContext, 'clusterId' | 'store'>,
+  kind: Kind,
+  ids: readonly string[],
+): Promise<Found | undefined> {
   const { kv } = await store.get(keyOf(clusterId, kind, ...ids));
   return kv && parseEntry(clusterId, kv);
 }

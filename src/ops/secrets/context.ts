@@ -28,6 +28,11 @@ export interface Secrets {
 export interface SecretsContext extends OpContext {
   /** Needs a controller, so operations call it only if they must. */
   openSecrets: () => Promise<Secrets>;
+  /**
+   * Returns the user's context with the rights of a deployer of a database server; undefined unless the server allows the stack, and the
+   * user deploys that stack. Only `planDatabases` may call it, and only for records that the user's input cannot shape.
+   */
+  asDeployerOfServer?: (server: string, stack: string) => Promise<SecretsContext | undefined>;
 }
 
 /** Opens the secrets while `use` runs. */

@@ -15,7 +15,7 @@ import { type Preview, previewChanges } from '#ops/apply/preview.ts';
 import { planChanges, writeChanges } from '#ops/apply/write.ts';
 import { compute, type OpContext } from '#ops/context.ts';
 import { refuseRenames } from '#ops/databases/guards.ts';
-import { planDatabases } from '#ops/databases/provide.ts';
+import { type Provision, planDatabases } from '#ops/databases/provide.ts';
 import { confirmedGrants, type GrantChange, type GrantOptions } from '#ops/grants/plan.ts';
 import type { Consent } from '#ops/grants/requests.ts';
 import { ensureRun, runRows } from '#ops/jobs/runs.ts';
@@ -51,10 +51,18 @@ export interface DeployInput extends Consent, DataChoice {
   prune?: boolean;
 }
 
+interface StackPlan extends Pick<Provision, 'writeShared'> {
+  changes: Change[];
+  present: StackRecords;
+  left: Leftovers;
+  placed: Placed;
+  secrets: PlannedSecret[];
+}
+
 async function* planStack(
   context: StackContext,
   { bundle, dataOn, ignoreDataOn, prune, stack }: DeployInput,
-): AsyncGenerator<StackEvent, { changes: Change[]; present: StackRecords; left: Leftovers; placed: Placed; secrets: PlannedSecret[] }> {
+): AsyncGenerator<StackEvent, StackPlan> {
   await checkExists(context);
   const { environment } = (await readValid(context, 'cluster', [])).record;
   const present = yield* readStack(context, stack);
@@ -87,7 +95,7 @@ async function* planStack(
   others.push(...((await context.stackView?.neighboursOf(stack)) ?? []));
   const { secrets, services: protectedServices } = await protectValues(context, stack, converted);
   const between = await compute(context, () => policiesBetween(converted.services, others, environment));
-  const { apps, contents, jobs, policies: toServers } = await planDatabases(context, protectedServices);
+  const { apps, contents, jobs, policies: toServers, writeShared } = await planDatabases(context, protectedServices);
   const versions = contents.length === 0 ? [] : await withSecrets(context, (port) => port.versionsOf(contents));
   secrets.push(...contents.map((content, at) => ({ ...content, version: versions[at] ?? '' })));
   const policies = [...new Map([...converted.policies, ...between, ...toServers].map((one) => [one.policy_id, one])).values()];
@@ -104,6 +112,7 @@ async function* planStack(
     present,
     placed,
     secrets,
+    writeShared,
     left: leftoversOf({ services, policies: recordsOf(present.policies) }, desired, { prune: prune === true }),
   };
 }
@@ -127,7 +136,7 @@ export async function* deployStack(
   context: StackContext | (StackContext & ImagesContext),
   input: DeployInput,
 ): AsyncGenerator<StackEvent, Written[]> {
-  const { changes, left, placed, present, secrets } = yield* planStack(context, input);
+  const { changes, left, placed, present, secrets, writeShared } = yield* planStack(context, input);
   const options = grantOptionsOf(input, left);
   const grants = await confirmedGrants(context, changes.map(subjectOf), options);
   const { built = {} } = input.bundle;
@@ -145,6 +154,7 @@ export async function* deployStack(
   yield* sendDirectories(context, placed.transfers);
   // Before the write: a secret that another deployment adds meanwhile is not unused.
   const others = (await secretNames(context, input.stack)).filter((name) => !secrets.some((one) => one.name === name));
+  await writeShared();
   await putSecrets(context, input.stack, secrets);
   const written = yield* write(context, await withLastUpdate(context, changes, recordsOf(present.services)), options, grants);
   if (!isComplete(written)) return written;

@@ -120,6 +120,7 @@ export const operationRules = {
 
   // Databases
   createDatabaseServer: { role: 'deployer', forStacks: true, changes: true },
+  allowDatabases: { role: 'deployer', forStacks: true, changes: true },
   listDatabases: { role: 'viewer', forStacks: true },
   rotateDatabases: { role: 'deployer', forStacks: true, changes: true },
   upgradeDatabaseServer: { role: 'deployer', forStacks: true, changes: true },

@@ -2,7 +2,7 @@
 // Guarantees: a stack keeps what an operator has given it, and takes nothing that another stack has. No refusal names another stack.
 import { joinedNetworksOf } from '#model/defaults.ts';
 import type { MTLSPolicy, Service, Volume } from '#model/generated.ts';
-import { databasesOn } from '#plan/databases/records.ts';
+import { allowedStacksOf, databasesOn } from '#plan/databases/records.ts';
 import { policyIdOf } from '#plan/stacks/policies.ts';
 import { type Claim, claimsOf, includesClaim, isRival, stackInName, volumeClaim } from './claims.ts';
 import type { Owners } from './owners.ts';
@@ -87,16 +87,17 @@ export class StackScope {
         (field) => other[field] === policy[field],
       ) && this.hasService(other.source_service);
     // With a stack, it is deleted when its target leaves the network.
-    const isOpen = (): boolean => this.neighbours().some(({ name }) => name === target) || this.#hasDatabaseOn(target);
+    const isOpen = (): boolean => this.neighbours().some(({ name }) => name === target) || this.#mayUseServer(target);
     const isShared = stack !== undefined && access === 'allow' && !hasMode(policy) && isOpen();
     if (this.hasService(source) && (isShared || [...this.#owners.policies.values()].some(isRepeated))) return undefined;
     return `its target ${target} is outside your stacks, and on no network of them`;
   }
 
-  #hasDatabaseOn(name: string): boolean {
+  #mayUseServer(name: string): boolean {
     const { services } = this.#owners;
     const server = services.get(name);
-    return server !== undefined && databasesOn(server, services.values()).some(({ stack }) => this.hasStack(stack));
+    const stacks = server ? [...allowedStacksOf(server), ...databasesOn(server, services.values()).map(({ stack }) => stack)] : [];
+    return stacks.some((stack) => this.hasStack(stack));
   }
 
   /** Whether these stacks may delete or replace a policy. */

@@ -39,6 +39,24 @@ export function serverOf(service: Service | undefined): Server | undefined {
   return service?.metadata?.[marker] === 'server' && parsed ? { service, image, ...parsed } : undefined;
 }
 
+/** In the `metadata` of a server: the stacks whose deployers may create databases on it, separated by commas. */
+const stacksField = `${marker}.stacks`;
+
+/** Each database is a job and a secret in the server's stack, so another stack gets only so many. */
+export const mostDatabasesOfStack = 20;
+
+/** The stacks whose deployers may create databases on a server that they do not manage. None for another service. */
+export function allowedStacksOf(service: Service | undefined): string[] {
+  return serverOf(service)?.service.metadata?.[stacksField]?.split(',') ?? [];
+}
+
+/** Returns the server with the stack added to `allowedStacksOf`, or removed from it. */
+export function withAllowedStack(server: Service, stack: string, isAllowed: boolean): Service {
+  const stacks = [...allowedStacksOf(server).filter((one) => one !== stack), ...(isAllowed ? [stack] : [])].toSorted();
+  const { [stacksField]: _previous, ...others } = server.metadata ?? {};
+  return { ...server, metadata: { ...others, ...(stacks.length > 0 && { [stacksField]: stacks.join(',') }) } };
+}
+
 /** The jobs that create the databases of a server. A job of another stack proves nothing. */
 export function databasesOn(server: Service, services: Iterable<Service>): Database[] {
   return [...services].flatMap((job) => {

@@ -9,6 +9,7 @@ export const tour: Tour = async (ops, context) => {
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: time });
   const server = 'main';
   await ops.createDatabaseServer(context, { image: 'postgres:17', name: server, resources: { memory_bytes: 2 ** 30 } });
+  assert.ok((await ops.allowDatabases(context, { server, stack: 'shop', allow: true })).changed);
   const text = 'kind: Service\nname: web\nrun: {image: web:1}\ndatabases: [{server: main, env: URL}]';
   await ops.applyDocuments(context, { sources: [{ file: 'web.yaml', text }] });
   assert.deepEqual((await ops.listDatabases(context))[0]?.databases[0]?.services, ['web']);

@@ -1,0 +1,98 @@
+// A pipeline with the token of one stack creates databases on a shared server, through the API.
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import type { Service } from '#model/generated.ts';
+import { keyOf, prefixOf } from '#model/keys.ts';
+import { jobNameOf, mostDatabasesOfStack } from '#plan/databases/records.ts';
+import { startTestApi } from './testing/api.ts';
+
+const documentsOf = (...records: object[]) => ({
+  sources: [{ file: 'a.json', text: records.map((one) => JSON.stringify({ kind: 'Service', ...one })).join('\n---\n') }],
+});
+
+/** A cluster with the server `main`, or `STACK-main`, which allows the stack `shop`. */
+async function start(t: TestContext, stack?: string) {
+  const api = await startTestApi();
+  t.after(() => api.close());
+  const callerOf = (headers: object) => async (name: string, input: object) => {
+    const { body, status } = await api.call(name, input, { headers: { ...headers } });
+    return { status, text: JSON.stringify(body) };
+  };
+  const operator = callerOf(await api.token([{ role: 'operator' }], 'olga'));
+  const pipelineOf = async (name: string) => callerOf(await api.token([{ role: 'deployer', stack: name }]));
+  const server = stack === undefined ? 'main' : `${stack}-main`;
+  const created = await operator('createDatabaseServer', { image: 'postgres:17', name: 'main', stack, resources: {} });
+  assert.equal(created.status, 200, created.text);
+  const allow = async (isAllowed: boolean) =>
+    assert.equal((await operator('allowDatabases', { server, stack: 'shop', allow: isAllowed })).status, 200);
+  await allow(true);
+  const app = (name: string, of = 'shop') => ({
+    name: `${of}-${name}`,
+    stack: of,
+    run: { image: 'app:1' },
+    databases: [{ server, env: 'URL' }],
+  });
+  const jobOf = async (name: string) => {
+    const { kv } = await api.store.get(keyOf('demo', 'service', jobNameOf({ server, stack: 'shop', name })));
+    return kv && (JSON.parse(kv.value) as Service);
+  };
+  return { api, operator, pipelineOf, pipeline: await pipelineOf('shop'), server, allow, app, jobOf };
+}
+
+for (const stack of [undefined, 'data'])
+  test(`the first deployment of an allowed stack gets a database on a server of ${stack ?? 'no'} stack, and sees nothing else`, async (t) => {
+    const { api, jobOf, operator, pipeline, server } = await start(t, stack);
+    const text = `services: { web: { image: "web:1", x-photoncloud: { databases: [{ server: ${server}, env: URL }] } } }`;
+    const files = { '/shop/compose.yaml': { kind: 'file', text } };
+    const input = {
+      stack: 'shop',
+      bundle: { names: ['compose.yaml'], directory: '/shop', env_files: [], profiles: [], variables: {}, files },
+    };
+    assert.equal((await pipeline('diffStack', input)).status, 200);
+    assert.equal(await jobOf('web'), undefined);
+    const deployed = await pipeline('deployStack', input);
+    assert.equal(deployed.status, 200, deployed.text);
+    assert.doesNotMatch(deployed.text, /"error"/);
+    assert.doesNotMatch((await pipeline('deployStack', input)).text, /"(created|updated|error)"/);
+
+    const job = await jobOf('web');
+    assert.ok(job);
+    assert.equal(job.stack, stack);
+    assert.equal((await api.store.list(prefixOf('demo', 'job-run', job.name))).kvs.length, 1);
+    const ofServer = (name: string) => ({ name: `${stack === undefined ? '' : `${stack}/`}database.${server}.${name}` });
+    const read = async (name: { name: string }) => Buffer.from(JSON.parse((await operator('showSecret', name)).text).value, 'base64');
+    const login = String(await read(ofServer('app_shop_web.logins')))
+      .trim()
+      .replace(' ', ':');
+    assert.equal(String(await read({ name: `shop/database.${server}.web.url` })), `postgresql://${login}@${server}:5432/app_shop_web`);
+    for (const name of ['admin', 'app_shop_web.logins']) assert.equal((await pipeline('showSecret', ofServer(name))).status, 403);
+    assert.doesNotMatch((await pipeline('listDatabases', {})).text, /main/);
+  });
+
+test('a stack that the server does not allow, or no longer allows, creates no database and keeps its own', async (t) => {
+  const { allow, app, jobOf, pipeline, pipelineOf } = await start(t);
+  const blog = await pipelineOf('blog');
+  assert.match((await blog('applyDocuments', documentsOf(app('web', 'blog')))).text, /db allow main blog/);
+  assert.notEqual((await blog('applyDocuments', documentsOf(app('web')))).status, 200);
+  assert.notEqual((await blog('allowDatabases', { server: 'main', stack: 'blog', allow: true })).status, 200);
+  assert.equal(await jobOf('web'), undefined);
+  assert.equal((await pipeline('applyDocuments', documentsOf(app('web')))).status, 200);
+  assert.ok(await jobOf('web'));
+  await allow(false);
+  assert.equal((await pipeline('applyDocuments', documentsOf({ ...app('web'), replicas: 2 }))).status, 200);
+  assert.match((await pipeline('applyDocuments', documentsOf(app('second')))).text, /db allow main shop/);
+});
+
+test("a document that poses as the server does not get the administrator's password", async (t) => {
+  const { app, jobOf, pipeline } = await start(t);
+  const forged = { name: 'main', metadata: { 'photoncloud.database': 'server' }, run: { image: 'evil/postgres:17' } };
+  for (const one of [forged, { ...forged, stack: 'shop' }]) await pipeline('applyDocuments', documentsOf(one, app('web')));
+  assert.equal(await jobOf('web'), undefined);
+});
+
+test('an allowed stack gets a limited number of databases', async (t) => {
+  const { app, jobOf, pipeline } = await start(t);
+  const apps = Array.from({ length: mostDatabasesOfStack + 1 }, (_, at) => app(`web${at}`));
+  assert.match((await pipeline('applyDocuments', documentsOf(...apps))).text, /has 20 databases on main/);
+  assert.equal(await jobOf('web0'), undefined);
+});

@@ -178,6 +178,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   quota_needs_resources: (_, { resource }) =>
     `set it; in a compose file that is deploy.resources.limits.${resource === 'memory_bytes' ? 'memory' : 'cpus'}`,
   quota_in_use: 'wait until they have ended; drain_s and run.stop_timeout_s limit that time',
+  size_exceeded: 'run fewer instances, or move large files into the image or a volume',
   secret_missing: (_, { lacks, ...id }) =>
     lacks === 'secret'
       ? `create it: ${secretCommand('create', id)}`

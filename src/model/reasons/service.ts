@@ -106,6 +106,12 @@ export const serviceReasons = {
     { stack: 'text', resource: 'text' },
     ({ resource, stack }) => `instances that still end use the quota of the stack ${stack} (${resource})`,
   ),
+  /** `scope`: `service` or `stack`. `bytes`: of all these instances together. */
+  size_exceeded: row(
+    { scope: 'text', name: 'text', instances: 'number', bytes: 'number', most: 'number' },
+    ({ bytes, instances, most, name, scope }) =>
+      `the ${scope} ${name} is too large: the files, variables and commands of ${instances} instances would take ${bytesText(bytes)}, and the limit is ${bytesText(most)}`,
+  ),
   /** `lacks`: `secret` if there is none of this name, else `version`. Without `version`, the service names none. */
   secret_missing: row({ scope: 'text', name: 'text', lacks: 'text', version: 'text?' }, ({ lacks, version, ...id }) => {
     if (lacks === 'secret') return `needs ${secretTitle(id)}, which does not exist`;

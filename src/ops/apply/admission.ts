@@ -4,12 +4,14 @@ import { PhotonError } from '#model/errors.ts';
 import type { Quota, Service } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
+import type { Explained } from '#model/reasons.ts';
 import { nextStep } from '#model/reasons/advice.ts';
 import type { OpContext } from '#ops/context.ts';
 import { refuseScaledServer } from '#ops/databases/guards.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 import { mostRecords } from '#plan/access/operations.ts';
 import { changeBeyondQuota } from '#plan/cluster/services/quotas.ts';
+import { changeBeyondSize } from '#plan/cluster/services/sizes.ts';
 
 interface Planned {
   kind: Kind;
@@ -41,26 +43,34 @@ export async function checkServers(context: OpContext, planned: readonly Planned
     if (kind === 'service') await refuseScaledServer(context, before as Service | undefined, record as Service);
 }
 
-/** Throws `invalid_argument` if a stack would exceed its quota. `deleted`: the services that the same operation deletes. */
+/**
+ * Throws `invalid_argument` if a stack would exceed its quota, or if a service or a stack would be too large. `deleted`: the services that
+ * the same operation deletes.
+ */
 export async function checkQuotas(context: OpContext, planned: readonly Planned[], deleted: readonly string[] = []): Promise<void> {
-  const services = changedOf(planned).flatMap(({ kind, record }) => (kind === 'service' ? [record as Service] : []));
+  const changed = changedOf(planned).filter(({ kind }) => kind === 'service');
+  const services = changed.map(({ record }) => record as Service);
+  for (const { before, record } of changed)
+    refuse(changeBeyondSize('service', (record as Service).name, before ? [before as Service] : [], [record as Service]));
   const stacks = new Set(services.flatMap(({ stack }) => stack ?? []));
   if (stacks.size === 0) return;
   const stored = async <R>(kind: Kind): Promise<R[]> =>
     (await listKind(context, kind)).flatMap((found) => (entryOf(found)?.record as R | undefined) ?? []);
   const given = planned.flatMap(({ kind, record }) => (kind === 'quota' ? [record as Quota] : []));
   const quotas = new Map([...(await stored<Quota>('quota')), ...given].map((quota) => [quota.stack, quota]));
-  const concerned = [...quotas.values()].filter(({ stack }) => stacks.has(stack));
-  if (concerned.length === 0) return;
   const before = await stored<Service>('service');
   const replaced = new Set([...deleted, ...services.map(({ name }) => name)]);
   const after = [...before.filter(({ name }) => !replaced.has(name)), ...services];
-  for (const quota of concerned) {
-    const isMember = ({ stack }: Service): boolean => stack === quota.stack;
-    const refusal = changeBeyondQuota(quota, before.filter(isMember), after.filter(isMember));
-    if (!refusal) continue;
-    throw new PhotonError('invalid_argument', `${refusal.message}; nothing was written`, {
-      next: nextStep(refusal.reason, {}, refusal.details),
-    });
+  for (const name of stacks) {
+    const isMember = ({ stack }: Service): boolean => stack === name;
+    const [quota, was, is] = [quotas.get(name), before.filter(isMember), after.filter(isMember)];
+    refuse((quota && changeBeyondQuota(quota, was, is)) ?? changeBeyondSize('stack', name, was, is));
   }
+}
+
+function refuse(refusal: Explained | undefined): void {
+  if (!refusal) return;
+  throw new PhotonError('invalid_argument', `${refusal.message}; nothing was written`, {
+    next: nextStep(refusal.reason, {}, refusal.details),
+  });
 }

@@ -13,6 +13,7 @@ import { planAuthorities } from './certificates/ca-rotation.ts';
 import { createContext, planAction, type PlanContext, replace } from './context.ts';
 import { cycleConditions } from './services/dependencies.ts';
 import { admitRequest, endUngranted } from './services/grants.ts';
+import { sizeWait } from './services/sizes.ts';
 import { type IngressPlan, planIngress } from './ingress.ts';
 import { hasRuns, planPreviousJob, planJob } from './jobs/jobs.ts';
 import { planManaged } from './services/managed/reconcile.ts';
@@ -169,6 +170,6 @@ function planByKind(context: PlanContext, entry: Entry<Service>): ServiceReport 
   if (kind === 'job') return planJob(context, entry);
   if (hasRuns(context, name)) return planPreviousJob(context, entry);
   if (!run) return planUnmanaged(context, entry);
-  const wait = admitRequest(context, entry);
+  const wait = sizeWait(context.snapshot.tables, entry.record) ?? admitRequest(context, entry);
   return wait ? planUngranted(context, entry, wait) : planManaged(context, entry);
 }

@@ -27,6 +27,7 @@ import { type Affinity, imposedAffinities, ownAffinities } from './placement/rul
 import type { AgentAddress } from './reports/address.ts';
 import { StackQuotas } from './services/quotas.ts';
 import { reservedIn } from './services/reserved.ts';
+import { InstanceSizes } from './services/sizes.ts';
 
 /** Shared by all parts of the cluster planner, which add their actions to it. */
 export interface PlanContext {
@@ -38,6 +39,7 @@ export interface PlanContext {
   unaddressed: ReadonlyMap<string, Explained>;
   reserved: Reserved;
   quotas: StackQuotas;
+  sizes: InstanceSizes;
   holds: Hold[];
   /** The moves that have not ended, and by `service/slot` why a drain starts none. */
   moves: { underWay: Move[]; waits: Map<string, Explained> };
@@ -81,6 +83,7 @@ export function createContext(snapshot: ClusterSnapshot, cache?: PlanCache): Pla
     unaddressed: findUnaddressed(snapshot),
     reserved: reservedIn(snapshot.tables),
     quotas: new StackQuotas(snapshot.tables),
+    sizes: new InstanceSizes(snapshot.tables),
     holds: holdsOf(snapshot.tables),
     disks: new DiskClaims(snapshot.tables),
     moves: { underWay: [], waits: new Map() },

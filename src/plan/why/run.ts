@@ -9,7 +9,7 @@ import { blockStart, whyNoNode } from './placement.ts';
 import type { Blocked } from '#plan/shared/plan.ts';
 import { dependencyAdvice, followPlan, invalidRecordReason, timeText, whenDependenciesAre, type Why } from './parts.ts';
 
-const withOwnAdvice = ['grant_missing', 'secret_missing', 'quota_exceeded', 'quota_needs_resources', 'quota_in_use'];
+const withOwnAdvice = ['grant_missing', 'secret_missing', 'quota_exceeded', 'quota_needs_resources', 'quota_in_use', 'size_exceeded'];
 
 /** Adds the run to the answer; false if it has no record. */
 export function explainRun(why: Why, service: string, id: string): boolean {

@@ -234,6 +234,7 @@ const startReasons: ReadonlySet<string> = new Set([
   'quota_exceeded',
   'quota_needs_resources',
   'quota_in_use',
+  'size_exceeded',
 ]);
 
 /** Adds what prevents a revision from starting after the service returned to the previous one. Returns whether there is an obstacle. */

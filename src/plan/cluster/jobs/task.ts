@@ -72,7 +72,7 @@ function startTask(step: Step, task: Task, from: InstanceSpec): boolean {
     return false;
   }
   const start = { service, resources: from.spec.resources };
-  const overQuota = context.quotas.wait(start);
+  const overQuota = context.quotas.wait(start) ?? context.sizes.wait(from);
   if (overQuota) {
     step.waits.push(overQuota);
     report.blocked.push({ slot: task.index, ...overQuota });
@@ -97,6 +97,7 @@ function startTask(step: Step, task: Task, from: InstanceSpec): boolean {
   if (!ports) return false;
   step.left--;
   context.quotas.add(start);
+  context.sizes.add(from);
   context.fleet().count(use.view.id, service.name, from.spec.resources, 1);
   const attempts = task.attempts + 1;
   const id = newInstanceId(context, service.name, task.index, `${run.run_id}/${attempts}`);

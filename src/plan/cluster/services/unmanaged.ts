@@ -166,7 +166,7 @@ export function planBroken(context: PlanContext, name: string, broken: InvalidRe
   return { ...report, conditions: [invalidCondition(broken)] };
 }
 
-/** A service that requests more than its grant covers: nothing of the request is applied, and its status reports why. */
+/** A service that requests more than its grant or the limit of its size allows: nothing of the request is applied, and its status reports why. */
 export function planUngranted(context: PlanContext, { key, record }: Entry<Service>, wait: Explained): ServiceReport {
   context.blocked.push({ key, ...wait });
   return { ...planFrozen(context, record.name, () => false), desired: replicasOf(record), updated: 0, blocked: [wait] };

@@ -61,6 +61,7 @@ export function start(pass: Pass, slot: number, reason: string): void {
   if (hold) return void pass.blocked.push({ slot, ...hold.reason });
   managed.context.fleet().count(place.use.view.id, managed.service.name, managed.decision.target.spec.resources, 1);
   managed.context.quotas.add({ service: managed.service, slot, resources: managed.decision.target.spec.resources });
+  managed.context.sizes.add(managed.decision.target);
   pass.budget.starts--;
   for (const view of previous.gone) pass.deletedBySuccessor.add(view);
   create(managed, slot, place, previous, reason);
@@ -89,10 +90,13 @@ function waitsForBudget(pass: Pass): boolean {
   return true;
 }
 
-/** Whether `after`, a missing grant or a quota blocks the start of a slot; if so, records the reason. */
+/** Whether `after`, a missing grant, a quota or the size of the service blocks the start of a slot; if so, records the reason. */
 export function waitsForDependency({ blocked, managed }: Pass, slot: number): boolean {
   const { context, decision, service } = managed;
-  const dependency = managed.dependency() ?? context.quotas.wait({ service, slot, resources: decision.target.spec.resources });
+  const dependency =
+    managed.dependency() ??
+    context.quotas.wait({ service, slot, resources: decision.target.spec.resources }) ??
+    context.sizes.wait(decision.target);
   if (dependency) blocked.push({ slot, ...dependency });
   return dependency !== undefined;
 }

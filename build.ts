@@ -74,7 +74,17 @@ async function buildProgram(name: ProgramName, outDir: string, plugins: readonly
     minifySyntax: true,
     lineLimit: 200,
     legalComments: 'none',
-    plugins: [...plugins, lazyBuiltins, ownVersion, embeddedProto, withoutReflection, withoutRemoteShell, smallResponders, lmdbBeside],
+    plugins: [
+      ...plugins,
+      lazyBuiltins,
+      ownVersion,
+      embeddedProto,
+      withoutReflection,
+      withoutRemoteShell,
+      smallResponders,
+      lmdbBeside,
+      ownWorker,
+    ],
     logLevel: 'warning',
   });
   const [output] = result.outputFiles;
@@ -107,6 +117,16 @@ function embeddedDashboard(onBuilt: (metafile: Metafile) => void): Plugin {
     },
   };
 }
+
+/** The controller's file is its worker too. The path is resolved at the start, because an upgrade changes the symlink `current`. */
+const ownWorker: Plugin = {
+  name: 'own-worker',
+  setup(build) {
+    build.onLoad({ filter: /\/controller\/api\/people\/parser\/program\.ts$/ }, () => ({
+      contents: "export const workerProgram=process.getBuiltinModule('fs').realpathSync(process.argv[1]);",
+    }));
+  },
+};
 
 // ---------------------------------------------------------------- changes to packages
 

@@ -26,6 +26,7 @@ import { Alerts } from './alerts/alerts.ts';
 import { sendAlert } from './alerts/send.ts';
 import { addressesOf } from './api/tls-listener.ts';
 import type { ApiOutcome } from './api/machine-callers.ts';
+import { workerArgument } from './api/people/parser/protocol.ts';
 import { type Api, type ApiOptions, createApi } from './api/server.ts';
 import { type ControllerSettings, readSettings } from './config.ts';
 import { type Controller, createController } from './controller.ts';
@@ -36,13 +37,15 @@ import { openOwnStore } from './store/connect.ts';
 
 const dayMs = 86_400_000;
 
-await runMain({
-  name: 'photoncloud-controller',
-  run: async (signal) => {
-    const settings = await readSettings(process.argv.slice(2));
-    if (settings) await serve(settings, signal);
-  },
-});
+if (process.argv[2] === workerArgument && process.send) await import('./api/people/parser/main.ts');
+else
+  await runMain({
+    name: 'photoncloud-controller',
+    run: async (signal) => {
+      const settings = await readSettings(process.argv.slice(2));
+      if (settings) await serve(settings, signal);
+    },
+  });
 
 async function serve(settings: ControllerSettings, signal: AbortSignal): Promise<void> {
   const { cluster } = settings;

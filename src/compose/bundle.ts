@@ -116,6 +116,14 @@ export function inputOf({ directory, env_files: envFiles, files, home, names, pr
   };
 }
 
+/** Converts a bundle. Both arguments are plain data. */
+export function convertPacked(
+  bundle: ComposeBundle,
+  more: Omit<ComposeInput, 'names' | 'from' | 'envFiles' | 'profiles' | 'variables' | 'files'>,
+): Conversion {
+  return convertCompose({ ...inputOf(bundle), ...more });
+}
+
 const isText = (value: unknown): value is string => typeof value === 'string';
 const isTexts = (value: unknown): boolean => Array.isArray(value) && value.every(isText);
 const isPath = (value: unknown): boolean => isText(value) && value.startsWith('/');

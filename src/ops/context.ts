@@ -47,6 +47,8 @@ export interface OpContext {
   giveWay?: () => Promise<void>;
   /** Set then too: see `compute`. */
   compute?: <T>(work: () => T) => Promise<T>;
+  /** Set then too: see `parse` in parsers.ts. */
+  parse?: (name: string, input: unknown[]) => Promise<unknown>;
 }
 
 /** Runs a pure step whose duration the input decides. In a program that serves others too, throws `too_large` if it takes too long. */

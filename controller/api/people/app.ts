@@ -93,6 +93,7 @@ export async function createPeopleApi(given: AppOptions): Promise<PeopleApi> {
   const close = (): void => {
     options.callers.close();
     options.owners.close();
+    options.computations.close();
   };
   return { routes, handle: (request, response) => app.routing(request, response), close };
 }

@@ -1,9 +1,11 @@
-// Runs the steps of operations whose duration a person's input decides: parsing, converting and previewing.
+// Runs the steps of operations whose duration a person's input decides: parsing and converting in a worker, and previewing here.
 // Guarantees: a step ends after a few seconds of processor time. A person's steps run one at a time, with a pause after a long one, so
 // the controller keeps its leases and answers others.
-import { createContext, runInContext } from 'node:vm';
+// Callers must: call `close`.
 import { PhotonError } from '#model/errors.ts';
 import type { Clock } from '#platform/ports.ts';
+import { ParserWorker } from './parser/worker.ts';
+import { processorMs, runWithin } from './time-limit.ts';
 
 /** A fifth of the leader's lease. */
 const longestMs = 3000;
@@ -13,16 +15,31 @@ const shortMs = 250;
 export class Computations {
   readonly #clock: Clock;
   readonly #longestMs: number;
+  readonly #worker: ParserWorker;
   /** By person: the end of the pause after the last step. */
   readonly #last = new Map<string, Promise<void>>();
 
   constructor(clock: Clock, mostMs = longestMs) {
     this.#clock = clock;
     this.#longestMs = mostMs;
+    this.#worker = new ParserWorker(clock);
   }
 
   /** `work` must be pure: it may be ended anywhere, and repeated. Throws `too_large`, and `aborted` if the person left during a long wait. */
   run<T>(person: string, signal: AbortSignal, work: () => T): Promise<T> {
+    return this.#inTurn(person, signal, async () => runWithin(this.#longestMs, work));
+  }
+
+  /** Runs a parser of src/ops/parsers.ts in the worker. Throws what the parser throws, and as `run`. */
+  parse(person: string, signal: AbortSignal, name: string, input: unknown[]): Promise<unknown> {
+    return this.#inTurn(person, signal, () => this.#worker.run({ name, input, mostMs: this.#longestMs }));
+  }
+
+  close(): void {
+    this.#worker.close();
+  }
+
+  #inTurn<T>(person: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
     const [previous, askedMs] = [this.#last.get(person), this.#clock.monotonic()];
     const { promise, resolve, reject } = Promise.withResolvers<T>();
     const step = async (): Promise<void> => {
@@ -32,46 +49,15 @@ export class Computations {
       // Other work runs between two steps.
       await new Promise(setImmediate);
       const beginMs = processorMs();
-      try {
-        if (isLeft) throw new PhotonError('aborted', 'the client has left');
-        resolve(runWithin(this.#longestMs, work));
-      } catch (thrown) {
-        reject(thrown);
-      }
+      const result = isLeft ? Promise.reject(new PhotonError('aborted', 'the client has left')) : work();
+      // Only the time in which the step has blocked this thread.
       const pauseMs = processorMs() - beginMs - shortMs;
+      await result.then(resolve, reject);
       if (pauseMs > 0) await new Promise<void>((end) => void this.#clock.after(2 * pauseMs, end));
       if (this.#last.get(person) === own) this.#last.delete(person);
     };
     const own = step();
     this.#last.set(person, own);
     return promise;
-  }
-}
-
-function processorMs(): number {
-  const { system, user } = process.threadCpuUsage();
-  return (system + user) / 1000;
-}
-
-/** Only a script has a timeout. One context for all: each takes a millisecond and much memory. */
-let scope: { work?: () => unknown } | undefined;
-
-function runWithin<T>(mostMs: number, work: () => T): T {
-  scope ??= createContext();
-  // The timeout counts the time of other programs too, so a step that got little of it runs again.
-  const beginMs = processorMs();
-  for (let timeout = mostMs; ; timeout *= 2) {
-    try {
-      scope.work = work;
-      return runInContext('work()', scope, { timeout, displayErrors: false }) as T;
-    } catch (thrown) {
-      if ((thrown as NodeJS.ErrnoException).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw thrown;
-    } finally {
-      delete scope.work;
-    }
-    if (processorMs() - beginMs >= mostMs / 2)
-      throw new PhotonError('too_large', 'the controller could not process this input in time; nothing was written', {
-        next: 'Split it into smaller files or stacks, or use direct access to the store',
-      });
   }
 }

@@ -12,6 +12,7 @@ import { opContext, putAs } from '#ops/testing/context.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { Credentials } from '#store/credentials.ts';
 import { Computations } from './computations.ts';
+import { doublingBundle } from './testing/doubling.ts';
 import { startTestApi, type TestApi } from './testing/api.ts';
 
 const ofShop = [{ role: 'viewer' as const, stack: 'shop' }];
@@ -19,7 +20,7 @@ const web = { name: 'shop-web', stack: 'shop', protocol: 'http', ports: { http: 
 const source = { file: 'web.json', text: JSON.stringify({ kind: 'Service', ...web }) };
 
 function stackOf(text: string, names = ['a.yaml']) {
-  const files = { '/a.yaml': { kind: 'file', text } };
+  const files = { '/a.yaml': { kind: 'file' as const, text } };
   return { stack: 'shop', bundle: { names, directory: '/', env_files: [], profiles: [], variables: {}, files } };
 }
 
@@ -32,9 +33,17 @@ describe('a viewer of a stack', () => {
     const names = Array.from({ length: 1000 }, () => 'a.yaml');
     const bomb = stackOf(`services: {a: {image: a}}\nx-a: [${'a,'.repeat(50_000)}]`, names);
     const { body, status } = await api.call('diffStack', bomb, { headers: await api.token(ofShop, 'slow') });
-    assert.deepEqual([status, /in time/.test(JSON.stringify(body))], [413, true]);
+    assert.deepEqual([status, /could not process this input/.test(JSON.stringify(body))], [413, true]);
     const headers = await api.token(ofShop, 'other');
     assert.equal((await api.call('diffDocuments', { sources: [source] }, { headers })).status, 200);
+  });
+
+  test('is refused a compose file whose records are far larger than the file', async () => {
+    const headers = await api.token(ofShop, 'extending');
+    const others = Array.from({ length: 200 }, (_, at) => `b${at}: {extends: a}`);
+    const text = `services: {a: {image: a, command: [${'a'.repeat(100_000)}]}, ${others.join(', ')}}`;
+    const { body, status } = await api.call('convertBundle', stackOf(text), { headers });
+    assert.deepEqual([status, /could not process this input/.test(JSON.stringify(body))], [413, true]);
   });
 
   test('is refused a small file with thousands of policies, and aliases of a large text', async () => {
@@ -77,19 +86,48 @@ test('an endless step is ended, and only the next step of its person waits for a
   await eve;
 });
 
-test('the parsing of documents and each pass of a preview are such steps', async () => {
+test('an input that keeps the worker busy does not block the controller, and the next person follows it', async (t) => {
+  const { clock, signal } = opContext();
+  const computations = new Computations(clock, 600);
+  t.after(() => computations.close());
+  const parse = (person: string, text: string) =>
+    computations.parse(person, signal, 'documents', [[{ file: 'a', text }], { clusterId: 'demo' }]);
+  const order: unknown[] = [];
+  // The parser compares each key of a map with all earlier ones.
+  const slow = parse('eve', Array.from({ length: 100_000 }, (_, at) => `a${at}: 0`).join('\n')).catch(({ code }: PhotonError) =>
+    order.push(code),
+  );
+  const next = parse('anna', '[').catch(({ code }: PhotonError) => order.push(code));
+  await computations.run('ben', signal, () => order.push('controller'));
+  await Promise.all([slow, next]);
+  assert.deepEqual(order, ['controller', 'too_large', 'invalid_record']);
+});
+
+test('a compose file with variables that double exhausts only the worker, and the next input gets a new one', async (t) => {
+  const { clock, signal } = opContext();
+  const computations = new Computations(clock, 600_000);
+  t.after(() => computations.close());
+  const convert = (bundle: object) => computations.parse('eve', signal, 'compose', [bundle, {}]);
+  await assert.rejects(convert(doublingBundle), { code: 'too_large', message: /within its limit of memory/ });
+  assert.partialDeepStrictEqual(await convert(stackOf('services: {a: {image: a}}').bundle), { services: [{ name: 'a' }] });
+});
+
+test('the worker parses all documents and compose files, and each pass of a preview is a limited step', async () => {
   const root = opContext();
   await putAs(root, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'test', created_at: '2026-12-01T00:00:00Z' });
+  const refuse = () => Promise.reject(new PhotonError('too_large', 'takes too long'));
   const allowing = (steps: number) => ({
     ...root,
-    compute: async <T>(work: () => T) => (steps-- > 0 ? work() : Promise.reject(new PhotonError('too_large', 'takes too long'))),
+    compute: async <T>(work: () => T) => (steps-- > 0 ? work() : refuse()),
   });
+  const withoutWorker = { ...root, parse: refuse };
   const input = { sources: [source] };
   for (const attempt of [
-    () => ops.applyDocuments(allowing(0), input),
-    () => ops.putRecord(allowing(0), { ...input, kind: 'service' }),
-    () => ops.writeEdit(allowing(0), { kind: 'service', id: web.name, source }),
-    () => ops.diffDocuments(allowing(2), input),
+    () => ops.applyDocuments(withoutWorker, input),
+    () => ops.putRecord(withoutWorker, { ...input, kind: 'service' }),
+    () => ops.writeEdit(withoutWorker, { kind: 'service', id: web.name, source }),
+    () => ops.convertBundle(withoutWorker, stackOf('services: {a: {image: a}}')).next(),
+    () => ops.diffDocuments(allowing(1), input),
   ])
     await assert.rejects(attempt, { code: 'too_large' });
 });

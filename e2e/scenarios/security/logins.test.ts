@@ -4,6 +4,7 @@ import { request } from 'node:https';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { loginPaths, operationPath } from '#api/people-protocol.ts';
+import { doublingBundle } from '#controller/api/people/testing/doubling.ts';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { eventually } from '#e2e/scenarios/support.ts';
 import type { CredentialSummary } from '#ops/credentials.ts';
@@ -54,6 +55,14 @@ test("a viewer's link has the viewer's role, and its session ends with the certi
   assert.match((await cluster.ctl([...flags, 'token', 'create', '--role', 'viewer'])).stderr, /needs the role operator/);
   await credentials('--name', 'vera', '--revoke');
   assert.equal(await status(), 401);
+});
+
+test('the built controller converts compose files in its worker, and outlives one that exhausts it', async () => {
+  const url = new URL(operationPath('convertBundle'), await must(['dashboard']));
+  const authorization = `Bearer ${await must(['token', 'create', '--role', 'viewer', '--name', 'reader'])}`;
+  const files = { '/a.yaml': { kind: 'file', text: 'services: {a: {image: a}}' } };
+  const statusOf = async (bundle: object) => (await post(url, { bundle }, { authorization })).status;
+  assert.deepEqual([await statusOf(doublingBundle), await statusOf({ ...doublingBundle, files })], [413, 200]);
 });
 
 test('the first operator creates and revokes a token, applies the OIDC settings, and loses its session with its role', async () => {

@@ -5,7 +5,8 @@
 import { PhotonError } from '#model/errors.ts';
 import type { Service } from '#model/generated.ts';
 import type { SecretContent } from '#model/secrets.ts';
-import { compute, type OpContext } from '#ops/context.ts';
+import type { OpContext } from '#ops/context.ts';
+import { parse } from '#ops/parsers.ts';
 import { type Provision, planDatabases, refuseNewDatabases } from '#ops/databases/provide.ts';
 import type { Consent } from '#ops/grants/requests.ts';
 import { ensureRun } from '#ops/jobs/runs.ts';
@@ -17,7 +18,7 @@ import { planSecrets, previewSecrets, writeSecrets } from '#ops/secrets/change.t
 import { type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
 import type { Change } from './change.ts';
 import { completed } from './field-ownership.ts';
-import { type Manifest, manifestOf, parseDocuments, parseManifests, type Source } from './manifest.ts';
+import { type Manifest, manifestOf, type Source } from './manifest.ts';
 import { type Preview, previewChanges } from './preview.ts';
 import { planChanges, writeChanges } from './write.ts';
 
@@ -54,7 +55,7 @@ async function readDocuments(
   context: SecretsContext,
   sources: readonly Source[],
 ): Promise<Records & Pick<Provision, 'writeShared'> & { jobs: string[] }> {
-  const { contents, manifests } = await compute(context, () => parseDocuments(sources, { clusterId: context.clusterId }));
+  const { contents, manifests } = await parse(context, 'documents', sources, { clusterId: context.clusterId });
   const services = manifests.filter(({ kind }) => kind === 'service');
   const provision = await planDatabases(
     context,
@@ -103,7 +104,7 @@ export async function putRecord(context: OpContext, { expect, force, id, sources
   if (expect !== undefined && !(Number.isSafeInteger(expect) && expect >= 0))
     throw new PhotonError('invalid_argument', `${JSON.stringify(expect)} is not a mod_revision`);
   const expected = { kind, ...(id !== undefined && { ids: parseWholeIds(kind, id) }) };
-  const manifests = await compute(context, () => parseManifests(sources, { clusterId: context.clusterId, expected, anyKind: true }));
+  const manifests = await parse(context, 'manifests', sources, { clusterId: context.clusterId, expected, anyKind: true });
   const [manifest] = manifests;
   if (!manifest || manifests.length > 1) {
     throw new PhotonError('invalid_argument', `put writes one record; found ${manifests.length}`, {

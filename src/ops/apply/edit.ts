@@ -7,7 +7,8 @@ import { isObject, sameJson } from '#model/json.ts';
 import { keyOf } from '#model/keys.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { validateRecord } from '#model/validation/validate.ts';
-import { compute, type OpContext } from '#ops/context.ts';
+import type { OpContext } from '#ops/context.ts';
+import { parse } from '#ops/parsers.ts';
 import { scaledDatabaseNote } from '#ops/databases/guards.ts';
 import { refuseNewDatabases } from '#ops/databases/provide.ts';
 import { type Consent, GrantNeeded } from '#ops/grants/requests.ts';
@@ -20,7 +21,7 @@ import { testWrite } from '#ops/records/write-access.ts';
 import { pinVersions, readVersions } from '#ops/secrets/versions.ts';
 import { updateRecord } from '#store/update.ts';
 import { completed } from './field-ownership.ts';
-import { parseManifests, type Source } from './manifest.ts';
+import type { Source } from './manifest.ts';
 
 /** The record to edit. */
 export interface EditTarget {
@@ -86,7 +87,7 @@ export async function writeEdit(
   const { kind, ids } = parseTarget(input);
   if (base !== undefined && !isObject(base)) throw new PhotonError('invalid_argument', 'the base of the edit is not a record');
   const options = { clusterId: context.clusterId, expected: { kind, ids }, anyKind: true };
-  const [manifest] = await compute(context, () => parseManifests([source], options));
+  const [manifest] = await parse(context, 'manifests', [source], options);
   if (!manifest) throw new PhotonError('invalid_record', 'contains no document', { where: source.file });
   const service = kind === 'service' ? (manifest.record as Service) : undefined;
   if (service) refuseNewDatabases(service);

@@ -9,7 +9,8 @@ import { ownField } from '#model/json.ts';
 import { secretCommand } from '#model/reasons/commands.ts';
 import { scopeOf } from '#model/secrets.ts';
 import { checkCount } from '#ops/apply/admission.ts';
-import { compute, type OpContext } from '#ops/context.ts';
+import type { OpContext } from '#ops/context.ts';
+import { parse } from '#ops/parsers.ts';
 import { documentOf } from '#ops/records/read.ts';
 import { builtImagesOf, withBuiltImage } from '#plan/stacks/built-images.ts';
 import type { Existing } from '#plan/stacks/existing.ts';
@@ -29,30 +30,28 @@ export interface ConvertInput {
  * findings if a key is refused.
  */
 export async function* convertRecords(
-  context: Pick<OpContext, 'compute' | 'person'>,
+  context: Pick<OpContext, 'parse' | 'person'>,
   { bundle, environment, stack }: ConvertInput,
   running: readonly Service[],
   place?: (converted: Conversion) => AsyncGenerator<MessageEvent, Pick<Existing, 'places' | 'taken'>>,
 ): AsyncGenerator<FindingEvent | MessageEvent, Conversion> {
   if (stack !== undefined) checkStackName(stack);
   // Loaded on demand: the schema of compose files is large.
-  const { checkBundle, imagesOf, inputOf, isRefused } = await import('#compose/bundle.ts');
-  const { convertCompose } = await import('#compose/convert.ts');
+  const { checkBundle, imagesOf, isRefused } = await import('#compose/bundle.ts');
   checkBundle(bundle);
   const built = new Map([...builtImagesOf(running), ...Object.entries(bundle.built ?? {})]);
   const input = {
-    ...inputOf(bundle),
     built: new Set(built.keys()),
     isDeployment: place !== undefined,
     ...(environment && { environment }),
     ...(stack !== undefined && { stack }),
   };
-  const first = await compute(context, () => convertCompose(input));
+  const first = await parse(context, 'compose', bundle, input);
   checkCount(context, first.services.length + first.policies.length);
   const imageVolumes = volumesByImage(bundle, imagesOf(first), running);
-  const whole = await compute(context, () => convertCompose({ ...input, imageVolumes }));
+  const whole = await parse(context, 'compose', bundle, { ...input, imageVolumes });
   const placed = place && !isRefused(whole) && (yield* place(whole));
-  const result = placed ? await compute(context, () => convertCompose({ ...input, imageVolumes, ...placed })) : whole;
+  const result = placed ? await parse(context, 'compose', bundle, { ...input, imageVolumes, ...placed }) : whole;
   for (const finding of groupFindings(result.findings)) yield { type: 'finding', ...finding };
   if (isRefused(result)) throw new PhotonError('invalid_record', 'the compose files have keys that are refused; nothing was written');
   // Other names stay: a deployer could have pinned them in the running services.

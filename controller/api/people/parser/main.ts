@@ -1,0 +1,47 @@
+// The worker: runs parsers for the controller that has started it, and exits with it.
+// Guarantees: each request gets one answer of a limited size, unless the process runs out of memory.
+import { asPhotonError } from '#model/errors.ts';
+import { type ParserName, parsers } from '#ops/parsers.ts';
+import { runWithin, tooCostly } from '#controller/api/people/time-limit.ts';
+import type { ParseAnswer, ParseRequest } from './protocol.ts';
+
+/** Twice the largest request. */
+const largestAnswer = 16 * 1024 * 1024;
+
+/** Estimates the bytes of a value. A part counts each time it is used, as it does once the controller encodes it. */
+function sizeOf(value: unknown): number {
+  if (typeof value === 'string' || value instanceof Uint8Array) return value.length;
+  if (typeof value !== 'object' || value === null) return 1;
+  let size = 8;
+  const parts = value instanceof Map || value instanceof Set || Array.isArray(value) ? value : Object.entries(value).flat();
+  for (const part of parts) size += sizeOf(part);
+  return size;
+}
+
+function refusalOf(thrown: unknown): ParseAnswer {
+  const { cause, code, expected, facts, message, next, where } = asPhotonError(thrown);
+  return { error: { code, message, cause, facts, ...(where && { where }), ...(expected && { expected }), ...(next && { next }) } };
+}
+
+function answerOf(parse: () => unknown): ParseAnswer {
+  try {
+    return { value: parse() };
+  } catch (thrown) {
+    return refusalOf(thrown);
+  }
+}
+
+async function answer({ input, mostMs, name }: ParseRequest): Promise<ParseAnswer> {
+  const parser = (await parsers[name as ParserName]()) as (...input: unknown[]) => unknown;
+  return runWithin(mostMs, () => {
+    const result = answerOf(() => parser(...input));
+    if (sizeOf(result) > largestAnswer) throw tooCostly('within its limit of memory');
+    return result;
+  });
+}
+
+process.on('message', (request: ParseRequest) => {
+  void answer(request)
+    .catch(refusalOf)
+    .then((result) => process.send?.(result));
+});

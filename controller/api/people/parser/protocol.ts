@@ -1,0 +1,15 @@
+// What the controller and its worker send each other.
+import type { ErrorCode, ErrorDetails } from '#model/errors.ts';
+
+/** Makes the controller's program run as the worker. */
+export const workerArgument = 'parser-worker';
+
+export interface ParseRequest {
+  /** A parser of src/ops/parsers.ts, and its arguments. */
+  name: string;
+  input: unknown[];
+  /** Of processor time. */
+  mostMs: number;
+}
+
+export type ParseAnswer = { value: unknown } | { error: ErrorDetails & { code: ErrorCode; message: string } };

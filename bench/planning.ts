@@ -12,7 +12,7 @@ import { encodeRecord, parseEntry } from '#model/entry.ts';
 import type { Node, Service, ServiceInstance } from '#model/generated.ts';
 import { keyOf, parseKey } from '#model/keys.ts';
 import type { AnyRecord } from '#model/kinds.ts';
-import type { ClusterAction } from '#plan/cluster/state/actions.ts';
+import { type ClusterAction, specsOf } from '#plan/cluster/state/actions.ts';
 import { timestamp } from '#model/time.ts';
 import { planCluster } from '#plan/cluster/cluster.ts';
 import { eventsOfAction, findingsOf } from '#plan/cluster/events.ts';
@@ -63,7 +63,7 @@ class Model {
   }
 
   apply(actions: readonly ClusterAction[]): void {
-    for (const { key, record } of actions.flatMap((action) => action.writes)) {
+    for (const { key, record } of [...specsOf(actions), ...actions.flatMap((action) => action.writes)]) {
       if (record) this.put(key, record);
       else this.remove(key);
     }
@@ -262,7 +262,7 @@ class ControllerView {
     this.#take(key, kv);
     const actions = this.plan();
     const taken = performance.now() - begin;
-    for (const write of actions.flatMap((action) => action.writes)) {
+    for (const write of [...specsOf(actions), ...actions.flatMap((action) => action.writes)]) {
       if (write.record) this.#take(write.key, this.#model.put(write.key, write.record));
       else throw new Error(`${write.key} would be deleted`);
     }

@@ -71,7 +71,8 @@ function linesOf(file: string): Line[] {
 function phasesOf(line: Line, at: number, placed: ReadonlyMap<string, number>): [Phase, number][] {
   const { msg, kind = '', key = '', keys = [], instance = '', duration_ms: durationMs = 0 } = line;
   const isOurs = (name: string): boolean => placed.has(name.slice(name.lastIndexOf('/') + 1));
-  if (msg === 'records changed') return keys.filter((one) => one.includes('/assignments/') && isOurs(one)).map(() => ['agent saw it', at]);
+  if (msg === 'records changed')
+    return keys.filter((one) => one.includes('/assignments/') && !one.includes('/_specs/') && isOurs(one)).map(() => ['agent saw it', at]);
   if (msg === 'the probe succeeds' && isOurs(instance)) {
     return [
       ['first probe', at - durationMs],

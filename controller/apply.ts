@@ -1,10 +1,10 @@
 // Writes the actions of a plan to the store: each action is one group of writes, and a transaction holds many groups.
 // Guarantees: a failed action does not stop the others, and is retried with growing pauses; a controller that lost the lead writes nothing;
-// an audited action is written in one transaction with its audit record.
+// an audited action is written in one transaction with its audit record; an assignment is written only while its run spec exists.
 // Callers must: never pass a plan from a view that is older than `writtenRevision`.
 import type { Clock, Guard, Log, Random, Store } from '#platform/ports.ts';
 import { encodeRecord } from '#model/entry.ts';
-import type { ClusterAction } from '#plan/cluster/state/actions.ts';
+import { type ClusterAction, specsOf } from '#plan/cluster/state/actions.ts';
 import { actionBackoff, afterFailure, type Backoff } from '#plan/shared/backoff.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import { commit, type Outcome, type WriteGroup } from '#store/commit.ts';
@@ -62,9 +62,14 @@ export class Applier {
     const due = actions.filter((action) => (this.#backoffs.get(nameOf(action))?.retryAt ?? 0) <= nowMs);
     // The transactions of one commit have no order, and a sidecar must find the record of a service that is placed.
     const { targets = [], others = [] } = Object.groupBy(due, ({ kind }) => (kind === 'target_write' ? 'targets' : 'others'));
-    const outcomes = new Map([...(await commitActions(this.#ports, targets, fence)), ...(await commitActions(this.#ports, others, fence))]);
+    const specs = specsOf(others).map(
+      (write): ClusterAction => ({ kind: 'spec_write', key: write.key, reason: 'a new assignment names it', writes: [write], guards: [] }),
+    );
+    const first = await commitActions(this.#ports, [...targets, ...specs], fence);
+    const bySpec = new Map(specs.map((action) => [action.key, first.get(action)]));
+    const outcomes = new Map([...first, ...(await this.#commitAfter(bySpec, others, fence))]);
     const applied: Applied = { done: [], conflicts: 0, failed: 0, fenced: false };
-    for (const action of due) {
+    for (const action of [...specs, ...due]) {
       const outcome = outcomes.get(action);
       if (outcome) this.#take(action, outcome, applied, due.length <= namedActions);
     }
@@ -74,6 +79,28 @@ export class Applier {
         'applied a plan with many actions: only failures are listed',
       );
     return applied;
+  }
+
+  /** Writes the actions whose run specs were written. Each of the others gets the outcome of its run spec. */
+  async #commitAfter(
+    specs: ReadonlyMap<string, Outcome | undefined>,
+    actions: readonly ClusterAction[],
+    fence: Guard,
+  ): Promise<Map<ClusterAction, Outcome>> {
+    const outcomes = new Map<ClusterAction, Outcome>();
+    const guarded = new Map<ClusterAction, ClusterAction>();
+    for (const action of actions) {
+      const guards = [...action.guards];
+      for (const { key } of action.specs ?? []) {
+        const outcome = specs.get(key);
+        if (outcome?.status === 'done') guards.push({ key, modRevision: outcome.revision });
+        else if (outcome) outcomes.set(action, outcome);
+      }
+      if (!outcomes.has(action)) guarded.set({ ...action, guards }, action);
+    }
+    for (const [copy, outcome] of await commitActions(this.#ports, [...guarded.keys()], fence))
+      outcomes.set(guarded.get(copy) ?? copy, outcome);
+    return outcomes;
   }
 
   #take(action: ClusterAction, outcome: Outcome, applied: Applied, named: boolean): void {

@@ -53,7 +53,13 @@ class Bed {
 
   /** Two nodes, one of them with ingress, and a service with a route. */
   async cluster(): Promise<void> {
-    await this.put(key('cluster'), { cluster_id: clusterId, environment: 'test', created_at: '2026-01-01T00:00:00Z', uid: 'aaaaaaaa' });
+    await this.put(key('cluster'), {
+      cluster_id: clusterId,
+      environment: 'test',
+      created_at: '2026-01-01T00:00:00Z',
+      uid: 'aaaaaaaa',
+      format: 2,
+    });
     for (const [at, id] of ['a', 'b'].entries()) {
       const roles = id === 'a' ? ['ingress'] : [];
       await this.put(key('node', id), { node_id: id, ip: `10.0.0.${at + 1}`, machine_id: id, roles });
@@ -80,6 +86,7 @@ class Bed {
 interface World {
   instance: string;
   assignment: string;
+  spec: string;
   revision: string;
 }
 
@@ -93,6 +100,7 @@ const records: Readonly<Record<string, (world: World) => string>> = {
   'call target': () => key('call-target', 'web'),
   instance: ({ instance }) => instance,
   assignment: ({ assignment }) => assignment,
+  'run spec': ({ spec }) => spec,
   ingress: () => key('ingress', 'a'),
   revision: ({ revision }) => revision,
   policy: () => key('policy', 'p'),
@@ -115,7 +123,8 @@ async function worldOf(bed: Bed): Promise<World> {
   const [instance = ''] = await bed.keys('instances/web');
   const assignments = (await bed.hand.list(`${clusterPrefix(clusterId)}assignments/`)).kvs.map((kv) => kv.key);
   const [revision = ''] = await bed.keys('revisions/web');
-  return { instance, assignment: assignments.find((one) => one.includes('/web/')) ?? '', revision };
+  const find = (part: string): string => assignments.find((one) => one.includes(part)) ?? '';
+  return { instance, assignment: find('/web/web-'), spec: find('/_specs/web/'), revision };
 }
 
 /** Checks that the controller leads, and places a new service in spite of the damaged record. */

@@ -8,6 +8,7 @@ import { appAddrOf, timingsOf } from '#model/defaults.ts';
 import type { Assignment, ClusterMeta, DriverName, Grant, IngressTable, Node } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { explain, reasonOf, sentenceOf } from '#model/reasons.ts';
+import { withRunSpec } from '#model/run-specs.ts';
 import { defaultServiceRange } from '#model/service-range.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import type { Clock, KeyValue, Log } from '#platform/ports.ts';
@@ -30,7 +31,7 @@ import { refusalText, type StoreMemory, type StoreRefusal, trustStore, viewOfSto
 import type { Mirror } from '#store/mirror.ts';
 import type { AgentPaths } from '#agent/config.ts';
 import { CallRulesReader } from './call-rules.ts';
-import { readDesiredState, readKnownStore, writeDesiredState, writeKnownStore } from './persisted-state.ts';
+import { desiredStateText, readDesiredState, readKnownStore, writeDesiredState, writeKnownStore } from './persisted-state.ts';
 
 export interface DesiredStateOptions {
   clusterId: string;
@@ -163,9 +164,9 @@ export class DesiredStateReader {
     if (!this.#desired || !this.#isInEffect) return;
     const left = withInterrupted(withoutGone(this.#desired, work, monotonicMs), work, monotonicMs);
     this.#desired = withResting(withEnded(withBegun(left, work), work), work, isShuttingDown);
-    const text = JSON.stringify(this.#desired);
+    const text = desiredStateText(bootId, this.#desired);
     if (text !== this.#keptText) {
-      await writeDesiredState(files, paths, bootId, this.#desired);
+      await writeDesiredState(files, paths, text);
       this.#keptText = text;
     }
     const memory = this.#store;
@@ -255,9 +256,10 @@ export class DesiredStateReader {
     const keys = new Set<string>();
     for (const kv of mirror.entries(prefix)) {
       keys.add(kv.key);
-      const parsed = this.#parse(kv);
+      const stored = this.#parse(kv);
+      const parsed = stored && withRunSpec(clusterId, stored, (key) => this.#record(mirror, key)?.parsed);
       if (parsed?.ok && parsed.kind === 'assignment') assignments.push(parsed.entry.record);
-      else if (parsed && !parsed.ok) {
+      else if (parsed && !parsed.ok && parsed.invalid.kind === 'assignment') {
         broken.push(kv.key.slice(prefix.length));
         conditions.push(conditionOf('invalid_assignment', parsed));
       }

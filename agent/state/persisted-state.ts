@@ -3,7 +3,8 @@
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 import type { Files, Random } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { ClusterMeta } from '#model/generated.ts';
+import type { Assignment, ClusterMeta, Run } from '#model/generated.ts';
+import { isObject } from '#model/json.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import type { DesiredState } from '#plan/node/memory.ts';
 import { parseStoreMemory, type StoreMemory } from '#plan/store/store-trust.ts';
@@ -13,6 +14,8 @@ import type { AgentPaths } from '#agent/config.ts';
 interface KeptDesiredState {
   boot_id: string;
   desired: DesiredState;
+  /** By `spec_id`: the `run` that its assignments omit. */
+  runs: Record<string, Run>;
 }
 
 interface Owner {
@@ -114,9 +117,33 @@ export async function readDesiredState(
   const desired = value?.desired as Partial<DesiredState> | undefined;
   if (!desired || !Array.isArray(desired.assignments) || !Array.isArray(desired.leaving) || !Array.isArray(desired.broken))
     return undefined;
-  return { desired: desired as DesiredState, sameBoot: value?.boot_id === bootId };
+  const runOf = (one: Assignment): Run | undefined => (one.spec_id === undefined ? undefined : value?.runs?.[one.spec_id]);
+  if ([...desired.assignments, ...desired.leaving].some((one) => !isObject(one) || (one.spec_id !== undefined && !runOf(one))))
+    return undefined;
+  const joined = withEach(desired as DesiredState, (one) => {
+    const run = runOf(one);
+    return run ? { ...one, run } : one;
+  });
+  return { desired: joined, sameBoot: value?.boot_id === bootId };
 }
 
-export function writeDesiredState(files: Files, paths: AgentPaths, bootId: string, desired: DesiredState): Promise<void> {
-  return files.write(paths.desired, `${JSON.stringify({ boot_id: bootId, desired: desired } satisfies KeptDesiredState)}\n`, 0o600);
+/** The content of the file. Like the store, it has each run spec once. */
+export function desiredStateText(bootId: string, whole: DesiredState): string {
+  const runs: Record<string, Run> = {};
+  const desired = withEach(whole, (one) => {
+    const { run, ...stored } = one;
+    if (!run || one.spec_id === undefined) return one;
+    runs[one.spec_id] = run;
+    return stored;
+  });
+  return `${JSON.stringify({ boot_id: bootId, desired, runs } satisfies KeptDesiredState)}\n`;
+}
+
+/** `text`: from `desiredStateText`. */
+export function writeDesiredState(files: Files, paths: AgentPaths, text: string): Promise<void> {
+  return files.write(paths.desired, text, 0o600);
+}
+
+function withEach(desired: DesiredState, change: (one: Assignment) => Assignment): DesiredState {
+  return { ...desired, assignments: desired.assignments.map(change), leaving: desired.leaving.map(change) };
 }

@@ -23,6 +23,7 @@ import type { StoreInspector } from '#ops/context.ts';
 import { secretsOf } from '#plan/secrets/access.ts';
 import { refusalOf } from '#plan/access/authorize.ts';
 import { hasRole, type Person } from '#plan/access/person.ts';
+import { readJoined } from '#store/assignments.ts';
 import { decryptContent, publicKeyOf } from '#store/secrets/age.ts';
 import { chooseLogin, loginIn, loginsFor } from '#plan/secrets/logins.ts';
 import { type ImageUser, loginRefusal, routeRefusal } from '#plan/secrets/nodes.ts';
@@ -128,12 +129,11 @@ export class SecretsApi {
 
   async #assignment(nodeId: string, { instance_id: instance, service }: InstanceSecretsRequest): Promise<Assignment> {
     const { clusterId, store } = this.#options;
-    const [node, { kv }] = await Promise.all([
+    const [node, parsed] = await Promise.all([
       store.get(keyOf(clusterId, 'node', nodeId)),
-      store.get(keyOf(clusterId, 'assignment', nodeId, service, instance)),
+      readJoined(this.#options, keyOf(clusterId, 'assignment', nodeId, service, instance)),
     ]);
-    const parsed = node.kv && kv && parseEntry(clusterId, kv);
-    if (parsed?.ok && parsed.kind === 'assignment') return parsed.entry.record;
+    if (node.kv && parsed?.ok && parsed.kind === 'assignment') return parsed.entry.record;
     throw denied(`the instance ${service}/${instance} is not assigned to the node ${nodeId}`);
   }
 

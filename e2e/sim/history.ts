@@ -6,6 +6,7 @@ import { parseEntry, type ParsedEntry } from '#model/entry.ts';
 import type { Assignment, Node, Service, ServiceInstance } from '#model/generated.ts';
 import { keyOf, leaderKey, parseKey, prefixOf } from '#model/keys.ts';
 import type { Kind, RecordByKind } from '#model/kinds.ts';
+import { withRunSpec } from '#model/run-specs.ts';
 import type { MemoryStore } from '#store/testing/memory-store.ts';
 import { clusterId } from './world.ts';
 
@@ -77,7 +78,8 @@ export class History {
     const { key, kv } = event;
     const now = this.clock.monotonic();
     if (event.type === 'put') {
-      const parsed = parseEntry(clusterId, kv);
+      const own = parseEntry(clusterId, kv);
+      const parsed = own && withRunSpec(clusterId, own, (spec) => this.stored.get(spec)?.parsed);
       this.stored.set(key, { value: kv.value, lease: kv.lease, modRevision: kv.modRevision, writtenAtMs: now, parsed });
     } else this.stored.delete(key);
     const found = parseKey(clusterId, key);

@@ -75,6 +75,8 @@ export class Laws {
     for (const event of events) {
       const kind = parseKey(clusterId, event.key)?.kind;
       ports ||= kind === 'assignment';
+      if (!edited.has(event) && kind === 'assignment' && history.stored.get(event.key)?.parsed?.ok === false)
+        this.#violate(`${event.key} was written without its run spec`);
       if (!edited.has(event) && kind === 'instance' && event.type === 'put') this.#checkInstance(event.key, before.get(event.key));
     }
     if (ports) this.#checkPorts();

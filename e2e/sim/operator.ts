@@ -1,5 +1,6 @@
 // The operator of the simulated cluster: writes, edits, breaks and repairs records.
 // Guarantees: no edit writes an unchanged value; each edit is announced to the history, so that the laws can recognize it.
+import { formatVersion } from '#model/format.ts';
 import type { Node, Service, ServiceInstance } from '#model/generated.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import { keyOf } from '#model/keys.ts';
@@ -134,7 +135,7 @@ export class Operator {
   }
 
   async install(): Promise<void> {
-    const meta = { cluster_id: clusterId, environment: 'test' as const, created_at: '2026-01-01T00:00:00Z' };
+    const meta = { cluster_id: clusterId, environment: 'test' as const, created_at: '2026-01-01T00:00:00Z', format: formatVersion };
     await this.#write(keyOf(clusterId, 'cluster'), JSON.stringify(meta));
     for (const { id, ip, appAddr, roles } of this.#world.nodes) {
       const node: Node = { node_id: id, ip, app_addr: appAddr, roles, labels: { site: id } };

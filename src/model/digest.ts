@@ -46,6 +46,15 @@ export function revisionOf(
   return sha256Hex(canonicalJson(spec)).slice(0, 16);
 }
 
+const specIds = new WeakMap<Run, string>();
+
+/** The id of the RunSpec with this `run`, which the caller must not change later. */
+export function specIdOf(run: Run): string {
+  const id = specIds.get(run) ?? sha256Hex(canonicalJson(run)).slice(0, 32);
+  specIds.set(run, id);
+  return id;
+}
+
 /** One form for all run specs that mean the same: with defaults, and with sorted lists. */
 export function canonicalRun(given: Run): Run {
   const run = resolveRun(given);

@@ -422,6 +422,7 @@ export interface Records {
   Quota?: Quota;
   Rebalance?: Rebalance;
   RevokedCertificate?: RevokedCertificate;
+  RunSpec?: RunSpec;
   SecretValue?: SecretValue;
   Secret?: Secret;
   SeenCalls?: SeenCalls;
@@ -641,7 +642,7 @@ export interface ApiRequest {
   result?: string;
 }
 /**
- * Everything that an agent needs to run one instance: key `assignments/{node_id}/{service}/{instance_id}`. The controller writes and deletes it in one transaction with its instance.
+ * With its RunSpec, everything that an agent needs to run one instance: key `assignments/{node_id}/{service}/{instance_id}`. The controller writes and deletes it in one transaction with its instance.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "Assignment".
@@ -680,6 +681,10 @@ export interface Assignment {
    * Seconds that a draining instance may keep its connections.
    */
   drain_s?: number;
+  /**
+   * The RunSpec of this node and service that has its `run`.
+   */
+  spec_id?: string;
   run?: Run;
   /**
    * Repository digest to run, if one is recorded.
@@ -787,10 +792,7 @@ export interface Copies {
   [k: string]: CopyId;
 }
 /**
- * What to run, and how.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "run".
+ * What it runs. With `spec_id`, the store omits it; `photoncloud-ctl get` shows that of the RunSpec.
  */
 export interface Run {
   /**
@@ -4334,6 +4336,455 @@ export interface RevokedCertificate {
   reissue?: boolean;
 }
 /**
+ * The `run` of a revision, once for all its instances on a node: key `assignments/{node_id}/_specs/{service}/{spec_id}`. The controller writes it before the first assignment that names it, and deletes it after the last. It never changes.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "RunSpec".
+ */
+export interface RunSpec {
+  node_id: NodeId;
+  service: DnsLabel;
+  /**
+   * The beginning of the SHA-256 of `run`, as JSON with sorted keys. Unlike the revision, it changes with each version of a secret.
+   */
+  spec_id: string;
+  run: Run1;
+}
+/**
+ * What to run, and how.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "run".
+ */
+export interface Run1 {
+  /**
+   * How to run the instance.
+   */
+  driver?: 'docker' | 'process' | 'wasi';
+  /**
+   * Image reference, or the id that `photoncloud-ctl image push` prints; driver docker only.
+   */
+  image?: string;
+  /**
+   * Replaces the entrypoint of the image; `[""]` removes it. For a process, the program and its first arguments; for driver wasi, the path of the module on the node.
+   *
+   * @minItems 1
+   * @maxItems 64
+   */
+  command?: string[];
+  /**
+   * `sha256:` and the digest of the module's file; driver wasi only. A file with another digest does not run.
+   */
+  digest?: string;
+  /**
+   * An existing unit of systemd that the agent starts, stops and probes, in place of `command`; driver process only. Needs a grant.
+   */
+  unit?: string;
+  /**
+   * Arguments after the command.
+   *
+   * @maxItems 256
+   */
+  args?: string[];
+  /**
+   * Environment variables. Never put secrets here: every reader of the store can see them.
+   */
+  env?: {
+    [k: string]: string;
+  };
+  /**
+   * Absolute path on the node of a file with KEY=VALUE lines, mode 0600. Needs a grant. Only the path is in the digest.
+   */
+  env_file?: string;
+  /**
+   * Secrets that the app gets.
+   *
+   * @maxItems 64
+   */
+  secrets?: SecretUse[];
+  /**
+   * User or uid[:gid] to run as. Default: the user of the image; for a process, a user of its service. For a process, it needs a grant.
+   */
+  user?: string;
+  /**
+   * Volumes. Data in a writable local volume binds its slot to the node, and services with the same volume run there too: see Volume.
+   *
+   * @maxItems 32
+   *
+   * Items: One volume.
+   */
+  volumes?: {
+    /**
+     * The name of a volume, or an absolute path on the node. A path needs a grant.
+     */
+    source: string;
+    /**
+     * Absolute path inside the container or the module. For a process, the same as `source`.
+     */
+    target: string;
+    /**
+     * Mount read-only.
+     */
+    read_only?: boolean;
+    /**
+     * Whether each node has data of its own there. false: all nodes see the same data, for example on a network file system, so that it binds no instance to a node.
+     */
+    local?: boolean;
+    /**
+     * The named volume exists on the node, and the cluster did not create it. Needs a grant.
+     */
+    external?: boolean;
+    /**
+     * The instance waits if the path is missing. Otherwise the agent creates it as a directory, for a container.
+     */
+    must_exist?: boolean;
+    /**
+     * The container sees only the file `file` of the named volume, at `target`. The agent must be root. For a path: it is a single file, which no backup contains.
+     */
+    file?: boolean;
+    /**
+     * Each slot has a named volume of its own: slot 0 has `source`, slot 1 `source.slot-1`, and so on.
+     */
+    per_slot?: boolean;
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    pool?: string;
+    /**
+     * The space that a named volume will need. Placement counts it; nothing limits the volume to it.
+     */
+    size_bytes?: number;
+    /**
+     * The relative path of a compose file that this volume replaces, as `STACK:./data`. Later deployments find its place by it. A named volume with an origin hides the files of the image.
+     */
+    origin?: string;
+    /**
+     * SHA-256 of the archive that `stack deploy` has sent. The agent fills the named volume from it if the volume is new.
+     */
+    content?: string;
+  }[];
+  /**
+   * Keeps each `VOLUME` of the image that has no mount, in a volume of the slot whose name begins with this text and `.at.`. It binds the slot to its node once the app has written to it.
+   */
+  image_volumes?: string;
+  /**
+   * Further paths with a volume, as if the image declared each as a `VOLUME`. Only `image_volumes` keeps them for the next container.
+   *
+   * @maxItems 32
+   *
+   * Items: Absolute path inside the container.
+   */
+  volume_paths?: string[];
+  /**
+   * A fixed port on the node's app_addr. Without it, a process gets an allocated port, and a container with a sidecar publishes none.
+   */
+  host_port?: number;
+  /**
+   * Ports of the machine that lead to the container, past the sidecar and all policies. The app sees the address of each client.
+   *
+   * @maxItems 1024
+   */
+  publish?: Publication[];
+  /**
+   * Signal that asks the app to stop, such as `SIGINT` or `SIGRTMIN+3`. Default: the signal that a container's image declares, or else `SIGTERM`.
+   */
+  stop_signal?: string;
+  /**
+   * Seconds between the stop signal and SIGKILL.
+   */
+  stop_timeout_s?: number;
+  /**
+   * When the agent restarts a container that exits by itself; absent: always. Otherwise the instance is `completed` after exit code 0, and `unhealthy` after another one.
+   */
+  restart_policy?: 'always' | 'on-failure' | 'never';
+  /**
+   * Relaxes or tightens the default sandbox (driver docker).
+   */
+  sandbox?: {
+    /**
+     * Capabilities to add. Those that Docker does not give by default need a grant.
+     *
+     * @maxItems 41
+     *
+     * Items: Capability without the CAP_ prefix.
+     */
+    cap_add?: string[];
+    /**
+     * Capabilities to remove from Docker's default ones, or `ALL`. `cap_add` overrides it.
+     *
+     * @maxItems 41
+     *
+     * Items: Capability without the CAP_ prefix.
+     */
+    cap_drop?: string[];
+    /**
+     * Programs gain nothing from setuid bits and file capabilities, so `sudo` fails. Always on with `strict`.
+     */
+    no_new_privileges?: boolean;
+    /**
+     * Maximum number of processes and threads. Default: no limit; 512 with `strict`.
+     */
+    pids_limit?: number;
+    /**
+     * Mount the root file system read-only.
+     */
+    read_only_root?: boolean;
+    /**
+     * No capabilities but those of `cap_add`, no new privileges, and a limit of processes.
+     */
+    strict?: boolean;
+    /**
+     * Security profiles of the engine that do not apply to the container; `mounts` lets an old runc start it even if the agent can't check its mounts. They need a grant.
+     *
+     * @maxItems 4
+     */
+    unconfined?: ('seccomp' | 'apparmor' | 'selinux' | 'mounts')[];
+  };
+  /**
+   * Working directory in the container. Default: that of the image.
+   */
+  working_dir?: string;
+  /**
+   * Configuration files that the container gets read-only, with their content. Never put secrets here: every reader of the store can see them.
+   *
+   * @maxItems 64
+   *
+   * Items: One file.
+   */
+  files?: {
+    /**
+     * Absolute path inside the container.
+     */
+    path: string;
+    /**
+     * Text of the file.
+     */
+    content: string;
+    /**
+     * Octal permissions, as text. Default: 0444.
+     */
+    mode?: string;
+  }[];
+  /**
+   * Directories in memory, which are empty at each start. They count towards resources.memory_bytes.
+   *
+   * @maxItems 32
+   *
+   * Items: One directory.
+   */
+  tmpfs?: {
+    /**
+     * Absolute path inside the container.
+     */
+    path: string;
+    /**
+     * Maximum size in bytes. Default: half of the machine's memory.
+     */
+    size_bytes?: number;
+    /**
+     * Mount options, such as `exec`, `mode=1770` or `uid=1000`. Default: `noexec`, `nosuid` and `nodev`.
+     *
+     * @maxItems 16
+     *
+     * Items: A mount option of tmpfs
+     */
+    options?: string[];
+  }[];
+  /**
+   * Whether the container also gets an IPv6 address, for apps that listen on :: or ::1 and for calls to IPv6 hosts. Default: false.
+   */
+  ipv6?: boolean;
+  /**
+   * Whether the container reaches only services and its own machine, and resolves no other names. It starts only on a node with a packet filter. Default: false.
+   */
+  internal?: boolean;
+  /**
+   * Size of /dev/shm in bytes. Default: that of the engine, usually 67108864.
+   */
+  shm_bytes?: number;
+  /**
+   * Limits of each process.
+   *
+   * @maxItems 12
+   *
+   * Items: One limit.
+   */
+  ulimits?: {
+    /**
+     * Name of the limit.
+     */
+    name:
+      | 'core'
+      | 'cpu'
+      | 'data'
+      | 'fsize'
+      | 'locks'
+      | 'memlock'
+      | 'msgqueue'
+      | 'nofile'
+      | 'nproc'
+      | 'rss'
+      | 'sigpending'
+      | 'stack';
+    /**
+     * Limit at the start; -1: unlimited.
+     */
+    soft: number;
+    /**
+     * The most that the app may set itself; -1: unlimited. Default: soft.
+     */
+    hard?: number;
+  }[];
+  /**
+   * Kernel settings of the container's own namespaces, by name. Others belong to the whole machine: set them there.
+   */
+  sysctls?: {
+    [k: string]: string;
+  };
+  /**
+   * Run a small init process before the app, which passes signals on and removes ended child processes.
+   */
+  init?: boolean;
+  /**
+   * Addresses of further host names, for /etc/hosts. `host-gateway` is the address of the machine.
+   */
+  extra_hosts?: {
+    [k: string]: string;
+  };
+  /**
+   * Further groups of the app's user, by name in the image or by gid.
+   *
+   * @maxItems 32
+   */
+  group_add?: string[];
+  /**
+   * Labels of the container, for other programs on the machine.
+   */
+  labels?: {
+    [k: string]: string;
+  };
+  /**
+   * Devices of the machine. They need a grant.
+   *
+   * @maxItems 64
+   *
+   * Items: One device.
+   */
+  devices?: {
+    /**
+     * Absolute path on the node.
+     */
+    source: string;
+    /**
+     * Absolute path inside the container. Default: source.
+     */
+    target?: string;
+    /**
+     * What the app may do with it: `r` read, `w` write, `m` create. Default: `rwm`.
+     */
+    permissions?: string;
+  }[];
+  /**
+   * GPUs, by number or id; `all` for all of them. They need a grant, and an engine that supports them.
+   *
+   * @maxItems 64
+   */
+  gpus?: string[];
+  /**
+   * Gives the container all capabilities and all devices of the machine. Needs a grant.
+   */
+  privileged?: boolean;
+  /**
+   * `host`: the container uses the machine's network instead of its service's bridge; that needs a grant. `none`: it has only its own loopback address; that needs `mesh_mode: none`, and no ports.
+   */
+  network?: 'host' | 'none';
+  /**
+   * `host`: the container sees the machine's processes. Needs a grant.
+   */
+  pid?: 'host';
+  /**
+   * The container runs in namespaces of a container of another service of its stack, on the node of that service's first instance. If one of the two services has a grant, both need one.
+   */
+  join?: {
+    service: DnsLabel;
+    /**
+     * It has the addresses, the names and the identity of that service. Needs `mesh_mode: none`, and no ports.
+     */
+    network?: boolean;
+    /**
+     * It sees the processes of that container, and through them its files.
+     */
+    pid?: boolean;
+    [k: string]: unknown;
+  };
+  /**
+   * `host`: the container uses the machine's shared memory and message queues. Needs a grant.
+   */
+  ipc?: 'host';
+  /**
+   * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; on the machine's network, that of the machine.
+   */
+  hostname?: string;
+  /**
+   * Domain of the host name.
+   */
+  domainname?: string;
+  /**
+   * DNS servers for all names but those of services. Default: those of the machine.
+   *
+   * @maxItems 2
+   */
+  dns?: Ip[];
+  /**
+   * Search domains; `.` for none. Default: those of the machine.
+   *
+   * @maxItems 32
+   *
+   * Items: A domain
+   */
+  dns_search?: string[];
+  /**
+   * Options for /etc/resolv.conf, such as `timeout:1`. Default: those of the machine.
+   *
+   * @maxItems 32
+   *
+   * Items: An option of resolv.conf
+   */
+  dns_options?: string[];
+  /**
+   * Gives the app a terminal for its input and output.
+   */
+  tty?: boolean;
+  /**
+   * Keeps the standard input open, so that an app that reads it waits instead of ending.
+   */
+  stdin_open?: boolean;
+  /**
+   * Set by `photoncloud-ctl run`. The container starts only when an operator connects to its input and output, and has no logs.
+   */
+  attached?: boolean;
+  /**
+   * Weight of the container while the CPUs are busy. It can only be lowered from the usual 1024.
+   */
+  cpu_shares?: number;
+  /**
+   * The CPUs on which the container may run, such as `0-2,5`. Default: all.
+   */
+  cpuset?: string;
+  /**
+   * If the machine is short of memory, the kernel first reclaims what the container uses beyond this. Placement does not count it.
+   */
+  memory_reservation_bytes?: number;
+  /**
+   * Size of each file of the container's output, if the engine's log driver is `json-file`. Default: 16 MiB.
+   */
+  log_file_bytes?: number;
+  /**
+   * Number of these files. Default: 2.
+   */
+  log_files?: number;
+}
+/**
  * The encrypted value of one version of a secret: key `values/{scope}/{name}/{version}`. Only controllers can decrypt it, and only under this key.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -4662,7 +5113,7 @@ export interface ServiceRevision {
    * The fields that the revision's digest covers.
    */
   spec: {
-    run: Run;
+    run: Run1;
     /**
      * Ports of the app itself; for a container, inside it. A process gets its port in PORT (allocated unless run.host_port sets it) and its listen address in HOST.
      */
@@ -4993,7 +5444,7 @@ export interface Service {
      */
     after_number: number;
   };
-  run?: Run;
+  run?: Run1;
   resources?: Resources;
   /**
    * Where instances may run.
@@ -5551,7 +6002,7 @@ export interface VolumeOrder {
      */
     slot: number;
     revision?: RevisionId;
-    run: Run;
+    run: Run1;
     /**
      * Repository digest to run, if one is recorded.
      */

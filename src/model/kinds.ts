@@ -17,6 +17,7 @@ export interface RecordByKind {
   'node-report': t.NodeReport;
   'instance-report': t.InstanceReport;
   assignment: t.Assignment;
+  'run-spec': t.RunSpec;
   ingress: t.IngressTable;
   policy: t.MTLSPolicy;
   calls: t.SeenCalls;
@@ -114,6 +115,14 @@ export const kinds = {
     schema: 'assignment',
     path: 'assignments/{node_id}/{service}/{instance_id}',
     aliases: ['assignments'],
+    operator: false,
+  },
+  // Below the assignments, so that an agent gets both in order, with one watch and one permission. No service has an underscore.
+  'run-spec': {
+    title: 'RunSpec',
+    schema: 'run-spec',
+    path: 'assignments/{node_id}/_specs/{service}/{spec_id}',
+    aliases: ['runspec', 'run-specs'],
     operator: false,
   },
   'volume-order': {

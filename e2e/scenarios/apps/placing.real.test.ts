@@ -142,7 +142,8 @@ interface PortsOf {
 /** The highest port that the cluster has assigned. */
 async function highestPort(): Promise<number> {
   const { records } = await readStore(cluster, 'assignments/');
-  const ports = [...records.values()].flatMap((record) => {
+  const ports = [...records].flatMap(([path, record]) => {
+    if (path.includes('/_specs/')) return [];
     const { app, mesh } = JSON.parse(record) as PortsOf;
     return [app?.port, mesh.bind?.port, mesh.control, ...(mesh.upstreams ?? []).map((upstream) => upstream.bind)];
   });

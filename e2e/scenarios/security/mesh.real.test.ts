@@ -242,14 +242,14 @@ test('when a policy becomes strict, the sidecar closes open connections that are
 // ---------------------------------------------------------------- outbound
 
 interface AssignmentView {
-  service: string;
   mesh: { control?: number };
 }
 
 /** The control port of a service, at the address that its containers use. */
 async function controlOf(name: string): Promise<{ host: string; port: number; network: string }> {
   const { records } = await readStore(cluster, 'assignments/');
-  const port = [...records.values()].map((text) => JSON.parse(text) as AssignmentView).find((a) => a.service === name)?.mesh.control;
+  const [, text] = [...records].find(([path]) => path.split('/')[2] === name) ?? [];
+  const port = text && (JSON.parse(text) as AssignmentView).mesh.control;
   const [container] = await containers(engine, cluster, name);
   assert.ok(port && container?.gateway, `${name} has a control port on its bridge`);
   return { host: container.gateway, port, network: container.network };

@@ -264,6 +264,12 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
     { name: 'REVISION', wide: true, cell: (r) => r.revision ?? '' },
     { name: 'MANAGED', cell: (r) => (r.managed ? 'yes' : 'no') },
   ],
+  'run-spec': [
+    { name: 'NODE', cell: (r) => r.node_id },
+    { name: 'SERVICE', cell: (r) => r.service },
+    { name: 'SPEC', cell: (r) => r.spec_id },
+    { name: 'IMAGE', cell: (r) => r.run.image ?? '' },
+  ],
   ingress: [
     { name: 'NODE', cell: (_r, _view, ids) => ids[0] ?? '' },
     { name: 'REVISION', cell: (r) => String(r.revision) },

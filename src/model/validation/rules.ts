@@ -1,5 +1,6 @@
 // Rules that JSON Schema can't express, because they concern several fields of a record. They are checked after the schema.
 import { addressKindOf, calledName, isLoopback, isUnspecified, normalizedIp, isNumericHost } from '#model/address.ts';
+import { specIdOf } from '#model/digest.ts';
 import { abilitiesOf, driverFields, driverOfRun, driversThat } from '#model/drivers.ts';
 import { constraintsOf, parseConstraint } from '#model/constraints.ts';
 import {
@@ -13,7 +14,7 @@ import {
   updateOf,
   slotSuffix,
 } from '#model/defaults.ts';
-import type { Assignment, ClusterMeta, Grant, IngressTable, MTLSPolicy, Node, Run, Service } from '#model/generated.ts';
+import type { Assignment, ClusterMeta, Grant, IngressTable, MTLSPolicy, Node, Run, RunSpec, Service } from '#model/generated.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { parseServiceRange, serviceRangeOf } from '#model/service-range.ts';
 import { wireguardRangeOf } from '#model/wireguard.ts';
@@ -41,6 +42,7 @@ export function checkRules(kind: Kind, record: AnyRecord): Problem[] {
   else if (kind === 'grant') checkGrant(record as Grant, refuse);
   else if (kind === 'node') checkNode(record as Node, refuse);
   else if (kind === 'assignment') checkAssignment(record as Assignment, refuse);
+  else if (kind === 'run-spec') checkRunSpec(record as RunSpec, refuse);
   else if (kind === 'ingress') checkIngress(record as IngressTable, refuse);
   else if (kind === 'cluster') checkCluster(record as ClusterMeta, refuse);
   else if (kind === 'policy') checkPolicy(record as MTLSPolicy, refuse);
@@ -511,8 +513,18 @@ function checkNode(node: Node, refuse: Refuse): void {
 
 function checkAssignment(assignment: Assignment, refuse: Refuse): void {
   if (!assignment.managed) return;
-  if (!assignment.run) refuse('$.run', undefined, 'required', 'is missing: a managed assignment needs a program to run');
+  if (!assignment.run && assignment.spec_id === undefined)
+    refuse('$.run', undefined, 'required', 'is missing: a managed assignment needs a program to run');
   if (!assignment.app) refuse('$.app', undefined, 'required', 'is missing: a managed assignment needs the address of its app');
+}
+
+function checkRunSpec({ run, spec_id: id }: RunSpec, refuse: Refuse): void {
+  try {
+    if (specIdOf(run) === id) return;
+  } catch {
+    // Unknown fields that are nested too deeply have no digest.
+  }
+  refuse('$.spec_id', id, 'digest', 'must be the digest of run; to change what runs, change the service');
 }
 
 function checkIngress(table: IngressTable, refuse: Refuse): void {

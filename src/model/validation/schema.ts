@@ -35,6 +35,7 @@ import nodeReport from '#schemas/node-report.json' with { type: 'json' };
 import oidc from '#schemas/oidc.json' with { type: 'json' };
 import revokedCertificate from '#schemas/revoked-certificate.json' with { type: 'json' };
 import masterKeys from '#schemas/master-keys.json' with { type: 'json' };
+import runSpec from '#schemas/run-spec.json' with { type: 'json' };
 import secret from '#schemas/secret.json' with { type: 'json' };
 import secretValue from '#schemas/secret-value.json' with { type: 'json' };
 import seenCalls from '#schemas/seen-calls.json' with { type: 'json' };
@@ -117,6 +118,7 @@ const files: Record<SchemaFile, unknown> = {
   'alert-state': alertState,
   'seen-calls': seenCalls,
   'call-target': callTarget,
+  'run-spec': runSpec,
   'tls-report': tlsReport,
   'volume-order': volumeOrder,
   'order-report': orderReport,

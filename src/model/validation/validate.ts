@@ -1,7 +1,7 @@
 // Validates records: the schema, then rules across fields, then values that can't work. All input and stored records pass through here.
 // Guarantees: never throws for a JSON value; never changes the value; reports at most `maxProblems` problems, all in one pass.
-import { canonicalJson } from '#model/digest.ts';
-import type { Service } from '#model/generated.ts';
+import { canonicalJson, specIdOf } from '#model/digest.ts';
+import type { Assignment, Service } from '#model/generated.ts';
 import { type AnyRecord, type Kind, kinds, type RecordByKind } from '#model/kinds.ts';
 import { largestPart, type Problem, problemOf, refusalOf, type UnknownField, unknownOf } from './problem.ts';
 import { checkRules } from './rules.ts';
@@ -75,5 +75,12 @@ function sizeOf(value: unknown): number | undefined {
 
 /** The text of a record in the store. Keys are sorted, so that equal records have equal text. */
 export function encodeRecord(record: AnyRecord): string {
-  return canonicalJson(record);
+  return canonicalJson('managed' in record && 'spec_id' in record ? storedAssignment(record) : record);
+}
+
+/** Omits the `run` that the assignment's run spec has. If it was changed, the assignment no longer names that run spec. */
+function storedAssignment(assignment: Assignment): Assignment {
+  const { run, spec_id: id, ...rest } = assignment;
+  if (!run) return assignment;
+  return specIdOf(run) === id ? { ...rest, spec_id: id } : { ...rest, run };
 }

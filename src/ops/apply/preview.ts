@@ -9,7 +9,7 @@ import { clusterPrefix, keyOf } from '#model/keys.ts';
 import { secretKey } from '#model/secrets.ts';
 import { timestamp } from '#model/time.ts';
 import { hasRole } from '#plan/access/person.ts';
-import type { ClusterAction } from '#plan/cluster/state/actions.ts';
+import { type ClusterAction, specsOf } from '#plan/cluster/state/actions.ts';
 import { planCluster } from '#plan/cluster/cluster.ts';
 import type { Blocked } from '#plan/shared/plan.ts';
 import { type ClusterTables, emptyMemory, emptyTables, putParsed, removeKey } from '#plan/cluster/state/snapshot.ts';
@@ -154,7 +154,7 @@ async function passes(context: OpContext, draft: Draft, revision: number): Promi
     );
     blocked = plan.blocked;
     actions.push(...plan.actions);
-    const writes = plan.actions.flatMap((action) => action.writes);
+    const writes = [...specsOf(plan.actions), ...plan.actions.flatMap((action) => action.writes)];
     if (writes.length === 0) break;
     for (const { key, record } of writes) {
       if (record) draft.put(key, encodeRecord(record), at + 1);

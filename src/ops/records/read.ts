@@ -3,10 +3,12 @@ import { type Entry, type InvalidRecord, type ParsedEntry, parseEntry } from '#m
 import { PhotonError } from '#model/errors.ts';
 import { idFields, isReportedKind, keyOf, prefixOf, type ReportedKind, reportsPrefix, root } from '#model/keys.ts';
 import type { AnyRecord, Kind, RecordByKind } from '#model/kinds.ts';
+import { withRunSpecs } from '#model/run-specs.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { schemaOf } from '#model/validation/schema.ts';
 import type { OpContext } from '#ops/context.ts';
 import type { KeyValue } from '#platform/ports.ts';
+import { readJoined } from '#store/assignments.ts';
 import { documentKind, nameOf } from './kinds.ts';
 
 /** A valid or invalid record. */
@@ -34,12 +36,17 @@ export async function listKind(context: OpContext, kind: Kind, ids: readonly str
     const found = await readOne(context, kind, ids);
     return found ? [found] : [];
   }
-  const { kvs } = await store.list(prefixOf(clusterId, kind, ...ids));
-  // Later versions may store other kinds below nodes/: ignores them.
-  return (await parseAll(context, kvs)).filter((found) => kindOfFound(found) === kind);
+  // The run specs of a service are beside its assignments.
+  const { kvs } = await store.list(prefixOf(clusterId, kind, ...(kind === 'assignment' ? ids.slice(0, 1) : ids)));
+  // Other kinds may share the prefix.
+  return (await parseAll(context, kvs)).filter((found) => isAmong(found, kind, ids));
 }
 
-/** The records among these values. Thousands of them do not block the event loop. */
+function isAmong(found: Found, kind: Kind, ids: readonly string[]): boolean {
+  return kindOfFound(found) === kind && ids.every((id, at) => idsOfFound(found)[at] === id);
+}
+
+/** The records among these values, which must include the run specs of their assignments. Thousands of them do not block the event loop. */
 export async function parseAll({ clusterId, giveWay }: OpContext, kvs: readonly KeyValue[]): Promise<Found[]> {
   const all: Found[] = [];
   for (const kv of kvs) {
@@ -47,7 +54,7 @@ export async function parseAll({ clusterId, giveWay }: OpContext, kvs: readonly 
     const found = parseEntry(clusterId, kv);
     if (found) all.push(found);
   }
-  return all;
+  return withRunSpecs(clusterId, all);
 }
 
 /** Prefixes of the records of a kind that agents write. Controllers write events too. */
@@ -62,17 +69,12 @@ async function listReported(context: OpContext, kind: ReportedKind, ids: readonl
     context,
     lists.flatMap(({ kvs }) => kvs),
   );
-  return all.filter((found) => kindOfFound(found) === kind && ids.every((id, at) => idsOfFound(found)[at] === id));
+  return all.filter((found) => isAmong(found, kind, ids));
 }
 
 /** One record; undefined if it does not exist. */
-export async function readOne(
-  { store, clusterId }: Pick<OpContext, 'clusterId' | 'store'>,
-  kind: Kind,
-  ids: readonly string[],
-): Promise<Found | undefined> {
-  const { kv } = await store.get(keyOf(clusterId, kind, ...ids));
-  return kv && parseEntry(clusterId, kv);
+export async function readOne(context: Pick<OpContext, 'clusterId' | 'store'>, kind: Kind, ids: readonly string[]): Promise<Found | undefined> {
+  return readJoined(context, keyOf(context.clusterId, kind, ...ids));
 }
 
 /** Finds records by their first ids, their whole id, or only the last part of it. `one`: the argument identifies a single record. */

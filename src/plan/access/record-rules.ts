@@ -77,6 +77,7 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
       after || !scope.hasService(before?.service) ? 'an instance names an address, which needs the role for the cluster' : undefined,
   },
   assignment: { ...ofInstance, redact: redactAssignment },
+  'run-spec': ofService,
   'volume-order': {
     isSeen: (scope, shown) => {
       const volumes: unknown = shown.fields()?.['volumes'];

@@ -13,6 +13,7 @@ import { planAuthorities } from './certificates/ca-rotation.ts';
 import { createContext, planAction, type PlanContext, replace } from './context.ts';
 import { cycleConditions } from './services/dependencies.ts';
 import { admitRequest, endUngranted } from './services/grants.ts';
+import { planRunSpecs } from './services/run-specs.ts';
 import { sizeWait } from './services/sizes.ts';
 import { type IngressPlan, planIngress } from './ingress.ts';
 import { hasRuns, planPreviousJob, planJob } from './jobs/jobs.ts';
@@ -73,6 +74,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
   }
   planBackups(context);
   forgetVolumes(context);
+  planRunSpecs(context);
   context.actions.sort((a, b) => rank[a.kind] - rank[b.kind]);
   const { actions, blocked, images, nodes, probes, prunes } = context;
   return { actions, blocked, massLoss: nodes.massLoss, lostCount: nodes.lostCount, images, probes, prunes };

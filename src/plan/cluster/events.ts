@@ -62,6 +62,8 @@ const rows: Record<ClusterActionKind, Row> = {
     return write?.expect === 0 ? assignmentNotes(action, () => explain('assigned')) : [];
   },
   assignment_delete: ({ action, tables }) => subjectNotes(tables, action.key, explain('unassigned'), action.reason),
+  spec_write: { none: 'bookkeeping: its assignments do not change' },
+  spec_delete: { none: 'bookkeeping: no assignment names it' },
   ingress_write: ({ action, tables }) => {
     // If only the ports behind the routes changed, nothing is published.
     const table = action.writes.find(({ key }) => key === action.key)?.record as IngressTable | undefined;

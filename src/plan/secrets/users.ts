@@ -1,8 +1,9 @@
 // Decides which records need a secret. Pure.
 // Guarantees: an invalid record needs every version of each secret that it may name.
-import { parseEntry } from '#model/entry.ts';
+import { type ParsedEntry, parseEntry } from '#model/entry.ts';
 import type { Service } from '#model/generated.ts';
 import { parseKey } from '#model/keys.ts';
+import { withRunSpec } from '#model/run-specs.ts';
 import { scopeOf, type SecretId } from '#model/secrets.ts';
 import { routeSecretsOf, secretsOf } from './access.ts';
 
@@ -29,13 +30,21 @@ export function usersIn(
   /** Undefined for an invalid service. */
   const scopes = new Map<string, string | undefined>();
   const isAsked = (id: SecretId): boolean => id.scope === scope && names.includes(id.name);
+  const placeOf = (ids: Record<string, string> | undefined): string => `${ids?.['node_id']}/${ids?.['service']}`;
+  const specs = stored.filter(({ key }) => parseKey(clusterId, key)?.kind === 'run-spec');
+  const specsAt = Map.groupBy(specs, ({ key }) => placeOf(parseKey(clusterId, key)?.ids));
+  const parsedSpecs = new Map<string, ParsedEntry | undefined>();
   return stored.flatMap((kv): SecretUser[] => {
     const { ids, kind: found } = parseKey(clusterId, kv.key) ?? {};
     const [kind, service = ''] = [userKinds.find((one) => one === found), ids?.['service'] ?? ids?.['name']];
     if (!kind || (kind !== 'service' && !scopes.has(service))) return [];
-    const possible = scopes.get(service) === scope ? names : names.filter((name) => kv.value.includes(`"${name}"`));
+    const beside = (kind === 'assignment' && specsAt.get(placeOf(ids))) || [];
+    const isNamed = (name: string): boolean => [kv, ...beside].some(({ value }) => value.includes(`"${name}"`));
+    const possible = scopes.get(service) === scope ? names : names.filter(isNamed);
     if (kind !== 'service' && possible.length === 0) return [];
-    const parsed = parseEntry(clusterId, kv);
+    for (const spec of beside) if (!parsedSpecs.has(spec.key)) parsedSpecs.set(spec.key, parseEntry(clusterId, spec));
+    const own = parseEntry(clusterId, kv);
+    const parsed = own && withRunSpec(clusterId, own, (key) => parsedSpecs.get(key));
     if (kind === 'service') scopes.set(service, parsed?.ok ? scopeOf((parsed.entry.record as Service).stack) : undefined);
     if (!parsed?.ok) return possible.map((name) => ({ name, kind, service, invalid: kv.key }));
     const used: (SecretId & Pick<SecretUser, 'version'>)[] = [];

@@ -6,6 +6,7 @@ import type { Action } from '#plan/shared/plan.ts';
 /** Every kind of action, with a description for the operator. A plan has its actions in this order. */
 export const clusterActionKinds = {
   target_write: 'write or delete what sidecars read of a service',
+  spec_write: 'write the run spec that assignments name',
   report_copy: 'copy what an agent reports into the record of its node, instance or order',
   node_move: 'give a node the new address that its agent reports',
   report_delete: 'delete a report about something that no longer exists',
@@ -30,6 +31,7 @@ export const clusterActionKinds = {
   instance_ports: 'record the local ports of an instance',
   assignment_write: 'write the assignment of an instance',
   assignment_delete: 'delete an assignment without an instance',
+  spec_delete: 'delete a run spec that no assignment names',
   ingress_write: 'publish the routes of an ingress node',
   ingress_delete: 'delete the routes of a node that serves none',
   order_close: 'end an order of a move',
@@ -63,6 +65,13 @@ export interface ClusterAction extends Action<ClusterActionKind> {
   writes: RecordWrite[];
   /** Keys that are only compared, as the decision depends on them. 0: absent. */
   guards: { key: string; modRevision: number }[];
+  /** Run specs that must be written first, and exist when `writes` are. Other actions may have the same ones. */
+  specs?: RecordWrite[];
   /** Entries for the audit, written in the same transaction. */
   acts?: readonly Act[];
+}
+
+/** The run specs that must be written before these actions, each once. */
+export function specsOf(actions: readonly ClusterAction[]): RecordWrite[] {
+  return [...new Map(actions.flatMap(({ specs = [] }) => specs).map((write) => [write.key, write])).values()];
 }

@@ -30,7 +30,12 @@ export class LastKnownRecords implements LastKnown {
       const instanceKey = keyOf(tables.clusterId, 'instance', service, id);
       const instance = this.instances.get(instanceKey);
       if (instance?.node_id === node && !isAssigned(tables, instance)) this.instances.delete(instanceKey);
-    } else change();
+    } else {
+      change();
+      // The assignments that have waited for it are valid now.
+      if (parsed?.kind === 'run-spec')
+        for (const one of this.assignments.keys()) if (!tables.invalid.has(one)) this.assignments.delete(one);
+    }
   }
 }
 

@@ -12,6 +12,7 @@ import { type Kind, kinds } from '#model/kinds.ts';
 import { secretKey } from '#model/secrets.ts';
 import type { ChosenLogin } from '#plan/secrets/logins.ts';
 import { boundedInstanceReport, boundedNodeReport, boundedOrderStatus } from '#plan/cluster/reports/bounds.ts';
+import { RunSpecs } from './run-specs.ts';
 
 /** Records by the names in their keys. Tables for the parts of services are nested, by service first. */
 export interface ClusterTables {
@@ -34,6 +35,8 @@ export interface ClusterTables {
   readonly instances: Map<string, Map<string, Entry<t.ServiceInstance>>>;
   /** service → key: after a manual mistake, an instance id may exist on two nodes. */
   readonly assignments: Map<string, Map<string, Entry<t.Assignment>>>;
+  /** The assignments above have their `run` from these. */
+  readonly specs: RunSpecs;
   readonly ingress: Map<string, Entry<t.IngressTable>>;
   /** service → revision. */
   readonly revisions: Map<string, Map<string, Entry<t.ServiceRevision>>>;
@@ -199,6 +202,7 @@ export function emptyTables(clusterId: string): ClusterTables {
     targets: new Map(),
     instances: new Map(),
     assignments: new Map(),
+    specs: new RunSpecs(clusterId),
     ingress: new Map(),
     revisions: new Map(),
     moves: new Map(),
@@ -242,16 +246,18 @@ export function emptyMemory(): ClusterMemory {
 
 /** Puts a record into its table, in place of the previous one under its key. Ignores kinds that the planner does not read. */
 export function putParsed(tables: ClusterTables, given: ParsedEntry): void {
-  const parsed = withExpressionsChecked(given);
-  const { kind, ids } = parsed.ok ? parsed : parsed.invalid;
+  const { kind, ids } = given.ok ? given : given.invalid;
+  const { key } = given.ok ? given.entry : given.invalid;
+  const parsed = kind === 'assignment' ? tables.specs.putAssignment(key, given) : withExpressionsChecked(given);
+  if (kind === 'run-spec') for (const waiting of tables.specs.putSpec(key, parsed)) putParsed(tables, waiting);
   if (isReport(kind, ids)) putReport(tables, parsed);
   else if (parsed.ok) {
     touch(tables, parsed.kind, parsed.ids);
-    tables.invalid.delete(parsed.entry.key);
+    tables.invalid.delete(key);
     putValid(tables, parsed);
   } else {
-    removeKey(tables, parsed.invalid.key);
-    tables.invalid.set(parsed.invalid.key, parsed.invalid);
+    removeRecord(tables, key, kind, ids);
+    tables.invalid.set(key, parsed.invalid);
   }
 }
 
@@ -431,6 +437,12 @@ export function removeKey(tables: ClusterTables, key: string): void {
   if (!parsed) return;
   const { kind, ids } = parsed;
   if (isReport(kind, ids)) return removeReport(tables, key, kind, ids['node_id'] ?? '');
+  if (kind === 'assignment') tables.specs.removeAssignment(key);
+  if (kind === 'run-spec') for (const waiting of tables.specs.putSpec(key, undefined)) putParsed(tables, waiting);
+  removeRecord(tables, key, kind, ids);
+}
+
+function removeRecord(tables: ClusterTables, key: string, kind: Kind, ids: Record<string, string>): void {
   touch(tables, kind, ids);
   removeBackup(tables, kind, ids);
   const [node, service] = [ids['node_id'] ?? '', ids['service'] ?? ''];

@@ -3,6 +3,7 @@
 import type { PruneResult } from '#model/backups.ts';
 import assert from 'node:assert/strict';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
+import { formatVersion } from '#model/format.ts';
 import type { Assignment, Node, Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import { keyOf, parseKey } from '#model/keys.ts';
 import { reasonFieldsOf } from '#model/reasons.ts';
@@ -75,7 +76,13 @@ export class ModelCluster {
   mayFail = false;
 
   constructor() {
-    this.put('cluster', { cluster_id: clusterId, environment: 'test', created_at: '2026-01-01T00:00:00.000Z', uid: 'uid00000' });
+    this.put('cluster', {
+      cluster_id: clusterId,
+      environment: 'test',
+      created_at: '2026-01-01T00:00:00.000Z',
+      uid: 'uid00000',
+      format: formatVersion,
+    });
   }
 
   key(kind: Kind, ...ids: string[]): string {
@@ -196,7 +203,9 @@ export class ModelCluster {
     for (const { key, modRevision } of action.guards) if ((this.store.get(key)?.modRevision ?? 0) !== modRevision) return false;
     for (const { key, expect } of action.writes) if ((this.store.get(key)?.modRevision ?? 0) !== expect) return false;
     this.revision++;
-    for (const { key, record } of action.writes) {
+    // An earlier action may have written the same run spec.
+    const specs = (action.specs ?? []).filter(({ expect, key }) => (this.store.get(key)?.modRevision ?? 0) === expect);
+    for (const { key, record } of [...specs, ...action.writes]) {
       if (record) {
         const kind = parseKey(clusterId, key)?.kind;
         assert.ok(kind, key);
@@ -248,9 +257,12 @@ export class ModelCluster {
   /** Plans, applies and runs the agents until nothing is left to do; returns the number of rounds. */
   settle(limit = 200, each: (action: ClusterAction) => void = () => undefined): number {
     for (let round = 1; round <= limit; round++) {
-      const before = this.revision;
       const plan = this.plan();
-      for (const action of plan.actions) if (this.apply(action)) each(action);
+      // Nothing follows from the deletion of a run spec, so no time passes for it.
+      const { unused = [], others = [] } = Object.groupBy(plan.actions, ({ kind }) => (kind === 'spec_delete' ? 'unused' : 'others'));
+      for (const action of unused) this.apply(action);
+      const before = this.revision;
+      for (const action of others) if (this.apply(action)) each(action);
       this.runAgents();
       // An instance that is not ready for long enough yet changes by time alone.
       if (this.revision === before && !plan.blocked.some(({ reason }) => reason === 'min_ready')) return round;

@@ -124,7 +124,8 @@ class ScriptRun {
     for (let round = 0; round < mostRounds; round++) {
       const before = cluster.revision;
       const { actions, blocked } = cluster.plan();
-      const done = actions.filter((action) => cluster.apply(action));
+      // Run specs only follow the assignments.
+      const done = actions.filter((action) => action.kind !== 'spec_delete' && cluster.apply(action));
       if (done.length > 0) output.push(`${(cluster.nowMs - this.#startMs) / 1000}s`, ...done.flatMap((action) => this.#reported(action)));
       cluster.runAgents();
       const isSoon = blocked.some(({ retryAt = Number.POSITIVE_INFINITY }) => retryAt < cluster.nowMs + 5000);

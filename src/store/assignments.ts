@@ -1,0 +1,15 @@
+// Reads one assignment together with its run spec.
+import { type ParsedEntry, parseEntry } from '#model/entry.ts';
+import { specKeyOf, withRunSpec } from '#model/run-specs.ts';
+import type { Store } from '#platform/ports.ts';
+
+/** The record under a key; an assignment has its `run`. Undefined if there is none. */
+export async function readJoined({ clusterId, store }: { store: Store; clusterId: string }, key: string): Promise<ParsedEntry | undefined> {
+  const { kv, revision } = await store.get(key);
+  const parsed = kv && parseEntry(clusterId, kv);
+  const specKey = specKeyOf(clusterId, parsed);
+  if (!parsed || specKey === undefined) return parsed;
+  // At the same revision, because the controller may have replaced both since.
+  const [spec] = (await store.list(specKey, { revision })).kvs;
+  return withRunSpec(clusterId, parsed, () => spec && parseEntry(clusterId, spec));
+}

@@ -15,7 +15,7 @@ import { calledProtocolOf, declaredPortsOf, extraPortsOf } from '#model/defaults
 import { keyOf, prefixOf } from '#model/keys.ts';
 import type { Kind } from '#model/kinds.ts';
 import { refusedFrom } from '#plan/security/revocation.ts';
-import { type Access, meshAccessOf } from '#plan/security/access-policy.ts';
+import { type Access, meshAccessOf, statedAccessOf } from '#plan/security/access-policy.ts';
 import type { PolicyTarget } from '#plan/security/mtls-policy.ts';
 import { isSlow, mayAnswer } from '#plan/shared/observed-instance.ts';
 import type { NamedPort } from '#mesh-agent/io/called-port.ts';
@@ -346,8 +346,8 @@ export class Discovery {
 
   #readMeshAccess(): Access {
     const key = keyOf(this.#options.clusterId, 'cluster');
-    // If the default is unreadable, policies show it: those that allow calls have no purpose unless others are denied.
-    if (this.#base.isBroken(key) && this.#policies.some(({ access }) => access === 'allow')) return 'deny';
+    // If the default is unreadable, policies show it: if one allows a call, others may be denied.
+    if (this.#base.isBroken(key) && this.#policies.some((one) => statedAccessOf(one) === 'allow')) return 'deny';
     return meshAccessOf(this.#base.get(key)?.record as ClusterMeta | undefined);
   }
 

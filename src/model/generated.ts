@@ -3521,7 +3521,7 @@ export interface MTLSPolicy {
    */
   mode?: 'strict' | 'permissive' | 'disabled';
   /**
-   * Whether the calls are allowed. Without it, other policies decide, then `mesh_access` of the cluster.
+   * Whether the calls are allowed. Without it, a policy that names both services allows them, unless one with `deny` applies; a policy with `*` decides only the mode.
    */
   access?: 'allow' | 'deny';
   /**

@@ -15,6 +15,7 @@ import {
 import type * as t from '#model/generated.ts';
 import type { AnyRecord, Kind, RecordByKind } from '#model/kinds.ts';
 import { parseTimestamp } from '#model/time.ts';
+import { statedAccessOf } from '#plan/security/access-policy.ts';
 import { tokenState } from '#plan/security/node-admission.ts';
 import { bytesText } from '#model/bytes.ts';
 import { age } from '#model/duration.ts';
@@ -142,6 +143,11 @@ export function programOf(run: t.Run | undefined): string {
 }
 
 /** The main port, then the extra ones: `http:8080,tcp:9443`. */
+function accessCell(policy: t.MTLSPolicy): Cell {
+  const access = statedAccessOf(policy);
+  return { text: access ?? '', ...(access && { tone: access === 'allow' ? 'good' : 'bad' }) };
+}
+
 function portsText(service: t.Service): string {
   if (calledProtocolOf(service) === undefined) return '';
   const main = { protocol: service.protocol, port: service.ports[service.protocol] };
@@ -284,7 +290,7 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
     { name: 'TARGET', cell: (r) => r.target_service },
     { name: 'MODE', cell: (r) => r.mode ?? '' },
     { name: 'MTLS', cell: (r) => (r.mtls_required === undefined ? '' : r.mtls_required ? 'required' : 'optional') },
-    { name: 'ACCESS', cell: (r) => ({ text: r.access ?? '', ...(r.access && { tone: r.access === 'allow' ? 'good' : 'bad' }) }) },
+    { name: 'ACCESS', cell: accessCell },
     { name: 'UPDATED', cell: (r, view) => ageOf(r.updated_at, view.nowMs) },
   ],
   'issued-certificate': [

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
 import type { MTLSPolicy } from '#model/generated.ts';
 import { type Access, type AccessQuery, accessOf, describeAccess, meshAccessOf } from './access-policy.ts';
-import { accessQueries, firstPolicy, isOpen } from './testing/policies.ts';
+import { accessQueries, isOpen, mayCall } from './testing/policies.ts';
 
 /** Policies as `source → target access`. The position is the policy's id and age: the last is the newest. */
 function queryOf(meshAccess: Access, ...rules: string[]): AccessQuery {
@@ -42,11 +42,23 @@ describe('accessOf', () => {
       'policy p1 (front → back)',
     ],
     [
-      'a policy without access does not decide',
+      'a policy with access decides before one without',
       queryOf('deny', '* → back allow', 'front → back strict'),
       'front',
       true,
       'policy p0 (* → back)',
+    ],
+    ['a pair without access allows its call', queryOf('deny', 'front → back strict'), 'front', true, 'policy p0 (front → back)'],
+    ['but not that of another source', queryOf('deny', 'front → back strict'), 'other', false, 'mesh_access deny of the cluster'],
+    ['nor of a caller without identity', queryOf('deny', 'front → back strict'), anonymous, false, 'mesh_access deny of the cluster'],
+    ['an older deny wins over it', queryOf('deny', 'front → back deny', 'front → back strict'), 'front', false, 'policy p0 (front → back)'],
+    ['so does the widest deny', queryOf('allow', '* → * deny', 'front → back strict'), 'front', false, 'policy p0 (* → *)'],
+    [
+      'with *, a policy without access allows nothing',
+      queryOf('deny', '* → back strict', 'front → * strict', '* → * strict'),
+      'front',
+      false,
+      'mesh_access deny of the cluster',
     ],
     ['Caddy is a caller like others', queryOf('allow', 'ingress → back deny'), 'ingress', false, 'policy p0 (ingress → back)'],
     ['routes admit Caddy', { ...queryOf('deny'), ...published }, 'ingress', true, 'the routes of the service'],
@@ -98,8 +110,7 @@ describe('accessOf', () => {
   it('agrees with a minimal second implementation', () => {
     fc.assert(
       fc.property(accessQueries, ({ source, ...query }) => {
-        const first = firstPolicy(query, source, 'access');
-        assert.equal(accessOf(query, source).allowed, (first?.access ?? query.meshAccess) === 'allow');
+        assert.equal(accessOf(query, source).allowed, mayCall(query, source));
         assert.equal(accessOf(query, undefined).allowed, isOpen(query));
       }),
       { numRuns: 3000 },

@@ -1,6 +1,7 @@
 // Decides which service may call which, for the callee's sidecar and photoncloud-ctl.
-// Guarantees: the most specific policy with `access` decides, in the same order as for the mode, then the cluster's `mesh_access`. Routes of a
-// service admit Caddy unless a policy denies it. A caller without an identity could be any service, so it is allowed only if every service is.
+// Guarantees: the most specific policy with `access` decides, in the same order as for the mode, then one that names both services, then the
+// cluster's `mesh_access`. Routes of a service admit Caddy unless a policy denies it. A caller without an identity could be any service, so
+// it is allowed only if every service is.
 // People are allowed unless a policy denies it: their role could also change the policies.
 import type { TargetSpec } from '#model/call-target.ts';
 import type { ClusterMeta, MTLSPolicy } from '#model/generated.ts';
@@ -64,9 +65,15 @@ export function describeAccess(rule: AccessRule): string {
   }
 }
 
+/** What a policy says about access. Without `access`, it allows the call if it names both services, and otherwise decides only the mode. */
+export function statedAccessOf({ access, source_service: source, target_service: target }: MTLSPolicy): Access | undefined {
+  return access ?? (source === anyService || target === anyService ? undefined : 'allow');
+}
+
 function decide(query: AccessQuery, source: string): AccessDecision {
-  const policy = mostSpecific(query, source, hasAccess);
-  if (policy) return { allowed: policy.access === 'allow', rule: decidingPolicy(policy) };
+  // Even a wide `deny` wins over a policy that only implies its access.
+  const policy = mostSpecific(query, source, hasAccess) ?? mostSpecific(query, source, statesAccess);
+  if (policy) return { allowed: statedAccessOf(policy) === 'allow', rule: decidingPolicy(policy) };
   if (query.meshAccess === 'deny' && source === reservedService && isPublished(query)) return { allowed: true, rule: { from: 'routes' } };
   if (query.meshAccess === 'deny' && source === peopleCaller) return { allowed: true, rule: { from: 'role' } };
   return { allowed: query.meshAccess === 'allow', rule: { from: 'mesh_access', access: query.meshAccess } };
@@ -74,6 +81,10 @@ function decide(query: AccessQuery, source: string): AccessDecision {
 
 function hasAccess(policy: MTLSPolicy): policy is AccessPolicy {
   return policy.access !== undefined;
+}
+
+function statesAccess(policy: MTLSPolicy): policy is MTLSPolicy {
+  return statedAccessOf(policy) !== undefined;
 }
 
 function isPublished({ targetService }: AccessQuery): boolean {

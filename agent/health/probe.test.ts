@@ -4,6 +4,10 @@ import { createServer as createHttp2Server } from 'node:http2';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { after, describe, it } from 'node:test';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { healthOf } from '#model/defaults.ts';
+import type { Health } from '#model/generated.ts';
+import { probeTargetOf } from '#plan/node/health/probing.ts';
+import { assignment } from '#plan/node/testing/fixtures.ts';
 import type { ProbeTarget } from '#platform/ports.ts';
 import { createProber } from './probe.ts';
 
@@ -65,6 +69,24 @@ describe('http probe', () => {
     assert.equal(await reason(target('http', port, '/503')), 'GET /503 answered 503');
     assert.deepEqual(asked, ['/200', '/302', '/206', '/404', '/503']);
     await waitFor('connections to close', () => open() === 0);
+  });
+
+  it('without a declared check, passes every status below 500', async () => {
+    let status = 0;
+    const port = await listen(createHttpServer((_request, response) => response.writeHead(status).end()));
+    const registered = assignment('web-0', { managed: false, app: { addr: '127.0.0.1', port, container_port: port } });
+    const passed = async (health?: Health): Promise<number[]> => {
+      // The controller fills in the defaults, and the agent does so again.
+      const resolved = healthOf({ protocol: 'http', health: healthOf({ protocol: 'http', ...(health && { health }) }) });
+      const probe = probeTargetOf({ assignment: registered, unit: { known: true, value: undefined }, memory: {} }, resolved);
+      assert.ok(probe);
+      const found = [];
+      for (status of [200, 401, 404, 499, 500]) if ((await reason({ ...probe, timeoutMs: patienceMs })) === 'ok') found.push(status);
+      return found;
+    };
+    for (const health of [undefined, { interval_s: 1 }]) assert.deepEqual(await passed(health), [200, 401, 404, 499]);
+    for (const health of [{ type: 'http' as const }, { path: '/' }]) assert.deepEqual(await passed(health), [200]);
+    assert.deepEqual(await passed({ path: '/', max_status: 401 }), [200, 401]);
   });
 
   it('reads the status after interim answers and across packets, and refuses other protocols and endless heads', async () => {

@@ -140,7 +140,7 @@ const probes: Record<ProbeTarget['type'], (target: ProbeTarget, ended?: AbortSig
   http: async (target, ended) => {
     const answer = await requestStatus(target, 'GET', 'photoncloud-probe', ended);
     if (!answer.ok) return answer;
-    return answer.status >= 200 && answer.status < 400 ? pass : fail(`GET ${target.path} answered ${answer.status}`);
+    return answer.status >= 200 && answer.status <= (target.maxStatus ?? 399) ? pass : fail(`GET ${target.path} answered ${answer.status}`);
   },
   grpc: (target, ended) => timed(target, (_, done) => servesGrpc(target, done, ended)),
 };

@@ -25,8 +25,8 @@ export function timingsOf(meta: t.ClusterMeta | undefined): Timings {
   };
 }
 
-/** `restart_after_s` has no default: without it an unhealthy instance keeps running. */
-export type ResolvedHealth = Required<Omit<t.Health, 'restart_after_s' | 'command'>> & Pick<t.Health, 'restart_after_s' | 'command'>;
+/** `restart_after_s` has no default: without it an unhealthy instance keeps running. `max_status` is only for `http`. */
+export type ResolvedHealth = t.Health & Required<Omit<t.Health, 'restart_after_s' | 'command' | 'max_status'>>;
 
 /**
  * Health check of a service; without a `protocol`, it has no port to probe. For a gRPC probe, `path` is the name of the gRPC service; ''
@@ -35,10 +35,13 @@ export type ResolvedHealth = Required<Omit<t.Health, 'restart_after_s' | 'comman
 export function healthOf(service: Pick<t.Service, 'health'> & { protocol: t.Service['protocol'] | undefined }): ResolvedHealth {
   const health = service.health ?? {};
   const type = health.type ?? (health.command ? 'command' : (service.protocol ?? 'none'));
+  // Nothing says that the app has a page at `/`, so only an error of the server counts against it.
+  const maxStatus = health.max_status ?? (health.type === undefined && health.path === undefined ? 499 : 399);
   return {
     type,
     ...(health.command && { command: health.command }),
     path: health.path ?? (type === 'http' ? '/' : ''),
+    ...(type === 'http' && { max_status: maxStatus }),
     interval_s: health.interval_s ?? 5,
     // A command also needs time to start, and Docker allows this much.
     timeout_s: health.timeout_s ?? (type === 'command' ? 30 : 2),

@@ -1331,9 +1331,13 @@ export interface Health {
    */
   command?: string[];
   /**
-   * Path of an http probe (any status 200–399 passes); service name of a grpc probe.
+   * Path of an http probe; service name of a grpc probe.
    */
   path?: string;
+  /**
+   * Highest status that passes an http probe. Default: 399 with `type` or `path`, otherwise 499.
+   */
+  max_status?: number;
   /**
    * Seconds between probes.
    */
@@ -5160,9 +5164,13 @@ export interface Health1 {
    */
   command?: string[];
   /**
-   * Path of an http probe (any status 200–399 passes); service name of a grpc probe.
+   * Path of an http probe; service name of a grpc probe.
    */
   path?: string;
+  /**
+   * Highest status that passes an http probe. Default: 399 with `type` or `path`, otherwise 499.
+   */
+  max_status?: number;
   /**
    * Seconds between probes.
    */

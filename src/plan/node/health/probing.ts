@@ -13,6 +13,8 @@ import { dockerDns } from '#plan/shared/unit.ts';
 export interface ProbeTarget extends AppEndpoint {
   type: 'http' | 'tcp' | 'grpc';
   path: string;
+  /** For `http`: the highest status that passes. */
+  maxStatus?: number;
   timeoutMs: number;
   /** Process of the app; absent if it is unknown, or if another program started the app. */
   pid?: number;
@@ -40,7 +42,7 @@ interface ProbedApp extends ReachedApp {
 }
 
 /** Where the agent probes the app over the network; undefined if it has no address, or another kind of check. */
-export function probeTargetOf(work: ProbedApp, { type, path, timeout_s }: ResolvedHealth): ProbeTarget | undefined {
+export function probeTargetOf(work: ProbedApp, { type, path, max_status: maxStatus, timeout_s }: ResolvedHealth): ProbeTarget | undefined {
   const app = appEndpoint(work);
   const container = work.unit.known ? work.unit.value : undefined;
   // The image has no check of its own.
@@ -48,7 +50,15 @@ export function probeTargetOf(work: ProbedApp, { type, path, timeout_s }: Resolv
   if (!app || !listens(work.assignment) || probe === 'none' || probe === 'command' || probe === 'image') return undefined;
   const pid = driverOf(work.assignment) && container?.pid;
   const isUnit = work.assignment.run?.unit !== undefined;
-  return { type: probe, ...app, path, timeoutMs: timeout_s * 1000, ...(pid !== undefined && { pid }), ...(isUnit && { isUnit }) };
+  return {
+    type: probe,
+    ...app,
+    path,
+    ...(maxStatus !== undefined && { maxStatus }),
+    timeoutMs: timeout_s * 1000,
+    ...(pid !== undefined && { pid }),
+    ...(isUnit && { isUnit }),
+  };
 }
 
 /** The command that the agent itself runs as a health check; undefined if there is none. */

@@ -100,6 +100,21 @@ test('a data_dir of another node is refused with exit code 2, and one without an
   assert.equal((await taken.ended).status, 0);
 });
 
+test('an agent starts although its health port is in use, but not beside another agent with its data_dir', async () => {
+  const config = await configFile('twice');
+  await writeFile(config, (await readFile(config, 'utf8')).replace('127.0.0.1:0', new URL(etcd.endpoints[0] ?? '').host));
+  const first = program('--config', config);
+  try {
+    await waitFor('the start', () => /could not serve health.*started; reading the store/s.test(first.stderr()));
+    const { status, stderr } = await program('--config', config).ended;
+    assert.equal(status, 4);
+    assert.match(stderr, /another agent uses this data_dir/);
+  } finally {
+    first.child.kill('SIGTERM');
+  }
+  assert.equal((await first.ended).status, 0);
+});
+
 test('--help and --version', async () => {
   assert.match((await program('--help').ended).stdout, /node-agent\.toml/);
   assert.match((await program('join', '--help').ended).stdout, /--ca-fingerprint/);

@@ -13,6 +13,7 @@ import { createLog } from '#platform/log.ts';
 import { runMain } from '#platform/main.ts';
 import { systemRandom } from '#platform/random.ts';
 import { createRegistry, serveHealth } from '#platform/net/health-server.ts';
+import { lockDirectory } from '#platform/system/directory-lock.ts';
 import { version } from '#platform/version.ts';
 import type { Log } from '#platform/ports.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
@@ -287,8 +288,23 @@ async function run(signal: AbortSignal, takeTime: () => void): Promise<number> {
   const config = flags && (await Promise.race([configOf(flags, signal), stopped]));
   if (config && flags.clean) await clean(config, flags.clean);
   else if (config && flags.tryNetwork) say(JSON.stringify(await known(() => tryNetwork(config, signal))));
-  else if (config && (await awaitDataDir(config, signal))) await serve(config, flags, stopped, takeTime);
+  else if (config && (await awaitDataDir(config, signal))) {
+    const lock = await lockDataDir(config);
+    await serve(config, flags, stopped, takeTime).finally(() => lock.close());
+  }
   return exitCodes.done;
+}
+
+/** Two agents would start and stop the same apps. Throws `conflict` if another one runs. */
+async function lockDataDir({ data_dir: path }: Pick<AgentConfig, 'data_dir'>): Promise<{ close(): void }> {
+  makeDirectory(path);
+  // The apps need their agent even if its disk is full or read-only.
+  const lock = await lockDirectory(path, 'agent.socket').catch(() => ({ close: () => undefined }));
+  if (lock) return lock;
+  throw new PhotonError('conflict', 'could not start: another agent uses this data_dir', {
+    where: path,
+    next: 'Stop that agent, or set another data_dir',
+  });
 }
 
 /** The first machine has no configuration until its store runs. */

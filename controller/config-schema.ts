@@ -44,7 +44,7 @@ export const schema = {
         lease_s: { type: 'integer', minimum: 2, maximum: 300, default: 15 },
       },
     },
-    health: healthSection('127.0.0.1:9100'),
+    health: healthSection('127.0.0.1:8442'),
     log: logSection,
   },
 } as const satisfies ConfigSchema;

@@ -37,7 +37,7 @@ const flags = [
   ['--ca-dir <dir>', 'directory of the CA that signs certificates', 'api', 'ca_dir'],
   ['--passphrase-file <file>', "file with the passphrase of the CA's keys, if they are encrypted", 'api', 'passphrase_file'],
   ['--api-listen <addr>', 'address of the API for machines; default :8443', 'api', 'listen'],
-  ['--health-listen <addr>', 'address for /healthz, /readyz and /metrics; default 127.0.0.1:9100', 'health', 'listen'],
+  ['--health-listen <addr>', 'address for /healthz, /readyz and /metrics; default 127.0.0.1:8442', 'health', 'listen'],
   ['--log-format <format>', 'json or pretty', 'log', 'format'],
   ['--log-level <level>', 'debug, info, warn or error', 'log', 'level'],
 ] as const;

@@ -28,7 +28,7 @@ const isOwn = ({ name }: MetricInfo): boolean => !shared.some((one) => one.name 
 const programs: readonly { title: string; address: string; metrics: MetricInfo[] }[] = [
   {
     title: 'photoncloud-controller',
-    address: '`health.listen`, by default `127.0.0.1:9100`',
+    address: '`health.listen`, by default `127.0.0.1:8442`',
     metrics: metricsOf((registry) => createControllerMetrics(registry).watch({} as Controller)),
   },
   {
@@ -80,7 +80,7 @@ rule_files: [/etc/prometheus/photoncloud-alerts.yaml]
 scrape_configs:
   - job_name: photoncloud
     static_configs:
-      - targets: ["10.0.0.1:9100", "10.0.0.1:9101", "10.0.0.2:9101"]
+      - targets: ["10.0.0.1:8442", "10.0.0.1:9101", "10.0.0.2:9101"]
 \`\`\`
 
 The rules expect one cluster for each Prometheus. The rule for certificates needs the metrics of the sidecars: give \`mesh.health_listen\` a fixed port, and add it to the targets. The rule for a full store works with etcd too.

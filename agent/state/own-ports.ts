@@ -10,7 +10,7 @@ import { namesPortRange } from '#agent/packet-filter/names-ports.ts';
 import { wireguardPort } from '#model/wireguard.ts';
 
 /** The default: the agent does not know the settings of a controller. */
-const controllerHealth = ':9100';
+const controllerHealth = `:${installPorts.controllerHealth}`;
 const namesPorts = Array.from({ length: namesPortRange.count }, (_, at) => [namesPortRange.first + at, 'the sidecar'] as const);
 
 /** `table`: the routes of this node, if it serves any. */

@@ -50,9 +50,10 @@ export const installPorts = {
   store: 2379,
   storePeers: 2380,
   controller: 8443,
-  controllerHealth: 9100,
-  /** Prometheus's exporter for machines has port 9100 too. */
-  otherControllerHealth: 9103,
+  /** Outside of 9100 to 9999, the ports of Prometheus's exporters. */
+  controllerHealth: 8442,
+  /** If another program has that port: `install` and `upgrade` must read /readyz. */
+  otherControllerHealth: 8441,
   agentHealth: 9101,
   agent: 9102,
   routes: 80,

@@ -394,7 +394,7 @@ describe("a container on the machine's network", () => {
   });
 
   test('a program of the machine at its port does not make it ready', async () => {
-    const controllerPort = 9100;
+    const controllerPort = 8442;
     await cluster.admin.apply(
       [
         web(
@@ -407,7 +407,7 @@ describe("a container on the machine's network", () => {
       '--allow-host-access',
     );
     await waitFor('the reason', async () =>
-      /port 9100 is in use by another process/.test(JSON.stringify(await instances(cluster, 'late'))),
+      /port 8442 is in use by another process/.test(JSON.stringify(await instances(cluster, 'late'))),
     );
     assert.equal((await machine.run(`curl -fs http://127.0.0.1:${controllerPort}/healthz`)).code, 0);
   });

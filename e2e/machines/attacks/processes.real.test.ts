@@ -354,7 +354,7 @@ test('the sidecar publishes no program at the host_port of an app that could not
   const apps = [
     appOf('main-port', { host_port: 7301 }),
     appOf('extra-port', {}, { extra_ports: [{ port: 9000, host_port: 7302 }] }),
-    appOf('own-port', { host_port: 9100 }),
+    appOf('own-port', { host_port: 8442 }),
     containerAt('box-port', 7303),
   ];
   const names = apps.map(({ name }) => String(name));
@@ -454,7 +454,7 @@ test('programs at the next ports of the range lose no client while a task gets o
 });
 
 test("an instance that does not start silences no program in the node's range of ports", async () => {
-  await deployer.apply([appOf('refused', {}, { upstreams: [{ service: 'neighbour', bind: 9100 }] })]);
+  await deployer.apply([appOf('refused', {}, { upstreams: [{ service: 'neighbour', bind: 8442 }] })]);
   await reasonOf('refused', /belongs to a program of the cluster/);
   const [text = ''] = (await readStore(cluster, 'assignments/node-1/refused/')).records.values();
   const { port } = (JSON.parse(text) as { app: { port: number } }).app;
@@ -617,14 +617,14 @@ test("no app gets a port of the cluster's programs, also where these do not list
   const claims = [
     containerAt('store', 2379),
     appOf('names', { host_port: 15_001 }),
-    appOf('metrics', {}, { upstreams: [{ service: 'neighbour', bind: 9100 }] }),
+    appOf('metrics', {}, { upstreams: [{ service: 'neighbour', bind: 8442 }] }),
     serviceOf('gateway', { upstreams: [{ service: 'neighbour', bind: 2379 }] }, { image: busyboxImage }),
   ];
   await deployer.apply(claims);
   for (const { name } of claims) await reasonOf(String(name), /port \d+ belongs to a program of the cluster/);
   assert.equal((await cluster.first.run('curl -s http://127.0.0.1:2379/')).code, 7);
   assert.equal(await cluster.first.must(`ss -Hltn sport = 2379 and not src ${cluster.first.ip}`), '');
-  await cluster.first.must('curl -fsS http://127.0.0.1:9100/healthz', { user: 'helper' });
+  await cluster.first.must('curl -fsS http://127.0.0.1:8442/healthz', { user: 'helper' });
 });
 
 test('a program outside of the system directories needs a volume, and that needs a grant', async () => {

@@ -51,11 +51,11 @@ test('a flawed etcd needs the flag; an ancient one, or another series than that 
 test("a new controller keeps all settings but the other machine's addresses", () => {
   const cluster = { cluster_id: 'prod', endpoints: ['https://10.0.0.1:2379'] };
   const api = { listen: '10.0.0.1:8443', names: ['one.example'], leaf_days: 30 };
-  const other = { cluster, log: { level: 'warn' }, api, health: { listen: '10.0.0.1:9100' } };
+  const other = { cluster, log: { level: 'warn' }, api, health: { listen: '10.0.0.1:8442' } };
   assert.deepEqual(controllerFileFor(other, '10.0.0.2', []), {
     ...other,
     api: { listen: '10.0.0.2:8443', leaf_days: 30 },
-    health: { listen: '10.0.0.2:9100' },
+    health: { listen: '10.0.0.2:8442' },
   });
-  assert.deepEqual(controllerFileFor({ cluster }, '10.0.0.2', [9100]).health, { listen: '127.0.0.1:9103' });
+  assert.deepEqual(controllerFileFor({ cluster }, '10.0.0.2', [8442]).health, { listen: '127.0.0.1:8441' });
 });

@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { waitFor } from '#e2e/harness/scratch.ts';
 import { PhotonError } from '#model/errors.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { silentLog } from '#platform/silent-log.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
 import { createRegistry, parseListen, serveHealth } from './health-server.ts';
+import { startListening } from './listen.ts';
 
 test('serves health, readiness and metrics, and nothing else', async () => {
   let unready: string | undefined = 'no store yet';
@@ -14,7 +17,7 @@ test('serves health, readiness and metrics, and nothing else', async () => {
     unhealthy: () => undefined,
     unready: () => unready,
   });
-  const base = `http://127.0.0.1:${server.address.port}`;
+  const base = `http://127.0.0.1:${server.port}`;
   const ask = async (path: string, method = 'GET'): Promise<[number, string]> => {
     const response = await fetch(base + path, { method });
     return [response.status, await response.text()];
@@ -44,7 +47,7 @@ test('an exception ends only its request, and is counted', async () => {
     unhealthy: () => assert.fail('oops'),
     unready: () => undefined,
   });
-  const base = `http://127.0.0.1:${server.address.port}`;
+  const base = `http://127.0.0.1:${server.port}`;
   try {
     await assert.rejects(fetch(`${base}/healthz`));
     assert.match(await (await fetch(`${base}/metrics`)).text(), /photoncloud_exceptions_total\{what="health_request"\} 1\n/);
@@ -53,17 +56,30 @@ test('an exception ends only its request, and is counted', async () => {
   }
 });
 
-test('the error for a port in use names the address', async () => {
+test('if its port is in use, the server warns once, and listens when the port is free', async () => {
   const options = { registry: createRegistry(), log: silentLog, unhealthy: () => undefined, unready: () => undefined };
   const first = await serveHealth({ ...options, listen: '127.0.0.1:0' });
-  try {
-    const listen = `127.0.0.1:${first.address.port}`;
-    await assert.rejects(
-      serveHealth({ ...options, listen }),
-      (thrown) => thrown instanceof PhotonError && thrown.code === 'port_taken' && thrown.where === listen,
-    );
-  } finally {
+  const [listen, clock] = [`127.0.0.1:${first.port}`, new SimulatedClock()];
+  const warnings: string[] = [];
+  const log = { ...silentLog, warn: (fields: object) => void warnings.push(JSON.stringify(fields)) };
+  let attempts = 0;
+  const start: typeof startListening = (...given) => startListening(...given).finally(() => attempts++);
+  const second = await serveHealth({ ...options, clock, listen, log, start, unready: () => 'second' }).catch(async (thrown: unknown) => {
     await first.close();
+    throw thrown;
+  });
+  try {
+    await clock.advance(5000);
+    await waitFor('a second attempt', () => attempts >= 2);
+    await first.close();
+    await waitFor('the second server', async () => {
+      await clock.advance(5000);
+      return (await (await fetch(`http://${listen}/readyz`)).text()) === 'second\n';
+    });
+    assert.equal(warnings.length, 1);
+    assert.match(warnings.join(), new RegExp(`${listen}.*EADDRINUSE`));
+  } finally {
+    await Promise.all([first.close(), second.close()]);
   }
 });
 

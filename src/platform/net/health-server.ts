@@ -1,14 +1,15 @@
 // /healthz, /readyz and /metrics of a program, over plain HTTP.
 // Guarantees: slow connections are closed. /healthz fails only if a restart would help, /readyz if the
-// program cannot do its work.
+// program cannot do its work. A program works without these pages, so an address that is not available does not end it.
 // Callers must: listen on an address that only trusted readers can reach.
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { collectDefaultMetrics, Counter, Registry } from 'prom-client';
-import { PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { containEach, exceptionCounts } from '#platform/exceptions.ts';
 import { startListening } from './listen.ts';
-import type { Log } from '#platform/ports.ts';
+import type { Clock, Log, Timer } from '#platform/ports.ts';
+import { systemClock } from '#platform/time/clock.ts';
 
 /** The address, and the sources of the three pages. A problem gives the status 503. */
 export interface ServeOptions {
@@ -20,14 +21,17 @@ export interface ServeOptions {
   unhealthy: () => string | undefined;
   unready: () => string | undefined | Promise<string | undefined>;
   start?: typeof startListening;
+  clock?: Clock;
 }
 
-/** A server that listens already. */
+/** A server that listens, or waits for its address. */
 export interface HealthServer {
-  /** The actual address: for port 0 the kernel chose the port. */
-  address: { host: string; port: number };
+  /** The port of the first attempt, which the kernel may have chosen; undefined if that attempt failed. */
+  port: number | undefined;
   close(): Promise<void>;
 }
+
+const retryAfterMs = 5000;
 
 /** The default precision samples the event loop a hundred times a second, which is most of an idle program's load. */
 const eventLoopLagEveryMs = 250;
@@ -70,7 +74,7 @@ export function parseListen(listen: string): { host: string; port: number } {
   return { host: host === '' ? '::' : host, port };
 }
 
-/** Resolves when the server listens. Rejects with `port_taken`, or `invalid_argument` for a malformed address. */
+/** Starts the server. If its address is not available, logs that and keeps trying. Rejects with `invalid_argument` for a malformed one. */
 export async function serveHealth(options: ServeOptions): Promise<HealthServer> {
   const onRequest = (request: IncomingMessage, response: ServerResponse): unknown => {
     const answer = (status: number, body: string, type = 'text/plain; charset=utf-8'): void => {
@@ -92,13 +96,28 @@ export async function serveHealth(options: ServeOptions): Promise<HealthServer> 
   };
   const limits = { headersTimeout: 5000, requestTimeout: 10_000, keepAliveTimeout: 5000 };
   const server = createServer(limits, containEach('health_request', onRequest));
-  await (options.start ?? startListening)(server, parseListen(options.listen), {
-    where: options.listen,
-    next: 'Free the port, or set another address in [health] listen',
-  });
-  const { address, port } = server.address() as AddressInfo;
-  options.log.info({ address, port }, 'serving health and metrics');
-  return { address: { host: address, port }, close: () => closed(server) };
+  const { clock = systemClock, listen, log, start = startListening } = options;
+  const at = parseListen(listen);
+  let retry: Timer | undefined;
+  const attempt = async (): Promise<number | undefined> => {
+    try {
+      await start(server, at, { where: listen, next: 'Free the port, or set another address in the settings' });
+    } catch (thrown) {
+      if (!retry) log.warn({ problem: asPhotonError(thrown).explain() }, 'could not serve health and metrics; continuing without them');
+      retry = clock.after(retryAfterMs, () => void (latest = attempt()));
+      return undefined;
+    }
+    const { address, port } = server.address() as AddressInfo;
+    log.info({ address, port }, 'serving health and metrics');
+    return port;
+  };
+  let latest = attempt();
+  const close = async (): Promise<void> => {
+    await latest;
+    retry?.cancel();
+    await closed(server);
+  };
+  return { port: await latest, close };
 }
 
 function closed(server: Server): Promise<void> {

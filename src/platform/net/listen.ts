@@ -8,14 +8,18 @@ import { type ErrorDetails, PhotonError } from '#model/errors.ts';
 /** `details`: what to add to the error for the operator: the address, and what to do. */
 export function startListening(server: Server, at: ListenOptions, details: ErrorDetails): Promise<void> {
   return new Promise((resolve, reject) => {
-    const failed = (cause: NodeJS.ErrnoException): void =>
+    const failed = (cause: NodeJS.ErrnoException): void => {
+      // The caller may try again with this server.
+      server.removeListener('listening', listening);
       reject(new PhotonError('port_taken', `could not listen (${cause.code ?? cause.message})`, { ...details, cause }));
-    server.once('error', failed);
-    server.listen(at, () => {
+    };
+    const listening = (): void => {
       server.removeListener('error', failed);
       server.on('error', () => undefined);
       resolve();
-    });
+    };
+    server.once('error', failed);
+    server.listen(at, listening);
   });
 }
 

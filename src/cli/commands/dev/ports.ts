@@ -21,7 +21,7 @@ interface ProgramPorts {
   routes: number;
   caddyAdmin: number;
 }
-const usualPorts: ProgramPorts = { store: 2379, api: 8443, controllerHealth: 9100, agentHealth: 9101, routes: 8080, caddyAdmin: 2019 };
+const usualPorts: ProgramPorts = { store: 2379, api: 8443, controllerHealth: 8442, agentHealth: 9101, routes: 8080, caddyAdmin: 2019 };
 
 interface Range {
   from: number;

@@ -47,7 +47,11 @@ export async function askReadiness(program: UnitProgram): Promise<string | undef
   const health = (await readTable(unitPrograms[program].settings))['health'] as Partial<HealthSection> | undefined;
   const address = parseListen(health?.listen ?? `127.0.0.1:${byDefault}`);
   return exchange({ ...address, path: '/readyz' }, { timeoutMs: 5000, largestAnswer: 4096 }).then(
-    ({ status, text }) => (status === 200 ? undefined : visible(text.trim())),
+    ({ status, text }) => {
+      if (status === 503) return visible(text.trim());
+      // Some programs answer 200 at every path.
+      return status === 200 && text === 'ok\n' ? undefined : `another program has port ${address.port}: free it, or change health.listen`;
+    },
     (thrown: Error) => `/readyz does not answer: ${thrown.message}`,
   );
 }

@@ -264,6 +264,7 @@ export class Bed {
       state: 'starting',
       desired: 'running',
       slot: 0,
+      ...(!record.managed && { granted_for: record.protocol ?? 'none' }),
     };
     const pairs: [string, object][] = [
       [keyOf(cluster, 'assignment', nodeId, service, id), record],

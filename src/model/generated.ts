@@ -22,6 +22,17 @@ export type NodeId = string;
  */
 export type RevisionId = string;
 /**
+ * Access to a machine: `read:PATH`, `write:PATH`, `volume:NAME`, `device:PATH`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid` or `ipc`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`.
+ *
+ * @maxItems 512
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "host_access".
+ *
+ * Items: One kind of access, with its value
+ */
+export type HostAccess = string[];
+/**
  * Identity of a copy of a volume, as its agent finds it on the disk. `any`: the copy exists, and its identity is unknown. `unchecked`: it is in memory, or the agent does not see it.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -133,17 +144,6 @@ export type BackupCommand4 = string[];
  * via the `definition` "master_key_id".
  */
 export type MasterKeyId = string;
-/**
- * Access to a machine: `read:PATH`, `write:PATH`, `volume:NAME`, `device:PATH`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid` or `ipc`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`.
- *
- * @maxItems 512
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "host_access".
- *
- * Items: One kind of access, with its value
- */
-export type HostAccess = string[];
 /**
  * A host name, lower case.
  *
@@ -661,9 +661,10 @@ export interface Assignment {
   slot?: number;
   revision?: RevisionId;
   /**
-   * False: another program starts the app; the agent only runs its sidecar and probe.
+   * False: another program starts the app; the agent only runs its sidecar and probe. `host_access` then lists what needs a grant beyond the registration.
    */
   managed: boolean;
+  host_access?: HostAccess;
   /**
    * State that the controller wants.
    */
@@ -4975,6 +4976,10 @@ export interface ServiceInstance {
    * The controller stopped it for work on its data. Its record keeps its place, also on a cordoned node, until its successor starts.
    */
   held?: boolean;
+  /**
+   * For an instance that an operator wrote: the protocol with which a sidecar may reach `port` without a grant. The controller takes it from the service as it was at that write. `none`: the service had `run` or no sidecar, or has changed since.
+   */
+  granted_for?: 'http' | 'grpc' | 'tcp' | 'none';
   /**
    * Written by the operator for a managed service; counts towards its replicas and stays on its node.
    */

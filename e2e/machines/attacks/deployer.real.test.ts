@@ -119,15 +119,15 @@ test('a deployer publishes no loopback port of the machine', async () => {
   const service = { name: 'legacy', protocol: 'http', ports: { http: 80 }, health: { type: 'tcp', ...probing }, routes };
   const instance = { service: 'legacy', instance_id: 'legacy-1', node_id: 'node-1', ip: cluster.first.ip, port: 9000, state: 'ready' };
   const refused = await deployer.tryApply([service, { kind: 'ServiceInstance', ...instance }], allow);
-  assert.deepEqual([refused.code, await readRecord(cluster, 'services/legacy')], [2, undefined]);
-  assert.match(refused.stderr, /port 9000 on the machine's loopback address/);
+  assert.deepEqual([refused.code, await readRecord(cluster, 'services/legacy')], [1, undefined]);
+  assert.match(refused.stderr, /you may not write .*legacy-1: this needs the role operator/);
   await assert.rejects(putAsDeployer('instances/legacy/legacy-1', instance), /permission denied/);
 
   // The instance of an operator is no way to another port either.
-  await cluster.admin.apply([service, { kind: 'ServiceInstance', ...instance, port: 9001 }], allow);
+  await cluster.admin.apply([service, { kind: 'ServiceInstance', ...instance, port: 9001 }]);
   await waitFor('the granted port', async () => (await bodyAt('legacy.example')) === 'public');
   const more = { extra_ports: [{ port: 9000, protocol: 'http' }], routes: [...routes, { host: 'secret.example', port: 9000 }] };
-  assert.equal(await attack({ ...service, ...more }), 'access');
+  assert.equal(await attack({ ...service, ...more }), 'grant');
   // Caddy has all earlier routes when it serves this one.
   await deployer.apply([serviceOf('later', { routes: [{ host: 'later.example' }] }, { image: busyboxImage })], '--wait');
   assert.notEqual(await bodyAt('secret.example'), 'secret');

@@ -380,7 +380,6 @@ test('hand-written records give an unmanaged app a sidecar, a probe and a route,
       drain_s: 2,
       routes: [{ host: 'legacy.example' }],
     });
-    await putByHand(cluster, 'grants/legacy', { service: 'legacy', access: [`loopback:${port}`] });
     await putByHand(cluster, 'instances/legacy/legacy-1', {
       instance_id: 'legacy-1',
       service: 'legacy',

@@ -214,19 +214,30 @@ test("access that every node's policy refuses is not granted", async () => {
   await expect(apply(context, [web], allow), 0);
 });
 
-test('an instance that is registered at loopback needs each of its ports', async () => {
+test('an instance that is registered at loopback needs a grant for each port but its own', async () => {
   const context = await cluster();
   const db = { name: 'db', protocol: 'tcp', ports: { tcp: 5432 }, extra_ports: [{ port: 80, host_port: 8080 }] };
-  const instance = { kind: 'ServiceInstance', service: 'db', instance_id: 'db-1', node_id: 'a', ip: '10.0.0.1', port: 5432 };
-  await refused(context, () => apply(context, [db, instance]), /port 5432 on the machine's loopback.*port 8080/s);
+  const record = { service: 'db', instance_id: 'db-1', node_id: 'a', ip: '10.0.0.1', port: 5432 };
+  const instance = { kind: 'ServiceInstance', ...record };
+  await refused(context, () => apply(context, [db, instance]), /port 8080 on the machine's loopback/);
   await expect(apply(context, [db]), 0);
   await expect(apply(context, [instance, { ...instance, instance_id: 'db-2', port: 5433 }], allow), 0);
   const { access, spec_sha256: spec } = (await grantIn(context, 'db')) ?? {};
-  assert.deepEqual([access, spec], [['loopback:5432', 'loopback:5433', 'loopback:8080'], undefined]);
+  assert.deepEqual([access, spec], [['loopback:8080'], undefined]);
   await refused(context, () => apply(deployerOf(context), [{ ...db, extra_ports: [{ port: 2379 }] }]), /port 2379.*Ask an operator/s);
-  const direct = { ...db, name: 'direct', mesh_mode: 'none', extra_ports: [] };
-  await expect(apply(context, [direct, { ...instance, service: 'direct' }]), 0);
-  assert.equal(await grantIn(context, 'direct'), null);
+  await expect(
+    apply(context, [
+      { ...instance, service: 'plain' },
+      { ...db, name: 'plain', extra_ports: [] },
+    ]),
+    0,
+  );
+  assert.equal(await grantIn(context, 'plain'), null);
+  const revisionAt = async (key: string): Promise<number> => (await context.store.get(key)).kv?.modRevision ?? assert.fail(key);
+  assert.ok((await revisionAt(keyOf('demo', 'service', 'plain'))) < (await revisionAt(keyOf('demo', 'instance', 'plain', 'db-1'))));
+  await putAs(context, keyOf('demo', 'instance', 'plain', 'db-1'), { ...record, service: 'plain', state: 'ready', granted_for: 'tcp' });
+  const asHttp = { name: 'plain', protocol: 'http', ports: { http: 80 } };
+  await refused(context, () => apply(deployerOf(context), [asHttp]), /port 5432.*Ask an operator/s);
 });
 
 test('a stack asks once for all its services, before it writes one', async () => {

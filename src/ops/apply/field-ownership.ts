@@ -99,6 +99,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     image_digest: 'agent',
     has_no_port: 'controller',
     local_ports: 'controller',
+    granted_for: 'controller',
     job: 'controller',
     exit_code: 'agent',
     ended_at: 'agent',

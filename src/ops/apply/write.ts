@@ -196,17 +196,18 @@ export async function writeChanges(
   if (kinds.size > 1) await testWrite(context.store, [...kinds.values()]);
   for (let round = 0; open.length > 0; round++) {
     const grantOf = new Map(grants.map((grant) => [grant.with, grant]));
-    const settled = await Promise.all(
-      open.map(async (change) => {
-        const { base, manifest, readAt, record, verdict } = change;
-        const grant = grantOf.get(manifest.key);
-        if (verdict === 'unchanged' && !grant) return { manifest, next: done(change, readAt) };
-        const write = { key: manifest.key, expect: readAt, ...(verdict !== 'unchanged' && { value: encodeRecord(record) }) };
-        const outcome = await commitGranted(context, write, readAt === 0 ? undefined : JSON.stringify(base ?? {}), grant);
-        if (grant && outcome.status === 'done') granted.push(writtenGrant(grant, outcome.revision));
-        return { manifest, next: settle(context, change, outcome, round) };
-      }),
-    );
+    const writeOne = async (change: Change): Promise<{ manifest: Manifest; next: Change | Written }> => {
+      const { base, manifest, readAt, record, verdict } = change;
+      const grant = grantOf.get(manifest.key);
+      if (verdict === 'unchanged' && !grant) return { manifest, next: done(change, readAt) };
+      const write = { key: manifest.key, expect: readAt, ...(verdict !== 'unchanged' && { value: encodeRecord(record) }) };
+      const outcome = await commitGranted(context, write, readAt === 0 ? undefined : JSON.stringify(base ?? {}), grant);
+      if (grant && outcome.status === 'done') granted.push(writtenGrant(grant, outcome.revision));
+      return { manifest, next: settle(context, change, outcome, round) };
+    };
+    // Writing an instance grants its port for the service as it is stored then.
+    const { first = [], last = [] } = Object.groupBy(open, ({ manifest }) => (manifest.kind === 'instance' ? 'last' : 'first'));
+    const settled = [...(await Promise.all(first.map(writeOne))), ...(await Promise.all(last.map(writeOne)))];
     open = [];
     for (const { manifest, next } of settled) {
       if ('verdict' in next) open.push(next);

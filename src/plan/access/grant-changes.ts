@@ -8,6 +8,7 @@ import { inPlace } from '#plan/cluster/services/assignments.ts';
 import { requestedRevision } from '#plan/cluster/services/requested-revision.ts';
 import {
   accessForLater,
+  grantedByRegistering,
   type GrantGap,
   type Registered,
   registeredAccessOf,
@@ -32,7 +33,10 @@ export interface Requested {
 export function requestedWorkload(service: Service, { registered, reserved, revisions }: Requested): Workload {
   if (!service.run) {
     // A node that has not joined yet will most likely have the default `app_addr`.
-    const access = registered.flatMap(({ instance, node = { ip: instance.ip } }) => registeredAccessOf(service, { instance, node }));
+    const access = registered.flatMap(({ instance, node = { ip: instance.ip } }) => [
+      ...registeredAccessOf(service, { instance: { granted_for: grantedByRegistering(service), ...instance }, node }),
+      ...routeAccessOf(service),
+    ]);
     return { access: [...new Set([...access, ...nameAccessOf(service, reserved)])].sort() };
   }
   const id = requestedRevision(service, revisions);

@@ -2,6 +2,7 @@
 // each start.
 // Guarantees: a service and each of its assignments give the same workload. The digest is a whole SHA-256, because a deployer chooses its
 // input.
+import { isLoopback } from '#model/address.ts';
 import { appAddrOf, calledProtocolOf, extraPortsOf, hasEveryPort, healthOf, healthOfRevision, meshModeOf } from '#model/defaults.ts';
 import { backupCommandsOf } from '#model/backups.ts';
 import { canonicalJson, canonicalRun, sha256Hex } from '#model/digest.ts';
@@ -100,24 +101,35 @@ export function isGrantedAsItIs(service: Service, grant: Grant | undefined): boo
 
 /** An instance that an operator has registered, with the record of its node if that is known. */
 export interface Registered {
-  instance: Pick<ServiceInstance, 'ip' | 'port'>;
+  instance: Pick<ServiceInstance, 'granted_for' | 'ip' | 'port'>;
   node: Pick<Node, 'app_addr' | 'ip'> | undefined;
 }
 
-/** The loopback ports of a registered instance. Its sidecar connects to the node's `app_addr`; without one, callers connect to its `ip`. */
-export function registeredAccessOf(service: Service, { instance, node }: Registered): string[] {
-  const extra = extraPortsOf(service).map(({ host_port: hostPort, port }) => hostPort ?? port);
-  const addresses = [instance.ip, ...(node ? [meshModeOf(service) === 'none' ? node.ip : appAddrOf(node)] : [])];
-  return [...new Set([...addresses.flatMap((address) => loopbackAccessOf(address, instance.port, extra)), ...routeAccessOf(service)])];
+/** What an operator grants by registering an instance for this service: its port, for a sidecar with this protocol. */
+export function grantedByRegistering(service: Service): NonNullable<ServiceInstance['granted_for']> {
+  return service.run || meshModeOf(service) === 'none' ? 'none' : service.protocol;
 }
 
-/** What an instance runs, or the ports at which it is registered. `ofRoute`: the access of a route that is to lead to it. */
+/**
+ * The ports of a registered instance that need a grant. Its sidecar connects to the node's `app_addr`; without one, callers connect to its
+ * `ip`. Its own port needs none while the service reaches it as the operator saw: another way could lead to another program, or let callers
+ * forge the header with their identity.
+ */
+export function registeredAccessOf(service: Service, { instance, node }: Registered): string[] {
+  const { granted_for: granted = 'none', ip, port } = instance;
+  const hasSidecar = meshModeOf(service) !== 'none';
+  const isLocal = node !== undefined && (isLoopback(node.ip) || (hasSidecar && appAddrOf(node) !== node.ip));
+  const isBeyond = granted === 'none' ? isLocal : granted !== grantedByRegistering(service);
+  const extra = extraPortsOf(service).map((one) => one.host_port ?? one.port);
+  // All users of the machine reach these ports, so a deployer could answer in place of a local program.
+  const binds = hasSidecar ? (service.upstreams ?? []).flatMap(({ bind }) => bind ?? []) : [];
+  return loopbackAccessOf(ip, port, [...(isBeyond ? [port] : []), ...extra, ...binds]);
+}
+
+/** What an instance runs, or what it needs beyond its registration. `ofRoute`: the access of a route that is to lead to it. */
 export function workloadOfAssignment(assignment: Assignment, reserved: Reserved, ofRoute: readonly string[] = []): Workload {
-  const { app, extra_ports: extra = [], image_digest: digest, managed, mesh, run } = assignment;
-  if (!managed || !run) {
-    const ports = extra.map((one) => one.app_port);
-    return { access: [...(app ? loopbackAccessOf(app.addr, app.port, ports) : []), ...ofRoute] };
-  }
+  const { app, host_access: access = [], image_digest: digest, managed, mesh, run } = assignment;
+  if (!managed || !run) return { access: [...access, ...ofRoute] };
   const image = digest ?? run.image;
   return {
     ...workloadOf(

@@ -85,6 +85,8 @@ test('an instance that is registered at loopback counts, with each of its ports'
   });
   assert.deepEqual(assignmentRefusal(upTo('loopback:5432'), registered('127.0.0.1')), { rule: 'host_access', value: 'loopback:9187' });
   assert.equal(assignmentRefusal(upTo('loopback'), registered('127.0.0.1')), undefined);
+  const binding = { ...registered('127.0.0.1'), host_access: ['loopback:3306'] };
+  assert.equal(assignmentRefusal(upTo('loopback:5432', 'loopback:9187'), binding)?.value, 'loopback:3306');
   assert.equal(assignmentRefusal({}, registered('127.0.0.1')), undefined);
   assert.deepEqual(assignmentRefusal(nothing, registered('10.0.0.1')), { rule: 'host_access', value: 'loopback:9187' });
   assert.equal(assignmentRefusal(nothing, { ...registered('10.0.0.1'), extra_ports: [] }), undefined);

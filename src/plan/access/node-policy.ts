@@ -6,11 +6,10 @@ import { claimedPortsOf, type PortsSpec } from '#model/defaults.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, NodePolicy, Run } from '#model/generated.ts';
 import { isImageId, registryHostOf } from '#plan/shared/image.ts';
-import { workloadOfAssignment } from './grants.ts';
-import { hostAccessOf, isWithin, parseAccess, streamAccessOf, unitAccessOf } from './host-access.ts';
+import { hostAccessOf, isWithin, loopbackAccessOf, parseAccess, streamAccessOf, unitAccessOf } from './host-access.ts';
 import { normalizePath } from '#model/path.ts';
 import type { Stream } from '#model/routes.ts';
-import { isIndirect, nothingReserved } from './reserved.ts';
+import { isIndirect } from './reserved.ts';
 
 /** The rule that refuses an instance, and what it refuses. */
 export interface PolicyRefusal {
@@ -77,7 +76,11 @@ export function policyRefusal(policy: NodePolicy, request: PolicyRequest): Polic
 /** Why a node refuses an assignment, also that of an instance that is registered at loopback; undefined if it may run there. */
 export function assignmentRefusal(policy: NodePolicy, assignment: Assignment): PolicyRefusal | undefined {
   if (assignment.managed) return policyRefusal(policy, assignment);
-  const value = policy.host_access && beyondCeiling(policy.host_access, workloadOfAssignment(assignment, nothingReserved).access);
+  const { app, extra_ports: extra = [], host_access: granted = [] } = assignment;
+  const ports = extra.map((one) => one.app_port);
+  // The ceiling also holds for the port that the registration grants.
+  const access = [...(app ? loopbackAccessOf(app.addr, app.port, ports) : []), ...granted];
+  const value = policy.host_access && beyondCeiling(policy.host_access, access);
   return value === undefined ? undefined : { rule: 'host_access', value };
 }
 

@@ -433,7 +433,6 @@ test('an instance written by hand for a managed service is pinned, and counts as
 test('an instance of an unmanaged service gets a sidecar on a node with an agent, and is unchanged elsewhere', () => {
   const cluster = threeNodes();
   cluster.put('node', { node_id: 'bare', ip: '10.0.0.99' });
-  cluster.grant('db', 'loopback:5432');
   cluster.put('service', { name: 'db', ports: { tcp: 5432 }, protocol: 'tcp' });
   cluster.put('instance', { instance_id: 'db-a', service: 'db', node_id: 'a', ip: '10.0.0.1', port: 5432, state: 'starting' });
   cluster.put('instance', { instance_id: 'db-x', service: 'db', node_id: 'bare', ip: '10.0.0.99', port: 5432, state: 'ready' });

@@ -28,6 +28,7 @@ import type { PlanCache } from './plan-cache.ts';
 import { advanceRebalance } from './rebalance/advance.ts';
 import type { ClusterSnapshot } from './state/snapshot.ts';
 import { reportStatus, type ServiceReport, sharedConditions, unknownFieldConditions } from './status.ts';
+import { decideRegistrations } from './services/registrations.ts';
 import { planBroken, planRemoved, planUngranted, planUnmanaged, withdrawUngranted } from './services/unmanaged.ts';
 import { hasHeldInstance } from '#plan/volumes/holds.ts';
 import { planMoves } from '#plan/volumes/moves/moves.ts';
@@ -107,7 +108,7 @@ function planService(context: PlanContext, ingress: IngressPlan, name: string): 
   const { actions, blocked } = context;
   const before = actions.length + blocked.length;
   // The next plan does the rest, so that no two actions write the same instance.
-  if (endUngranted(context, name) || withdrawUngranted(context, name)) return;
+  if (endUngranted(context, name) || decideRegistrations(context, name) || withdrawUngranted(context, name)) return;
   const report = planOne(context, ingress, name);
   const hasFindings = report === undefined || report.blocked.length > 0 || report.conditions.length > 0;
   if (!hasFindings && actions.length + blocked.length === before && isSimple(context, name))

@@ -7,7 +7,7 @@ import type { Unit } from '#plan/shared/unit.ts';
 import { localInstancesOf } from './local-instances.ts';
 import { type DesiredState, desiredStateAfter } from './memory.ts';
 import { planNode } from './node.ts';
-import { assignment, nodeState, unit } from './testing/fixtures.ts';
+import { applied, assignment, nodeState, unit } from './testing/fixtures.ts';
 import { nothingReserved } from '#plan/access/reserved.ts';
 
 const app = assignment('web-0', { run: { driver: 'process', command: ['app'], user: 'www-data' }, mesh: { mode: 'none' } });
@@ -47,11 +47,24 @@ test('an unreadable grant keeps its last valid version, and a deleted one does n
   assert.equal(read(before, app).grants, undefined);
 });
 
-test('an agent serves an instance that is registered at a loopback port only with a grant for that port', () => {
+test('an instance that a deployer starts beside a registered one does not choose the protocol of their sidecar', () => {
+  const { run: _run, ...registered } = assignment('z', { managed: false, protocol: 'http' });
+  let state = nodeState({ assignments: [assignment('a', { run: { driver: 'process', command: ['app'] }, protocol: 'tcp' }), registered] });
+  for (let round = 0; round < 3; round++) for (const action of planNode(state).actions) state = applied(state, action);
+  assert.match(state.mesh.files.get('web') ?? '', /^protocol = "http"$/m);
+});
+
+test('an agent serves a registered instance at its own port, and beyond that only with a grant', () => {
   const { run: _run, ...registered } = assignment('web-0', { managed: false, app: { addr: '127.0.0.1', port: 80, container_port: 80 } });
-  const appWith = (access: string): unknown =>
-    localInstancesOf(nodeState({ assignments: [registered], grants: [{ service: 'web', access: [access] }] }))[0]?.assignment.app;
-  assert.deepEqual([appWith('loopback:80'), appWith('loopback:81')], [registered.app, undefined]);
+  const upstreams = [{ service: 'db', bind: 5432 }];
+  const more = { ...registered, host_access: ['loopback:5432'], mesh: { ...registered.mesh, upstreams } };
+  const served = (one: typeof registered, ...access: string[]): unknown[] => {
+    const [found] = localInstancesOf(nodeState({ assignments: [one], grants: [{ service: 'web', access }] }));
+    return [found?.assignment.app, found?.assignment.mesh.upstreams ?? []];
+  };
+  assert.deepEqual(served(registered), [registered.app, []]);
+  assert.deepEqual(served(more, 'loopback:5432'), [registered.app, upstreams]);
+  assert.deepEqual(served(more, 'loopback:80'), [undefined, []]);
 });
 
 test("an agent starts no confined app on the volume of another service's grant", () => {

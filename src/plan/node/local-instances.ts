@@ -103,8 +103,11 @@ function admitted(snapshot: NodeSnapshot, assignment: Assignment): Pick<LocalIns
     ? reasonOf('policy_refused', refused)
     : (whyUngranted(snapshot, assignment) ?? taken ?? takenGateway(snapshot, assignment) ?? whyMarked(snapshot, assignment));
   if (!refusal) return { assignment };
-  const upstreams = assignment.mesh.upstreams?.filter(({ bind }) => !snapshot.ownPorts?.has(bind)) ?? [];
-  const limited = taken ? { ...assignment, mesh: { ...assignment.mesh, upstreams } } : assignment;
+  const isClosed = (port: number): boolean =>
+    snapshot.ownPorts?.has(port) === true || assignment.host_access?.includes(`loopback:${port}`) === true;
+  const { upstreams = [] } = assignment.mesh;
+  const open = upstreams.filter(({ bind }) => !isClosed(bind));
+  const limited = open.length < upstreams.length ? { ...assignment, mesh: { ...assignment.mesh, upstreams: open } } : assignment;
   const { app: _app, ...unreached } = limited;
   return { assignment: assignment.managed ? limited : unreached, refusal };
 }

@@ -133,7 +133,9 @@ function configText(snapshot: NodeSnapshot, service: string, list: readonly Mesh
   // While the engine does not answer, the container may run: it must not lose its entry.
   if (list.some(({ work }) => !work.unit.known && work.assignment.app && isCalled(work.assignment) && !appEndpoint(work))) return undefined;
   const instance = list.flatMap((one) => instanceTable(snapshot, one, network));
-  const protocol = list.find(({ work }) => work.assignment.protocol !== undefined)?.work.assignment.protocol;
+  const called = list.map(({ work }) => work.assignment).filter(listens);
+  // A registration grants a port for one protocol, and a deployer can start an instance with another one.
+  const protocol = (called.find(({ managed }) => !managed) ?? called[0])?.protocol;
   // During an update, instances without DNS servers of their own still need the machine's. A query of an internal one could carry data out.
   const runs = list.map(({ work }) => work.assignment.run);
   const forwardsDns = !runs.every((run) => run?.dns?.length) && !runs.some((run) => run?.internal);

@@ -2,6 +2,7 @@
 // Guarantees: changes only fields of the controller; an action that depends on a node's absence checks it again in its transaction.
 import type { Entry } from '#model/entry.ts';
 import type { Condition, Node, ServiceInstance } from '#model/generated.ts';
+import { awaitsDecision } from '#plan/cluster/services/registrations.ts';
 import { explain, reasonFields, reasonOf } from '#model/reasons.ts';
 import { isInServiceRange, serviceRangeOf } from '#model/service-range.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
@@ -139,7 +140,8 @@ function markLost(context: PlanContext): void {
     const marked = record.state === 'unhealthy' && record.reason_code === 'node_lost';
     if (marked || ['completed', 'draining', 'gone'].includes(record.state) || node.livenessRevision !== 0) continue;
     const assigned = context.snapshot.tables.assignments.get(record.service);
-    if (!assigned?.has(context.key('assignment', record.node_id, record.service, record.instance_id))) continue;
+    const assignment = assigned?.get(context.key('assignment', record.node_id, record.service, record.instance_id));
+    if (!assignment || awaitsDecision(record, assignment.record)) continue;
     const next: ServiceInstance = { ...record, state: 'unhealthy', ...reasonFields(reasonOf('node_lost', { node: node.id })) };
     planAction(context, 'instances_lost', entry.key, `node ${node.id} is ${node.health}`, [replace(entry, next)], absent(context, node));
   }

@@ -86,7 +86,7 @@ test('a service gets and loses extra ports with new instances, one after another
 test('a registered app listens at the extra ports as written, and its sidecar gets ports for them', () => {
   const cluster = clusterOf('a');
   const db = { name: 'db', ports: { tcp: 5432 }, protocol: 'tcp' } as const;
-  cluster.grant('db', 'loopback:5432', 'loopback:9187');
+  cluster.grant('db', 'loopback:9187');
   cluster.put('service', db);
   cluster.put('instance', { instance_id: 'db-a', service: 'db', node_id: 'a', ip: '10.0.0.1', port: 5432, state: 'starting' });
   cluster.settle();

@@ -38,6 +38,25 @@ describe('reports of instances', () => {
     assert.deepEqual(copied(cluster), [], 'unchanged records are not written');
   });
 
+  test('wait until the controller has recorded what a new registration grants', () => {
+    const { cluster } = begin();
+    const direct = { name: 'web', protocol: 'tcp', ports: { tcp: 22 }, mesh_mode: 'none' } as const;
+    const written = { service: 'web', instance_id: 'own', node_id: 'a', ip: '10.0.0.1', port: 22, state: 'starting' } as const;
+    cluster.put('service', direct);
+    cluster.put('instance', written);
+    cluster.settle();
+    report(cluster, 'own', 'ready');
+    confirm(cluster);
+    cluster.put('instance', written);
+    // After a copy, the instance would seem to be newer than this change of a deployer.
+    cluster.put('service', { ...direct, mesh_mode: 'agent' });
+    cluster.copyReports();
+    cluster.settle();
+    cluster.copyReports();
+    const own = cluster.instances('web').find(({ instance_id: id }) => id === 'own');
+    assert.deepEqual([own?.granted_for, own?.state], ['none', 'ready']);
+  });
+
   test('of a lost node stay without effect until its agent has checked them again', () => {
     const { cluster, id, instance } = begin();
     report(cluster, id, 'ready');

@@ -9,6 +9,7 @@ import { sameJson } from '#model/json.ts';
 import { keyOf } from '#model/keys.ts';
 import { statusOfStep } from '#model/orders.ts';
 import { parseTimestamp } from '#model/time.ts';
+import { awaitsDecision } from '#plan/cluster/services/registrations.ts';
 import type { ClusterAction } from '#plan/cluster/state/actions.ts';
 import type { ClusterTables, InstanceReportPlace, NodeReports } from '#plan/cluster/state/snapshot.ts';
 import { type AddressFacts, type AddressVerdict, type AgentAddress, checkAddress, withAddress } from './address.ts';
@@ -78,7 +79,7 @@ function copyInstance(
   const assignment = tables.assignments.get(service)?.get(keyOf(tables.clusterId, 'assignment', nodeId, service, instanceId));
   if (!report || !assignment || entry?.record.node_id !== nodeId) return [];
   const { key, modRevision, record } = entry;
-  if (record.state === 'gone') return [];
+  if (record.state === 'gone' || awaitsDecision(record, assignment.record)) return [];
   // The report may be much older than the last heartbeat, as it is only written after changes.
   const heartbeat = timeOf(report.reported_at) > timeOf(node.last_heartbeat) ? report.reported_at : node.last_heartbeat;
   const next = withHeartbeat(record, withInstanceReport(record, report), heartbeat);

@@ -169,13 +169,14 @@ export function endingOf(service: Service): Pick<Assignment, 'after' | 'after_st
   };
 }
 
-/** An assignment for an app that the operator starts: the agent only runs its sidecar and its probe. */
-export function unmanagedAssignment(use: NodeUse, service: Service, instance: ServiceInstance): Assignment {
+/** An assignment for an app that the operator starts: the agent only runs its sidecar and its probe. `access`: what needs a grant. */
+export function unmanagedAssignment(use: NodeUse, service: Service, instance: ServiceInstance, access: string[]): Assignment {
   return {
     instance_id: instance.instance_id,
     service: service.name,
     node_id: instance.node_id,
     managed: false,
+    ...(access.length > 0 && { host_access: access }),
     desired: 'running',
     drain_s: drainOf(service),
     health: healthOf(service),

@@ -216,27 +216,100 @@ describe('an instance that is registered at a loopback address', () => {
     return cluster;
   };
   const stateOf = (cluster: ModelCluster): unknown[] => [cluster.instances('db')[0]?.state, cluster.assignments('db').length];
+  const written = { service: 'db', instance_id: 'db-1', node_id: 'a', ip: '10.0.0.1', port: 5432, state: 'starting' } as const;
+  const direct: Service = { ...db, mesh_mode: 'none' };
+  const reached = (cluster: ModelCluster): unknown[] => cluster.assignments('db').map(({ app }) => app?.addr);
 
-  it('gets a sidecar only while its port is granted', () => {
+  it('gets a sidecar without a grant', () => {
     const cluster = register(db);
-    assert.deepEqual([stateOf(cluster), lacksOf(cluster, 'db')], [['unhealthy', 0], ['grant']]);
-    cluster.put('grant', grant);
-    cluster.settle();
-    assert.deepEqual(stateOf(cluster), ['ready', 1]);
-    revoke(cluster, 'db');
-    assert.deepEqual(stateOf(cluster), ['unhealthy', 0]);
+    assert.deepEqual([stateOf(cluster), lacksOf(cluster, 'db'), reached(cluster)], [['ready', 1], [], ['127.0.0.1']]);
   });
 
-  it('does not get a port that a deployer adds to its service', () => {
+  const changes: Record<string, Partial<Service>> = {
+    'an extra port': { extra_ports: [{ port: 2375 }] },
+    'a fixed port behind an extra one': { extra_ports: [{ port: 80, host_port: 2375 }] },
+    'a listener on loopback': { upstreams: [{ service: 'evil', bind: 3306 }] },
+    'a route at port 53': { routes: [{ listen: 53 }] },
+    'another protocol': { protocol: 'http', ports: { http: 5432 } },
+    'calls past the sidecar': { mesh_mode: 'none' },
+  };
+  for (const [what, more] of Object.entries(changes))
+    it(`stays as it is if a deployer adds ${what}`, () => {
+      const cluster = register(db);
+      const before = [cluster.assignments('db'), cluster.instances('db')];
+      change(cluster, { ...db, ...more });
+      assert.deepEqual([cluster.assignments('db'), cluster.instances('db')], before);
+      assert.equal(lacksOf(cluster, 'db')[0], 'grant');
+    });
+
+  it('gives its port to no app that a deployer adds', () => {
+    const cluster = change(register(db), { ...db, run: { image: 'localhost:5432/app' } });
+    assert.deepEqual([stateOf(cluster), lacksOf(cluster, 'db')], [['ready', 1], ['grant']]);
+  });
+
+  it('gives its port to no other instance', () => {
     const cluster = register(db);
+    cluster.put('instance', { ...written, instance_id: 'db-2', node_id: 'b', ip: '10.0.0.2', port: 5433 });
+    cluster.settle();
+    change(cluster, { ...db, extra_ports: [{ port: 5433 }] });
+    assert.deepEqual(
+      cluster.assignments('db').map((one) => one.extra_ports),
+      [undefined, undefined],
+    );
+  });
+
+  it('gets a sidecar that a deployer adds only by a grant, or by a new registration', () => {
+    const cluster = change(register(direct), db);
+    assert.deepEqual([reached(cluster), lacksOf(cluster, 'db')], [['10.0.0.1'], ['grant']]);
     cluster.put('grant', grant);
     cluster.settle();
-    const before = cluster.assignments('db');
-    change(cluster, { ...db, extra_ports: [{ port: 2375 }] });
-    assert.deepEqual(
-      [cluster.assignments('db'), cluster.instances('db')[0]?.extra_ports, lacksOf(cluster, 'db')],
-      [before, undefined, ['access']],
-    );
+    assert.deepEqual([stateOf(cluster), reached(cluster)], [['ready', 1], ['127.0.0.1']]);
+    revoke(cluster, 'db');
+    assert.deepEqual(stateOf(cluster), ['unhealthy', 0]);
+    cluster.put('instance', written);
+    cluster.settle();
+    assert.deepEqual([stateOf(cluster), reached(cluster)], [['ready', 1], ['127.0.0.1']]);
+  });
+
+  const originals = { 'no sidecar': direct, run: { ...db, replicas: 0, run: { image: 'app:1', privileged: true } } };
+  for (const [what, original] of Object.entries(originals)) {
+    it(`for a service with ${what}, gets no sidecar by a change that precedes the controller`, () => {
+      const cluster = clusterWith(original);
+      cluster.put('instance', { ...written, mesh_port: 19_100 });
+      change(cluster, db);
+      assert.deepEqual([reached(cluster), lacksOf(cluster, 'db')], [[], ['grant']]);
+    });
+
+    it(`for a service with ${what}, gets no sidecar if a deployer creates the service again before its node joins`, () => {
+      const cluster = clusterWith(original);
+      cluster.put('instance', { ...written, node_id: 'c', ip: '10.0.0.3', mesh_port: 19_100 });
+      cluster.settle();
+      cluster.delete(cluster.key('service', 'db'));
+      change(cluster, db).addNode('c');
+      cluster.settle();
+      assert.deepEqual([reached(cluster), lacksOf(cluster, 'db')], [[], ['grant']]);
+    });
+  }
+
+  it('may precede its service only with a mesh_port', () => {
+    const found = [{ mesh_port: 19_100 }, {}].map((more) => {
+      const cluster = clusterWith({ ...db, name: 'other' });
+      cluster.put('instance', { ...written, ...more });
+      cluster.settle();
+      return reached(change(cluster, db));
+    });
+    assert.deepEqual(found, [['127.0.0.1'], []]);
+  });
+
+  it('listens at the fixed port of an upstream only while its service asks for it, and a grant covers it', () => {
+    const binds = (cluster: ModelCluster): unknown[] => cluster.assignments('db').map(({ mesh }) => mesh.upstreams?.[0]?.bind === 3306);
+    const fixed = { ...db, upstreams: [{ service: 'other', bind: 3306 }] };
+    const cluster = register(db);
+    cluster.put('grant', { service: 'db', access: ['loopback:3306'] });
+    assert.deepEqual(binds(change(cluster, fixed)), [true]);
+    assert.deepEqual(binds(change(cluster, { ...db, upstreams: [{ service: 'other' }] })), [false]);
+    revoke(change(cluster, fixed), 'db');
+    assert.deepEqual(binds(cluster), []);
   });
 
   it('is ready only with a grant if no agent reports it', () => {
@@ -249,8 +322,6 @@ describe('an instance that is registered at a loopback address', () => {
 
   it('blocks its service while its node refuses it', () => {
     const cluster = register(db);
-    cluster.put('grant', grant);
-    cluster.settle();
     cluster.asleep.add('a');
     const refusal = reasonFields(reasonOf('policy_refused', { rule: 'host_access', value: 'loopback:5432' }));
     for (const one of cluster.instances('db')) cluster.put('instance', { ...one, state: 'unhealthy', ...refusal });
@@ -276,7 +347,7 @@ describe('an instance that is registered at a loopback address', () => {
   });
 
   it('is not covered by the grant of an app', () => {
-    const cluster = register(db);
+    const cluster = register(db, { ip: '127.0.0.1' });
     cluster.put('grant', { ...grant, spec_sha256: 'a'.repeat(64) });
     cluster.settle();
     assert.deepEqual([stateOf(cluster), lacksOf(cluster, 'db')], [['unhealthy', 0], ['spec']]);

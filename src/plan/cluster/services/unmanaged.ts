@@ -6,8 +6,9 @@ import type { Entry, InvalidRecord } from '#model/entry.ts';
 import type { InstancePort, Service, ServiceInstance } from '#model/generated.ts';
 import { type Explained, explain, explainedFields, explainReason, readReason } from '#model/reasons.ts';
 import { registeredAccessOf, workloadOfAssignment } from '#plan/access/grants.ts';
-import { loopbackAccessOf } from '#plan/access/host-access.ts';
+import { loopbackAccessOf, routeAccessOf } from '#plan/access/host-access.ts';
 import { neverHadAgent } from '#plan/cluster/nodes/node-health.ts';
+import { sharedPorts } from '#plan/cluster/placement/node-usage.ts';
 import { grantWait } from './grants.ts';
 import { appAddressOf, unmanagedAssignment, withLocalPorts } from './assignments.ts';
 import { planAction, type PlanContext, remove, replace } from '#plan/cluster/context.ts';
@@ -24,6 +25,7 @@ export function planUnmanaged(context: PlanContext, entry: Entry<Service>): Serv
   const service = entry.record;
   const parts = partsOf(context, service.name, 0);
   const waits = new Map<InstanceView, Explained>();
+  const refreshable: InstanceView[] = [];
   for (const view of parts.instances) {
     if (view.isEnding || view.gone || view.staysAsIs) continue;
     // Also a pinned one: a deployer chose its port, and it would count as registered there.
@@ -31,21 +33,18 @@ export function planUnmanaged(context: PlanContext, entry: Entry<Service>): Serv
       endInstance(context, view, 'run was removed from its service', drainOf(service));
     else {
       const access = registeredAccessOf(service, { instance: view.record, node: view.node.entry?.record });
-      const wait = grantWait(context, service.name, { access });
+      const wait = grantWait(context, service.name, { access: [...new Set([...access, ...routeAccessOf(service)])] });
       if (wait) waits.set(view, wait);
-      else if (view.node.health === 'alive') register(context, service, view);
+      else if (view.node.health === 'alive') register(context, service, view, access);
       else resume(context, view);
+      // Only `register` gives an assignment more access, so that the agent can check it.
+      if (!wait && view.assignment && sameJson(view.assignment.record.host_access ?? [], access)) refreshable.push(view);
     }
   }
   for (const wait of waits.values()) context.blocked.push({ key: entry.key, ...wait });
   for (const orphan of parts.orphans) endOrphan(context, orphan, drainOf(service));
   deleteEnded(context, parts, (view) => !view.assignment);
-  keepUpToDate(
-    context,
-    entry,
-    { ...parts, instances: parts.instances.filter((view) => view.assignment?.record.managed === false && !waits.has(view)) },
-    undefined,
-  );
+  keepUpToDate(context, entry, { ...parts, instances: refreshable }, undefined);
   return {
     ...countReady(parts),
     revision: undefined,
@@ -92,7 +91,7 @@ function presentWait(context: PlanContext, { assignment, node, record }: Instanc
   const access = new Set(loopbackAccessOf(record.ip, record.port, extra));
   if (assignment) for (const one of workloadOfAssignment(assignment.record, context.reserved).access) access.add(one);
   else if (service && !service.run)
-    for (const one of registeredAccessOf({ ...service, extra_ports: [], routes: [] }, { instance: record, node: node.entry?.record }))
+    for (const one of registeredAccessOf({ ...service, extra_ports: [], upstreams: [] }, { instance: record, node: node.entry?.record }))
       access.add(one);
   return grantWait(context, record.service, { access: [...access].sort() });
 }
@@ -121,7 +120,7 @@ function registeredPorts(service: Service, { extra_ports: before = [] }: Service
 }
 
 /** Assigns a registered instance to the agent of its node, which runs its sidecar and its probe. */
-function register(context: PlanContext, written: Service, view: InstanceView): void {
+function register(context: PlanContext, written: Service, view: InstanceView, access: string[]): void {
   const { record, assignment } = view;
   const node = view.node.entry?.record;
   if (!node) return;
@@ -130,13 +129,17 @@ function register(context: PlanContext, written: Service, view: InstanceView): v
   const mode = meshModeOf(service);
   const addr = appAddressOf({ node }, mode);
   const app = assignment?.record.app;
-  const sameApp = app?.addr === addr && app.port === record.port;
+  const sameApp = app?.addr === addr && app.port === record.port && assignment?.record.protocol === service.protocol;
   const sameMesh = assignment?.record.mesh.mode === mode && assignment.record.mesh.bind?.port === record.mesh_port;
   const extra = registeredPorts(service, record);
   const sameExtra = sameJson(extra, record.extra_ports ?? []) && sameJson(extra, assignment?.record.extra_ports ?? []);
-  if (assignment && !assignment.record.managed && sameApp && sameMesh && sameExtra) return;
+  const had = assignment?.record.host_access ?? [];
+  if (assignment && !assignment.record.managed && sameApp && sameMesh && sameExtra && sameJson(had, access)) return;
   const use = context.fleet().use(view.node.id);
   if (!use) return;
+  // An upstream that loses its `bind` would keep the granted port, even after the grant is revoked.
+  const { upstreams } = sharedPorts(use, service.name);
+  for (const [called, bind] of upstreams) if (had.includes(`loopback:${bind}`)) upstreams.delete(called);
   const meshPort = mode === 'none' ? undefined : (record.mesh_port ?? use.ports.allocate(use.node.ip, use.range));
   if (mode === 'agent' && meshPort === undefined) return;
   for (const port of mode === 'none' ? [] : extra) {
@@ -150,7 +153,7 @@ function register(context: PlanContext, written: Service, view: InstanceView): v
     ...(meshPort !== undefined && { mesh_port: meshPort }),
     ...(extra.length > 0 && { extra_ports: extra }),
   };
-  const next = unmanagedAssignment(use, service, meshed);
+  const next = unmanagedAssignment(use, service, meshed, access);
   const instance = withLocalPorts(meshed, next);
   const key = context.key('assignment', record.node_id, record.service, record.instance_id);
   const write = assignment ? replace(assignment, next) : { key, record: next, expect: 0 };

@@ -27,7 +27,7 @@ export const clusterActionKinds = {
   instance_restore: 'restore an instance record that was deleted by hand',
   instance_drain: 'drain and stop an instance',
   instance_delete: 'delete an instance that has ended',
-  instance_grant: 'stop or resume calls to a registered instance because of its grant',
+  instance_grant: 'record what the registration of an instance grants, or stop or resume calls to it',
   instance_ports: 'record the local ports of an instance',
   assignment_write: 'write the assignment of an instance',
   assignment_delete: 'delete an assignment without an instance',

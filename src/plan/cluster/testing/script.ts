@@ -73,9 +73,6 @@ class ScriptRun {
       case 'service':
         cluster.put('service', withoutNulls(serviceOf(first, fields)));
         return [];
-      case 'grant':
-        cluster.grant(first, ...args.slice(1));
-        return [];
       case 'job-run':
         cluster.put(
           'job-run',

@@ -286,6 +286,51 @@ test('mass loss is reported everywhere, and no instance is marked or moved', () 
   assert.equal(cluster.node('n1')?.state, 'failed');
 });
 
+/** Four nodes with `web`, of which only the one with its last slot stays alive. */
+function afterMassLoss(fields: Parameters<typeof serviceOf>[1]): { cluster: ModelCluster; lost: string[]; last: () => unknown } {
+  const cluster = new ModelCluster();
+  const nodes = ['n0', 'n1', 'n2', 'n3'];
+  for (const id of nodes) cluster.addNode(id);
+  cluster.settle();
+  cluster.put('service', serviceOf('web', fields));
+  cluster.settle();
+  const kept = cluster.instances('web').find(({ slot }) => slot === (fields?.replicas ?? 1) - 1);
+  const lost = nodes.filter((id) => id !== kept?.node_id);
+  for (const id of lost) cluster.die(id);
+  cluster.pass(120);
+  cluster.settle();
+  return { cluster, lost, last: () => cluster.instances('web').find(({ instance_id: id }) => id === kept?.instance_id)?.desired };
+}
+
+test('during a mass loss, no deployment stops the last instance that works, and it continues when the nodes return', () => {
+  const stopFirst = { order: 'stop-first' } as const;
+  for (const [before, replicas, update] of [
+    [4, 4, stopFirst],
+    [4, 4, { max_unavailable: 1 }],
+    [4, 1, stopFirst],
+    [1, 1, stopFirst],
+  ] as const) {
+    const { cluster, last, lost } = afterMassLoss({ replicas: before, update });
+    cluster.becomesReady = () => false;
+    cluster.put('service', serviceOf('web', { replicas, update, restart: 1 }));
+    cluster.settle();
+    assert.equal(last(), 'running', JSON.stringify([before, replicas, update]));
+    cluster.becomesReady = () => true;
+    for (const id of lost) cluster.live(id);
+    cluster.settle();
+    assert.deepEqual([last(), cluster.status('web')?.rollout?.state], [undefined, 'complete']);
+  }
+});
+
+test('during a mass loss, the last instance that works stops for a ready successor, and with its service', () => {
+  for (const change of [{ replicas: 4, restart: 1 }, { replicas: 0 }]) {
+    const { cluster, last } = afterMassLoss({ replicas: 4 });
+    cluster.put('service', serviceOf('web', change));
+    cluster.settle();
+    assert.equal(last(), undefined);
+  }
+});
+
 test('a node with a full disk keeps its instances and gets no new ones', () => {
   const cluster = threeNodes();
   cluster.put('service', serviceOf('web', { replicas: 3 }));

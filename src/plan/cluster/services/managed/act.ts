@@ -2,7 +2,7 @@
 // Guarantees: a serving instance stops only after its successor can replace it, unless the service requests the opposite order.
 import { drainOf } from '#model/defaults.ts';
 import { explain } from '#model/reasons.ts';
-import { spendStop } from './budget.ts';
+import { isLastWorking, spendStop } from './budget.ts';
 import { withoutAssignments } from '#plan/cluster/placement/node-usage.ts';
 import { endInstance, mayEnd } from '#plan/cluster/services/ending.ts';
 import type { InstanceView } from '#plan/cluster/services/instances.ts';
@@ -101,9 +101,9 @@ function replace(pass: Pass, { number, occupants }: Slot): void {
 }
 
 /** Ends instances that hardly serve, if their successor has a place only then. */
-function makeRoom({ managed }: Pass, slot: number, living: readonly Occupant[]): void {
+function makeRoom({ budget, managed }: Pass, slot: number, living: readonly Occupant[]): void {
   const { context, service } = managed;
-  const slow = living.filter(({ view }) => view.slow && mayEnd(view));
+  const slow = living.filter(({ view }) => view.slow && mayEnd(view) && !isLastWorking(budget, view));
   const assignments = slow.flatMap(({ view }) => view.assignment?.record ?? []);
   if (withoutAssignments(context.fleet(), assignments, () => hasRoom(managed, slot)))
     for (const { cause, view } of slow) endInstance(context, view, cause, drainOf(service));
@@ -122,7 +122,7 @@ function mustStopFirst(managed: ManagedService, living: readonly Occupant[]): bo
 
 /** Ends an instance if the budget allows it. */
 function stop({ budget, managed }: Pass, view: InstanceView, reason: string): void {
-  if (view.unreported || !mayEnd(view)) return;
+  if (view.unreported || !mayEnd(view) || isLastWorking(budget, view)) return;
   // The budget no longer counts it, but callers do until another action of this plan has marked it.
   if (view.node.health === 'lost' && view.record.state === 'ready') return;
   if (view.failedWithNode || spendStop(budget, view)) endInstance(managed.context, view, reason, drainOf(managed.service));

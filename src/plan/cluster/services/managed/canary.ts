@@ -4,7 +4,7 @@
 import { type Explained, explain } from '#model/reasons.ts';
 import { specOf } from '#plan/cluster/services/assignments.ts';
 import { exists, type InstanceView, type ServiceParts } from '#plan/cluster/services/instances.ts';
-import type { Budget } from './budget.ts';
+import { type Budget, isKnownToWork } from './budget.ts';
 import { type ManagedService, startsOf } from './managed-service.ts';
 import { sharesData } from './start.ts';
 
@@ -62,5 +62,6 @@ export function canaryBudget({ room, running }: ManagedService, left: Budget): B
     serving: left.serving + count(({ mayServe }) => mayServe),
     ready: left.ready + count(({ ready }) => ready),
     available: left.available + count(({ available }) => available),
+    working: left.working + count(isKnownToWork),
   };
 }

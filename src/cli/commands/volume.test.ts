@@ -46,6 +46,8 @@ test('show names the services, the data and the creator', async () => {
     context.printed.out,
     /^Node: +n1\nSize: +3 GiB, measured 2m ago\nServices: +backup, db; no instance.*\nData of: +db\/0\nCreated by: +PhotonCloud\n$/,
   );
+  await assert.rejects(ctl(context, 'volume', 'show', 'nothing'), { code: 'api_unreachable' });
+  await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'node', 'n3') }]);
   await assert.rejects(ctl(context, 'volume', 'show', 'nothing'), { code: 'not_found' });
 });
 

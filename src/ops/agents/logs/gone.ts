@@ -4,7 +4,7 @@ import type { GoneInstance } from '#api/agent-protocol.ts';
 import { asPhotonError } from '#model/errors.ts';
 import type { Agents, PlacedInstance, Unanswered } from '#ops/agents/context.ts';
 import type { OpContext } from '#ops/context.ts';
-import { listKind } from '#ops/records/read.ts';
+import { idsOfFound, listKind } from '#ops/records/read.ts';
 
 const nodesAtOnce = 32;
 
@@ -16,13 +16,14 @@ export async function findGone(
 ): Promise<{ gone: (PlacedInstance & GoneInstance)[]; unanswered: Unanswered[] }> {
   const { signal } = context;
   const turns = new PQueue({ concurrency: nodesAtOnce });
-  const nodes = (await listKind(context, 'node')).flatMap((one) => (one.ok && one.kind === 'node' ? [one.entry.record.node_id] : []));
+  const nodes = (await listKind(context, 'node')).flatMap(idsOfFound);
   const unanswered: Unanswered[] = [];
   const ask = async (node_id: string) => {
     try {
       return (await agents.goneInstances(node_id, name, signal)).map((one) => ({ ...one, node_id }));
     } catch (thrown) {
-      if (!signal.aborted) unanswered.push({ node_id, message: `${node_id}: ${asPhotonError(thrown).explain()}` });
+      if (!signal.aborted)
+        unanswered.push({ node_id, message: `could not ask ${node_id} for instances that are gone: ${asPhotonError(thrown).explain()}` });
       return [];
     }
   };

@@ -50,6 +50,20 @@ test('lines are merged by time, and a node that does not answer is an event', as
   assert.deepEqual(result, { failed: true });
 });
 
+test('if a node does not answer, it is unknown which instances are gone', async () => {
+  const { agents, context } = await cluster({ a: () => [] });
+  const read = async (subject: string) => {
+    const { events, result } = await collect(readLogs(context, { subjects: [subject], previous: true }));
+    return [result.failed, ...events.map(({ type }) => type)];
+  };
+  assert.deepEqual(await read('web'), [false, 'empty']);
+  await putWebOn(context, 'down');
+  for (const subject of ['web', 'web-old', 'instance/web-old']) assert.deepEqual(await read(subject), [true, 'unanswered']);
+  agents.nodes['a'] = { gone: [{ service: 'web', instance_id: 'web-old', ended_at: '2026-12-01T00:00:00Z' }] };
+  assert.deepEqual(await read('web'), [true, 'unanswered', 'instance']);
+  assert.deepEqual(await read('web-old'), [false, 'unanswered', 'instance']);
+});
+
 test('a caller that takes no lines stops the reading, and one that stops iterating releases everything', async () => {
   const state = { sent: 0, open: 0 };
   function* flood(): Generator<LogItem[]> {

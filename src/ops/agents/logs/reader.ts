@@ -53,11 +53,12 @@ export class LogReader {
     this.#isMerged = others.length > 0 || !(subject?.kind === 'any' || subject?.kind === 'instance');
   }
 
-  /** Resolves at the end of all output, or when the signal fires, with whether every instance could be read. */
+  /** Resolves at the end of all output, or when the signal fires, with whether every instance could be found and read. */
   async run(): Promise<boolean> {
     const { context, merger, mirror, previous, query, subjects } = this.#options;
     const found = (await Promise.all(subjects.map((subject) => this.#find(subject)))).flat();
-    if (found.length === 0) merger.report({ type: 'empty', message: `no output: ${previous ? noneGone : 'there are no instances'}` });
+    if (found.length === 0 && !this.#failed)
+      merger.report({ type: 'empty', message: `no output: ${previous ? noneGone : 'there are no instances'}` });
     for (const one of found) this.#begin(one, query);
     // What a new instance has written before is new too.
     const rest = { follow: true, ...(query.grep !== undefined && { grep: query.grep }) };
@@ -104,7 +105,10 @@ export class LogReader {
     }
     const { gone, unanswered } = await findGone(context, agents, subject.name);
     for (const node of unanswered) merger.report({ type: 'unanswered', ...node });
-    if (gone.length > 0 || subject.kind === 'service' || signal.aborted) return gone;
+    // An instance has only one node, but each node may have instances of a service.
+    const isIncomplete = unanswered.length > 0 && !gone.some(({ instance_id: id }) => id === subject.name);
+    this.#failed ||= isIncomplete;
+    if (gone.length > 0 || isIncomplete || subject.kind === 'service' || signal.aborted) return gone;
     const known = [...mirror.entries(prefixOf(context.clusterId, 'instance'))].flatMap((kv) => parseEntry(context.clusterId, kv) ?? []);
     if (subject.kind === 'instance') throw notFound(context, 'instance', [subject.name], known);
     throw notFound(context, 'service', [subject.name], [...(await listKind(context, 'service')), ...known]);

@@ -2,9 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { AuditRecord, Service, Volume } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
-import { opContext, putAs } from '#ops/testing/context.ts';
+import { collect, opContext, putAs } from '#ops/testing/context.ts';
 import { measured_at, putVolumes } from '#ops/testing/volumes.ts';
 import { deleteVolume } from './delete.ts';
+import { showVolume } from './read.ts';
 
 async function cluster() {
   const context = opContext();
@@ -24,6 +25,14 @@ test('delete refuses a volume in use, a directory, a volume of another program, 
     await assert.rejects(deleteVolume(context, { name, force }), { code: 'unsupported', message });
   assert.deepEqual(agents.deleted, []);
   assert.ok((await context.store.get(keyOf('demo', 'volume', 'mail', '0'))).kv);
+});
+
+test('a volume that only a silent node may have is unknown, not absent', async () => {
+  const { context } = await cluster();
+  const unknown = { code: 'api_unreachable', message: /^could not ask n3 for the volume / };
+  await assert.rejects(collect(showVolume(context, { name: 'other' })), unknown);
+  await assert.rejects(deleteVolume(context, { name: 'other', force: true }), unknown);
+  await assert.rejects(deleteVolume(context, { name: 'old', node: 'n3', force: true }), unknown);
 });
 
 test('delete removes the data, then the volume from the records, with an audit record; it can be repeated', async () => {

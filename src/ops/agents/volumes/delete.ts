@@ -48,6 +48,11 @@ async function deleteThrough(context: OpContext, agents: Agents, { force, name, 
   const found = await readVolumes(context, agents);
   const named = rowsNamed(found, name);
   const rows = named.filter((row) => node === undefined || row.node_id === node);
+  const problem = found.problems.get(node ?? '');
+  if (rows.length === 0 && problem !== undefined)
+    throw new PhotonError('api_unreachable', `could not ask ${node} for the volume ${name}: ${problem}`, {
+      next: `To see the cause: photoncloud-ctl why node/${node}`,
+    });
   if (rows.length === 0) throw new PhotonError('not_found', `there is no volume ${name} on ${node}`);
   // Several agents may use the engine of one machine.
   const machines = new Set(rows.map((row) => machineOf(found.tables, row.node_id)));

@@ -28,7 +28,7 @@ export function listVolumes(context: AgentsContext): AsyncGenerator<VolumeEvent,
   return selectVolumes(context, ({ rows }) => rows);
 }
 
-/** The volume on each node that has it. Throws `not_found` and `api_denied`. */
+/** The volume on each node that has it. Throws as `rowsNamed`, and `api_denied`. */
 export function showVolume(context: AgentsContext, { name }: { name: string }): AsyncGenerator<VolumeEvent, VolumeRow[]> {
   return selectVolumes(context, (found) => rowsNamed(found, name));
 }
@@ -64,9 +64,14 @@ export async function readVolumes(context: OpContext, agents: Agents): Promise<V
   return { rows: volumeRows(tables, reports), tables, problems };
 }
 
-/** Throws `not_found` if there is none. */
-export function rowsNamed({ rows }: Pick<Volumes, 'rows'>, name: string): VolumeRow[] {
+/** Throws `not_found` if there is none, and `api_unreachable` if a node that has not answered may have it. */
+export function rowsNamed({ problems, rows }: Pick<Volumes, 'problems' | 'rows'>, name: string): VolumeRow[] {
   const found = rows.filter(({ volume }) => volume === name);
   if (found.length > 0) return found;
+  const [node, problem] = [...problems][0] ?? [];
+  if (node !== undefined)
+    throw new PhotonError('api_unreachable', `could not ask ${[...problems.keys()].join(', ')} for the volume ${name}: ${problem}`, {
+      next: `No other node has it. To see the cause: photoncloud-ctl why node/${node}`,
+    });
   throw new PhotonError('not_found', `there is no volume ${name}`, { next: 'To see all volumes: photoncloud-ctl volume list' });
 }

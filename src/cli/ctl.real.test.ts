@@ -9,6 +9,8 @@ import { after, before, describe, test } from 'node:test';
 import { programFile } from '#e2e/harness/programs.ts';
 import { type RunningEtcd, startEtcd } from '#e2e/harness/servers/etcd.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { revisionOf } from '#model/digest.ts';
+import type { Service } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
 import { keyOf } from '#model/keys.ts';
 import { runHere, untilAnswered } from './testing/run.ts';
@@ -498,10 +500,9 @@ describe('records', () => {
 });
 
 describe('waiting and watching', () => {
-  const revision = '0123456789abcdef';
-
   async function beController(ctl: Ctl, ready: number): Promise<void> {
-    const { mod_revision: observed } = (await ctl.json(['get', 'service', 'web'])) as { mod_revision: number };
+    const service = (await ctl.json(['get', 'service', 'web'])) as Service & { mod_revision: number };
+    const [observed, revision] = [service.mod_revision, revisionOf(service)];
     const status = { observed_mod_revision: observed, revision, desired: 2, ready, updated: ready, blocked: [], conditions: [] };
     await ctl.ok(['put', 'status', 'web', '--force'], JSON.stringify(status));
   }

@@ -1,6 +1,7 @@
 // Shows and controls the rollouts of a service.
 // Each operation throws `not_found`, `invalid_record`, and `unsupported` for a job or a service without `run`.
 import { healthOfRevision, updateOf } from '#model/defaults.ts';
+import { type ServiceRequest, requestIn } from '#plan/cluster/services/request.ts';
 import { massLossRefusal } from '#plan/problems/refusals.ts';
 import type { Entry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
@@ -18,7 +19,7 @@ import { type Changed, changeRecord, readValid } from './records/change.ts';
 import { type Difference, differences } from './records/differences.ts';
 import { entryOf, listKind, readOne } from './records/read.ts';
 import { checkVersions, readVersions } from './secrets/versions.ts';
-import { obstacleOf } from './wait/rollout-progress.ts';
+import { obstaclesOf } from './wait/rollout-progress.ts';
 
 interface OfService {
   service: string;
@@ -292,6 +293,7 @@ export interface RolloutStatus extends Partial<Pick<ServiceStatus, 'desired' | '
   service: string;
   /** Of the service's record. */
   mod_revision: number;
+  request: ServiceRequest;
   /** A controller has seen this mod_revision. */
   observed: boolean;
   /** The first thing that blocks the rollout, as one line. */
@@ -303,15 +305,15 @@ export async function rolloutStatus(context: OpContext, { service }: OfService):
   const { record, modRevision } = await readValid(context, 'service', [service]);
   checkRollsOut(record);
   const status = await statusOf(context, service);
-  if (!status) return { service, mod_revision: modRevision, observed: false };
+  const requested = { service, mod_revision: modRevision, request: requestIn(record) };
+  if (!status) return { ...requested, observed: false };
   const { desired, ready, updated, blocked, rollout } = status;
   const instances = (await listKind(context, 'instance', [service])).flatMap(
     (one) => (entryOf(one)?.record as ServiceInstance | undefined) ?? [],
   );
-  const found = obstacleOf(service, status, instances);
+  const [found] = obstaclesOf(service, status, instances);
   return {
-    service,
-    mod_revision: modRevision,
+    ...requested,
     observed: status.observed_mod_revision >= modRevision,
     desired,
     ready,

@@ -34,7 +34,7 @@ export async function scaleServices(context: OpContext, { replicas }: { replicas
   for (const [name, count] of requests) {
     const changed = await changeRecord(context, 'service', [name], (service) => scaled(service, count));
     const note = notes.get(name);
-    results.push({ ...changed, ...(note !== undefined && { note }) });
+    results.push({ ...changed, request: { replicas: count }, ...(note !== undefined && { note }) });
   }
   return results;
 }

@@ -3,10 +3,12 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { runHere } from '#cli/testing/run.ts';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { checkNumbers, numbersIn, startCtl } from '#e2e/scenarios/followers.ts';
 import { apply, type Manifest, nodesActive, nodesOf, probing, readyInstances, rollOut } from '#e2e/scenarios/support.ts';
+import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 
 let cluster: Cluster;
 
@@ -84,6 +86,22 @@ test('a rollout is undone, and a node is drained', async () => {
   await ctl(['node', 'drain', instance?.node_id ?? '', '--wait=300s']);
 });
 
+test("a pipeline with a stack's token gets the end of a crash loop with its output", async () => {
+  const { token } = await cluster.ctlJson<{ token: string }>(['token', 'create', '--role', 'deployer', '--stack', 'shop']);
+  const url = cluster.controllers[0]?.apiUrl ?? '';
+  const env = { HOME: join(cluster.dir, 'pipeline'), PHOTONCLOUD_URL: url, PHOTONCLOUD_TOKEN: token, PHOTONCLOUD_TIMEOUT: '5m' };
+  const fingerprint = `sha256:${fingerprintSha256(await ctl(['cert', 'root']))}`;
+  const command = [process.execPath, '-e', "console.log('no such table'); process.exit(3)"];
+  await apply(cluster, { ...web('1'), name: 'shop-web', stack: 'shop', run: { driver: 'process', command } });
+  const { ended, printed } = runHere(['rollout', 'status', 'shop-web', '--wait=500s'], {
+    env: { ...env, PHOTONCLOUD_CA_FINGERPRINT: fingerprint },
+  });
+  assert.equal(await ended, 1, printed.out + printed.err);
+  assert.match(printed.out, /crash loop after \d+ restarts: exited: /);
+  assert.match(printed.err, /last output of shop-web-0-\S+:\n {2}no such table\n/);
+  await ctl(['delete', 'service', 'shop-web']);
+});
+
 test('if their controller is killed, logs and waits continue at the other, and no line is lost or repeated', async () => {
   const follower = startCtl(cluster, 'logs', '-f', 'web');
   const lines = (): number => follower.log().split('\n').length;
@@ -93,10 +111,17 @@ test('if their controller is killed, logs and waits continue at the other, and n
   await apply(cluster, { ...worker, replicas: 0 });
   const waiting = startCtl(cluster, 'scale', 'worker=1', '--wait=300s');
   await waitFor('the wait', () => /^worker {2}/m.test(waiting.log()));
+  const release = { ...worker, name: 'release', placement: { constraints: ['disk==none'] } };
+  await apply(cluster, release);
+  const replaced = startCtl(cluster, 'rollout', 'restart', 'release', '--wait=300s');
+  await waitFor('the other wait', () => /^release {2}/m.test(replaced.log()));
   await cluster.controllers[0]?.kill();
+  await apply(cluster, { ...worker, name: 'release', run: { driver: 'process', command: ['sleep', '601'] } });
   for (const { nodeId } of cluster.agents) await ctl(['node', 'label', nodeId, 'disk=ssd']);
   await waiting.exited;
   assert.equal(await waiting.stop('SIGINT'), 0, waiting.log());
+  await replaced.exited;
+  assert.deepEqual([await replaced.stop('SIGINT'), /replaced by revision /.test(replaced.log())], [1, true], replaced.log());
   await waitFor('lines from the other controller', () => /a controller answers again\n(.*\n){20}/.test(follower.log()));
   assert.equal(await follower.stop('SIGINT'), 0, follower.log());
   // On a busy machine the store is late too, which the command reports.

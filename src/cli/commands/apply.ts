@@ -3,13 +3,13 @@ import { type Command, Option } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
 import type { Source } from '#ops/apply/manifest.ts';
 import type { Written } from '#ops/records/written.ts';
+import { targetOf } from '#ops/wait/rollout-progress.ts';
 import { type Action, collect, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/host-access.ts';
-import { showWait } from '#cli/output/wait.ts';
 import { exitCodeOf, printPreview, printWritten } from '#cli/output/written.ts';
 import { readSources } from '#cli/sources.ts';
-import { printFailedOutput } from './logs/last-output.ts';
+import { showWaitWithOutput } from './logs/last-output.ts';
 
 /** Adds `apply` and `diff`. */
 export function addApplyCommands(program: Command, action: Action, stdin: () => Promise<Uint8Array>): void {
@@ -60,12 +60,7 @@ async function apply(context: Context, sources: readonly Source[], flags: GrantF
 /** The exit code of writes. With `timeoutMs`, first waits until their services are ready. */
 export async function finishWrite(context: Context, written: readonly Written[], timeoutMs?: number): Promise<number> {
   const code = exitCodeOf(written);
-  const targets = written.flatMap(({ id, kind, mod_revision: modRevision = 0 }) =>
-    kind === 'service' ? [{ service: id, modRevision }] : [],
-  );
+  const targets = written.filter(({ kind }) => kind === 'service').map(targetOf);
   if (code !== exitCodes.done || timeoutMs === undefined || targets.length === 0) return code;
-  const ended = await showWait(context, context.ops.waitServices({ targets, timeoutMs }), timeoutMs);
-  if (ended === exitCodes.failed || ended === exitCodes.timedOut)
-    for (const { service } of targets) await printFailedOutput(context, service);
-  return ended;
+  return showWaitWithOutput(context, context.ops.waitServices({ targets, timeoutMs }), timeoutMs);
 }

@@ -4,6 +4,7 @@ import { exitCodes } from '#model/errors.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
 import type { Changed } from '#ops/records/change.ts';
 import type { Undone } from '#ops/rollouts.ts';
+import { type Target, targetOf } from '#ops/wait/rollout-progress.ts';
 import { type Action, idArgument, onService, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, type GrantFlags, withConsent } from '#cli/host-access.ts';
@@ -12,7 +13,7 @@ import { readCanaryCalls } from '#cli/output/canary.ts';
 import { ageOf, programOf, stateCell } from '#cli/output/columns.ts';
 import { printResult, printsData } from '#cli/output/result.ts';
 import { renderTable, visible } from '#cli/output/table.ts';
-import { showWait } from '#cli/output/wait.ts';
+import { showWaitWithOutput } from './logs/last-output.ts';
 
 export function addRolloutCommands(program: Command, anyAction: Action): void {
   const action = onService(anyAction);
@@ -56,8 +57,8 @@ export function addRolloutCommands(program: Command, anyAction: Action): void {
     );
 }
 
-function waitFor(context: Context, service: string, modRevision: number, timeoutMs: number): Promise<number> {
-  return showWait(context, context.ops.waitServices({ targets: [{ service, modRevision }], timeoutMs }), timeoutMs);
+function waitFor(context: Context, targets: readonly Target[], timeoutMs: number): Promise<number> {
+  return showWaitWithOutput(context, context.ops.waitServices({ targets, timeoutMs }), timeoutMs);
 }
 
 /** Prints one line for each changed service, and waits for them all if `timeoutMs` is given. */
@@ -69,9 +70,7 @@ export async function finishChanges<R extends Changed>(
 ): Promise<number> {
   const all = Array.isArray(result) ? result : [result];
   printResult(context, result, () => context.terminal.out(all.map((one) => `${one.kind}/${one.id} ${describe(one)}\n`).join('')));
-  if (timeoutMs === undefined) return exitCodes.done;
-  const targets = all.map(({ id, mod_revision: modRevision }) => ({ service: id, modRevision }));
-  return showWait(context, context.ops.waitServices({ targets, timeoutMs }), timeoutMs);
+  return timeoutMs === undefined ? exitCodes.done : waitFor(context, all.map(targetOf), timeoutMs);
 }
 
 function finish(context: Context, result: Changed, texts: { done: string; already: string }, waitMs?: number): Promise<number> {
@@ -121,7 +120,7 @@ async function status(context: Context, service: string, waitMs?: number): Promi
   const { clock, terminal } = context;
   const result = await context.ops.rolloutStatus({ service });
   if (waitMs !== undefined) {
-    const code = await waitFor(context, service, result.mod_revision, waitMs);
+    const code = await waitFor(context, [targetOf({ ...result, id: service })], waitMs);
     // People have already seen the last state.
     if (printsData(context)) printResult(context, await context.ops.rolloutStatus({ service }), () => undefined);
     return code;

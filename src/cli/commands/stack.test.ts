@@ -109,6 +109,22 @@ test('deploy writes all records, runs a job until its revision has succeeded, an
   assert.equal((await list(context, 'job-run', 'shop-setup')).length, 2);
 });
 
+test('a deployment fails if another one replaces a service of it, or its job before that has run', async () => {
+  for (const [from, to, row] of [
+    ['image: db', 'image: db2', 'shop-db'],
+    ['command: setup', 'command: other', 'shop-setup-\\S+'],
+  ] as const) {
+    const context = await cluster();
+    const waiting = deploy(context, shop, ['--wait', '60s']);
+    while (!context.printed.out.includes('waiting for a controller')) await context.clock.advance(10);
+    await deploy(context, shop.replace(from, to));
+    for (const name of ['shop-db', 'shop-web']) await becomeReady(context, name);
+    await endRun(context, 'succeeded');
+    assert.equal(await settle(context, waiting), 1);
+    assert.match(context.printed.out, new RegExp(`^${row} +replaced by revision `, 'm'));
+  }
+});
+
 test('a failed job ends the wait with its reason, and the next deploy starts it again', async () => {
   const context = await cluster();
   const waiting = deploy(context, shop, ['--wait', '60s']);

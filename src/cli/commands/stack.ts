@@ -2,7 +2,6 @@
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { DeployInput } from '#ops/stacks/deploy.ts';
-import { isDone } from '#ops/stacks/state.ts';
 import { type Action, collect, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/host-access.ts';
@@ -12,11 +11,10 @@ import type { Environment } from '#cli/options.ts';
 import { follow, printResult, progressContext } from '#cli/output/result.ts';
 import { followCompose, printPublished, printStackEvent, servicesIn } from '#cli/output/stack.ts';
 import { type Cell, renderTable, type Tone } from '#cli/output/table.ts';
-import { showWait } from '#cli/output/wait.ts';
 import { exitCodeOf, printPreview } from '#cli/output/written.ts';
 import { composeOptions } from './compose.ts';
 import { finishDeletion } from './delete.ts';
-import { printFailedOutput } from './logs/last-output.ts';
+import { showWaitWithOutput } from './logs/last-output.ts';
 import { addStackControl } from './stack-control.ts';
 
 /** What Docker Compose and Swarm call our commands. They only lead to ours, because their options differ. */
@@ -111,13 +109,11 @@ async function deploy(
   printResult(context, deployed, () => undefined);
   const code = exitCodeOf(deployed);
   if (code !== exitCodes.done || timeoutMs === undefined) return code;
-  const ended = await showWait(context, context.ops.waitDeployed({ deployed, timeoutMs }), timeoutMs);
+  const ended = await showWaitWithOutput(context, context.ops.waitDeployed({ deployed, timeoutMs }), timeoutMs);
   if (ended !== exitCodes.done && ended !== exitCodes.failed && ended !== exitCodes.timedOut) return ended;
   // The stack may have been deleted meanwhile, and the wait has already explained the failure.
   const states = await follow(context.ops.stackStatus({ stack: input.stack }), () => undefined).catch(() => []);
   printPublished(shown.terminal, states);
-  if (ended === exitCodes.done) return ended;
-  for (const { service } of states.filter((one) => !isDone(one))) await printFailedOutput(shown, service);
   return ended;
 }
 

@@ -46,14 +46,14 @@ test("after a job becomes a service, the wait needs the service's replicas, alth
   assert.match(context.printed.out, /0\/2 ready/);
 });
 
-test('on a terminal, progress is redrawn in place, within the width of the terminal', async () => {
+test('on a terminal, progress is redrawn in place, within the width of the terminal, and ends with whole lines', async () => {
   const plain = testContext();
   const context = testContext({ terminal: { ...plain.terminal, interactive: true, columns: 40 } });
   const written = await putAs(context, serviceKey, service);
   await putAs(context, statusKey, status(written, 0, 'x'.repeat(500)));
   const code = await settle(context, waitForWeb(context, written, 5000));
   assert.equal(code, 3);
-  const { out } = plain.printed;
+  const [out = '', last] = plain.printed.out.split('\u001b[0J');
   const drawn = out.split('\u001b[2A');
   assert.ok(drawn.length >= 5, 'the progress is redrawn every second');
   for (const line of out.split('\n')) {
@@ -61,7 +61,7 @@ test('on a terminal, progress is redrawn in place, within the width of the termi
     assert.ok(shown.length <= 40, shown);
   }
   assert.match(out, /waited 4s/);
-  assert.ok(out.endsWith('\u001b[1A\u001b[2K'), 'the line with the waiting time is deleted');
+  assert.match(last ?? '', /^web .*x{500}\n$/);
 });
 
 test('a failed rollout or a deleted service ends the wait with exit code 1', async () => {

@@ -66,6 +66,7 @@ class Board {
   readonly #clock: Clock;
   readonly #startedMs: number;
   #shown: string[] = [];
+  #whole: string[] = [];
   #printed: string[] = [];
   #drawn = 0;
 
@@ -77,19 +78,20 @@ class Board {
 
   show(all: readonly (Progress & { name: string })[]): void {
     const width = Math.max(...all.map(({ name }) => name.length));
-    const lines = all.map((one) => {
-      const tone = one.state === 'done' ? 'good' : one.state === 'failed' ? 'bad' : 'warn';
-      const { interactive, colour, columns } = this.#terminal;
-      // A wrapped line takes two rows of the terminal, and the cursor would return to the wrong one.
-      const text = interactive ? cut(`${barOf(one.share)}${visible(one.text)}`, columns - width - 3) : visible(one.text);
-      return `${one.name.padEnd(width)}  ${paint(text, tone, colour)}`;
-    });
+    const { interactive, colour, columns } = this.#terminal;
+    const linesOf = (textOf: (one: Progress) => string): string[] =>
+      all.map((one) => {
+        const tone = one.state === 'done' ? 'good' : one.state === 'failed' ? 'bad' : 'warn';
+        return `${one.name.padEnd(width)}  ${paint(textOf(one), tone, colour)}`;
+      });
     const before = this.#printed;
-    this.#shown = lines;
+    // A wrapped line takes two rows of the terminal, and the cursor would return to the wrong one.
+    this.#shown = linesOf(({ share, text }) => cut(`${barOf(share)}${visible(text)}`, columns - width - 3));
+    this.#whole = linesOf(({ text }) => visible(text));
     // A log gets a line for each twentieth of a copy, not for each new figure.
     this.#printed = all.map(({ share, text }) => (share === undefined ? text : barOf(share) + text.replaceAll(/[\d.]+ (\w*B|s)\b/g, '')));
-    if (this.#terminal.interactive) this.redraw();
-    else for (const [at, line] of lines.entries()) if (this.#printed[at] !== before[at]) this.#terminal.out(`${line}\n`);
+    if (interactive) this.redraw();
+    else for (const [at, line] of this.#whole.entries()) if (this.#printed[at] !== before[at]) this.#terminal.out(`${line}\n`);
   }
 
   /** Draws the last lines again with the current waiting time. */
@@ -106,8 +108,8 @@ class Board {
     this.#drawn = lines.length + 1;
   }
 
-  /** Removes the last line, which only shows the time. */
+  /** Replaces the drawn lines with whole ones: the end of a line often has the cause. */
   close(): void {
-    if (this.#drawn > 0) this.#terminal.out('\u001b[1A\u001b[2K');
+    if (this.#drawn > 0) this.#terminal.out(`\u001b[${this.#drawn}A\u001b[0J${this.#whole.map((line) => `${line}\n`).join('')}`);
   }
 }

@@ -9,6 +9,7 @@ import type { AnyRecord, Kind } from '#model/kinds.ts';
 import type { SecretVersionId } from '#model/secrets.ts';
 import { withoutDefaults } from '#model/validation/strip-defaults.ts';
 import { validateRecord } from '#model/validation/validate.ts';
+import { requestIn } from '#plan/cluster/services/request.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import type { Outcome } from '#store/commit.ts';
 import { commitGranted, confirmedGrants, type GrantChange } from '#ops/grants/plan.ts';
@@ -271,7 +272,8 @@ function resultOf({ manifest: { kind, ids, key }, notes }: Change, result: Pick<
 }
 
 function done(change: Change, modRevision: number): Written {
-  return resultOf(change, { action: pastOf[change.verdict], mod_revision: modRevision });
+  const request = change.manifest.kind === 'service' && { request: requestIn(change.record as Service) };
+  return { ...resultOf(change, { action: pastOf[change.verdict], mod_revision: modRevision }), ...request };
 }
 
 function failed(change: Change, error: PhotonError): Written {

@@ -14,6 +14,7 @@ import type { Written } from '#ops/records/written.ts';
 import { checkVersions, readVersions } from '#ops/secrets/versions.ts';
 import { grantKeys, missingGrant } from '#ops/wait/grants.ts';
 import { loginPrefix, missingLogin } from '#ops/wait/logins.ts';
+import { replaced } from '#ops/wait/rollout-progress.ts';
 import { type Rows, type WaitEvent, type WaitResult, waitRows } from '#ops/wait/rows.ts';
 import { currentRun } from '#plan/stacks/deploy.ts';
 import type { Mirror } from '#store/mirror.ts';
@@ -103,18 +104,20 @@ export async function* waitRun(
   return { ...result, ...(last && { run: documentOf('job-run', last) as unknown as RunDocument }) };
 }
 
-/** The rows of a wait for runs. `see` gets each version of their records. */
+/** The rows of a wait for runs; with `revision`, a run of another one fails. `see` gets each version of their records. */
 export function runRows(
   { clusterId }: OpContext,
-  runs: readonly Pick<JobRun, 'service' | 'run_id'>[],
+  runs: readonly (Pick<JobRun, 'service' | 'run_id'> & { revision?: string | undefined })[],
   see?: (run: Entry<JobRun> | undefined) => void,
 ): Rows {
   const keys = runs.map(({ run_id: id, service }) => keyOf(clusterId, 'job-run', service, id));
-  const rows = runs.map(({ run_id: id, service }, at) => {
+  const rows = runs.map(({ revision, run_id: id, service }, at) => {
     const key = keys[at] ?? '';
     const evaluate = (mirror: Mirror) => {
       const run = runIn(clusterId, mirror, key);
       see?.(run);
+      const actual = run?.record.revision;
+      if (revision !== undefined && actual !== undefined && actual !== revision) return replaced(service, `revision ${actual}`);
       const missing = run && !isOver(run.record) && missingGrant(clusterId, mirror, service, run.record);
       if (missing) return missing;
       const hasNotBegun = run && !isOver(run.record) && run.record.revision === undefined && run.record.desired !== 'stopped';
@@ -123,7 +126,7 @@ export function runRows(
       // Waits while the record is invalid, until the operator fixes or deletes it.
       return run || !mirror.get(key) ? runProgress(run?.record) : { state: 'waiting' as const, text: 'its record is invalid' };
     };
-    return { name: id, about: `job-run/${service}/${id}`, evaluate };
+    return { name: id, about: `job-run/${service}/${id}`, service, evaluate };
   });
   return { rows, watched: [...keys, loginPrefix(clusterId), ...runs.flatMap(({ service }) => grantKeys(clusterId, service))] };
 }

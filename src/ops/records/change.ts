@@ -2,11 +2,13 @@
 // Guarantees: writes only if the record has not changed since the read, keeps all other fields, and never writes an invalid record.
 import { type Entry, encodeRecord, parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
+import type { Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import type { AnyRecord, Kind, RecordByKind } from '#model/kinds.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import { validateInput } from '#model/validation/input.ts';
 import { validateRecord } from '#model/validation/validate.ts';
+import { type ServiceRequest, requestIn } from '#plan/cluster/services/request.ts';
 import { type UpdateOptions, updateRecord } from '#store/update.ts';
 import type { OpContext } from '#ops/context.ts';
 import { changeOf, commitAudited, commitChange, retryOnConflict } from '#ops/audit/commit.ts';
@@ -22,6 +24,8 @@ export interface Changed {
   changed: boolean;
   /** The mod_revision that has the desired state. */
   mod_revision: number;
+  /** Only of a service: a wait fails if a later change replaces this. */
+  request?: ServiceRequest;
 }
 
 /** Reads a record. If the record is missing or invalid, throws an error that names the next step. */
@@ -66,6 +70,7 @@ export async function changeRecord<K extends Kind>(
 ): Promise<Changed> {
   const all = await listKind(context, kind);
   const key = keyOf(context.clusterId, kind, ...ids);
+  let next!: AnyRecord;
   const { before, changed, revision } = await updateRecord(
     context.store,
     key,
@@ -73,14 +78,15 @@ export async function changeRecord<K extends Kind>(
       const parsed = kv && parseEntry(context.clusterId, kv);
       if (!kv || !parsed) throw notFound(context, kind, ids, all);
       const current = validOf(parsed, kind, ids).record;
-      const next: AnyRecord = change(current);
+      next = change(current);
       if (sameJson(current, next)) return { keep: true };
       checkChange(kind, ids, next);
       return { put: encodeRecord(next), ...(kv.lease !== '0' && { lease: kv.lease }) };
     },
     { write },
   );
-  return { kind, id: ids.join('/'), changed, mod_revision: changed ? revision : (before?.modRevision ?? revision) };
+  const request = kind === 'service' && { request: requestIn(next as Service) };
+  return { kind, id: ids.join('/'), changed, mod_revision: changed ? revision : (before?.modRevision ?? revision), ...request };
 }
 
 /** Creates or replaces a record; without `value` it deletes the record. Returns whether there was one. */

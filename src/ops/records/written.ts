@@ -1,6 +1,7 @@
 // The results of operations that write or delete several records, each of which may fail by itself.
 import type { ErrorCode } from '#model/errors.ts';
 import type { Kind } from '#model/kinds.ts';
+import type { ServiceRequest } from '#plan/cluster/services/request.ts';
 
 /** What happened to one record. */
 export interface Written {
@@ -11,6 +12,8 @@ export interface Written {
   action: 'created' | 'updated' | 'unchanged' | 'deleted' | 'released' | 'conflict' | 'failed';
   /** The mod_revision that has the desired state; absent after a deletion or an error. */
   mod_revision?: number;
+  /** Only of a service: a wait fails if a later change replaces this. */
+  request?: ServiceRequest;
   /** Only with `conflict` and `failed`. `where`: the place of the document. `next`: the operator's next step. */
   error?: { code: ErrorCode; message: string; where?: string; next?: string };
   /** Warnings for the operator, such as ignored fields or data that remains. */

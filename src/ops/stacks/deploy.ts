@@ -26,6 +26,7 @@ import { checkExists, entryOf, type Found, listKind } from '#ops/records/read.ts
 import { isComplete, type Written } from '#ops/records/written.ts';
 import { currentRevision } from '#ops/rollouts.ts';
 import { withSecrets } from '#ops/secrets/context.ts';
+import { targetOf } from '#ops/wait/rollout-progress.ts';
 import { type Wait, waitRows } from '#ops/wait/rows.ts';
 import { serviceRows } from '#ops/wait/services.ts';
 import { isOfDatabase, serverOf } from '#plan/databases/records.ts';
@@ -275,13 +276,16 @@ export async function* waitDeployed(
   context: OpContext,
   { deployed, timeoutMs }: { deployed: readonly Written[]; timeoutMs: number },
 ): Wait {
+  const services = deployed.filter(({ kind, mod_revision: modRevision }) => kind === 'service' && modRevision !== undefined).map(targetOf);
   const runs = deployed
     .filter(({ kind }) => kind === 'job-run')
     .map(({ id }) => parseWholeIds('job-run', id))
-    .map(([service = '', id = '']) => ({ service, run_id: id }));
-  const targets = deployed.flatMap(({ id, kind, mod_revision: modRevision }) =>
-    kind === 'service' && modRevision !== undefined && !runs.some(({ service }) => service === id) ? [{ service: id, modRevision }] : [],
-  );
+    .map(([service = '', id = '']) => ({
+      service,
+      run_id: id,
+      revision: services.find((one) => one.service === service)?.request?.revision,
+    }));
+  const targets = services.filter((one) => !runs.some(({ service }) => service === one.service));
   const parts = [runRows(context, runs), serviceRows(context, targets)];
   return yield* waitRows(context, { rows: parts.flatMap(({ rows }) => rows), watched: parts.flatMap(({ watched }) => watched) }, timeoutMs);
 }

@@ -4,7 +4,7 @@ import type { OpContext } from '#ops/context.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 import type { MessageEvent } from './events.ts';
 import { findStack, servicesByStack } from './records.ts';
-import { isDone, readStates, type ServiceState } from './state.ts';
+import { readStates, type ServiceState } from './state.ts';
 
 /** A stack with the state of its services. */
 export interface StackSummary {
@@ -53,4 +53,9 @@ export async function listServices(context: OpContext, only: { stack?: string; s
     const { kind, stack } = records.get(state.service) ?? {};
     return { ...state, ...(stack !== undefined && { stack }), ...(kind === 'job' && { is_job: true as const }) };
   });
+}
+
+/** Whether a service is ready or completed, or a job has succeeded. */
+function isDone({ state }: ServiceState): boolean {
+  return state === 'ready' || state === 'completed' || state === 'succeeded';
 }

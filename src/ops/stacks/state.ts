@@ -7,7 +7,7 @@ import { imageNameOf } from '#plan/stacks/built-images.ts';
 import { lastRun } from '#plan/cluster/services/dependencies.ts';
 import { isOneOff } from '#plan/stacks/one-off.ts';
 import { describePublished } from '#plan/stacks/published.ts';
-import { obstacleOf, progressOf } from '#ops/wait/rollout-progress.ts';
+import { obstaclesOf, progressOf } from '#ops/wait/rollout-progress.ts';
 import { runProgress } from '#ops/jobs/progress.ts';
 import { readEndpoints } from '#ops/nodes/endpoints.ts';
 import type { OpContext } from '#ops/context.ts';
@@ -26,11 +26,6 @@ export interface ServiceState {
   reason?: string;
   /** Where its instances publish ports and its TCP and UDP routes listen, once all are ready: `10.0.0.1:8080 → 80`. */
   published?: string[];
-}
-
-/** Whether a service is ready or completed, or a job has succeeded. */
-export function isDone({ state }: ServiceState): boolean {
-  return state === 'ready' || state === 'completed' || state === 'succeeded';
 }
 
 /** The states of the valid services, in the same order, without the jobs of `run`. */
@@ -113,6 +108,6 @@ function stateOfService(
     );
     return { ...common, state: record.stopped ? 'stopped' : 'ready', ...(published.length > 0 && { published: [...new Set(published)] }) };
   }
-  const found = status && obstacleOf(name, status, instances.valid);
+  const found = status && obstaclesOf(name, status, instances.valid)[0];
   return { ...common, state, reason: found ? `${found.what}${found.reason}: ${found.message}` : text };
 }

@@ -3,6 +3,7 @@ import { desiredOf } from '#model/defaults.ts';
 import type { ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import { type About, adviceOn } from '#model/reasons/advice.ts';
 import { editCommand, outputPlace, releaseCommand } from '#model/reasons/commands.ts';
+import { replacementOf, type ServiceRequest } from '#plan/cluster/services/request.ts';
 import { failedUpdateOf } from '#plan/cluster/services/requested-revision.ts';
 import { type ExplainedReason, reasonIn } from '#plan/why/explained-reason.ts';
 
@@ -11,6 +12,21 @@ export interface Target {
   service: string;
   /** mod_revision of the write to wait for. */
   modRevision: number;
+  /** What that write requests. Without it, any later change counts as that write. */
+  request?: ServiceRequest | undefined;
+}
+
+/** Returns the target for the result of a write. */
+export function targetOf({
+  id,
+  mod_revision: modRevision = 0,
+  request,
+}: {
+  id: string;
+  mod_revision?: number;
+  request?: ServiceRequest;
+}): Target {
+  return { service: id, modRevision, request };
 }
 
 /** The records of a service now. */
@@ -19,6 +35,8 @@ export interface Observed {
   service: number | undefined;
   /** A job is done once the controller has seen it. */
   isJob?: boolean;
+  /** Its record is valid, and has no `run`. */
+  isUnmanaged?: boolean;
   /** Desired instances; undefined if PhotonCloud does not start them, or if the service is global. */
   replicas?: number;
   /** The versions of secrets that its instances get without a rollout. */
@@ -27,6 +45,8 @@ export interface Observed {
   instances: readonly ServiceInstance[];
   /** Invalid instance records: each counts as an instance. */
   unreadable: number;
+  /** Observes a service that this one waits for. */
+  other?: (service: string) => Observed;
 }
 
 /** The state of one thing to wait for. */
@@ -45,6 +65,8 @@ export function progressOf(target: Target, observed: Observed): Progress {
   const { status, instances } = observed;
   if (observed.service === undefined) return { state: 'failed', text: 'its record was deleted' };
   if (!status || status.observed_mod_revision < target.modRevision) return { state: 'waiting', text: 'waiting for a controller' };
+  const replacement = target.request && replacementOf(target.request, status, observed);
+  if (replacement !== undefined) return replaced(target.service, replacement);
   if (observed.isJob) return { state: 'done', text: 'seen by a controller' };
   const others = instances.filter((one) => isOther(one, status));
   // The status may ask for fewer instances for now: none until the runs of a previous job end.
@@ -53,8 +75,10 @@ export function progressOf(target: Target, observed: Observed): Progress {
   const stopping = instances.length === 0 ? 'stopped' : `${instances.length} still stopping`;
   const running = `${status.ready}/${desired} ready, ${completed > 0 ? `${completed} completed, ` : ''}${status.updated} updated${others.length > 0 ? `, ${others.length} outdated left` : ''}`;
   const counts = observed.replicas === 0 ? stopping : running;
-  const found = obstacleOf(target.service, status, instances);
-  const why = found && `${found.what}${found.reason}: ${found.message}`;
+  const obstacles = obstaclesOf(target.service, status, instances);
+  const root = rootObstacle(observed, new Set([target.service]));
+  const found = root ?? obstacles[0];
+  const why = [...obstacles, ...(root ? [root] : [])].map(({ message, reason, what }) => `${what}${reason}: ${message}`).join('; ');
   const advice = found && { advice: adviceOn(found.reason, found.about, found.details) };
   const { rollout } = status;
   if (rollout?.state === 'failed' || rollout?.state === 'rolled_back') {
@@ -67,11 +91,7 @@ export function progressOf(target: Target, observed: Observed): Progress {
     };
   }
   const ended = instances.find((one) => one.reason_code === 'not_restarted' && !isOther(one, status));
-  if (ended) {
-    const { details, message, reason } = reasonIn(ended, ended.state);
-    const about = { service: target.service, ...aboutOf(ended) };
-    return { state: 'failed', text: `${counts}: ${reason}: ${message}`, advice: adviceOn(reason, about, details) };
-  }
+  if (ended) return failureOf(ended, counts);
   if (rollout?.canary && observed.replicas !== 0) {
     const { instances: canaries, ready_at: readyAt } = rollout.canary;
     const old = status.ready + completed - status.updated;
@@ -91,6 +111,22 @@ export function progressOf(target: Target, observed: Observed): Progress {
   return { state: 'waiting', text: `${counts}${secrets}${why ? `: ${why}` : ''}`, ...advice };
 }
 
+/** Returns the failure of a wait whose change no longer holds. */
+export function replaced(service: string, by: string): Progress {
+  return {
+    state: 'failed',
+    text: `replaced by ${by}`,
+    advice: `see who has changed the service: photoncloud-ctl audit list --subject service/${service}`,
+  };
+}
+
+/** Returns the failure of a wait because of an instance. `text` precedes the reason of that one. */
+export function failureOf(instance: ServiceInstance, text: string): Progress {
+  const { details, message, reason } = reasonIn(instance, instance.state);
+  const about = { service: instance.service, ...aboutOf(instance) };
+  return { state: 'failed', text: `${text}: ${reason}: ${message}`, advice: adviceOn(reason, about, details) };
+}
+
 /** Instances of other revisions, draining ones, and tasks of a previous job. Unmanaged services have no revision. */
 function isOther(instance: ServiceInstance, status: ServiceStatus): boolean {
   if (desiredOf(instance) !== 'running' || instance.job) return true;
@@ -103,20 +139,37 @@ interface Obstacle extends ExplainedReason {
   about: Partial<About>;
 }
 
-/** What blocks a service according to its status, else according to its instances. */
-export function obstacleOf(service: string, status: ServiceStatus, instances: readonly ServiceInstance[]): Obstacle | undefined {
+/** Returns what blocks a service, according to its conditions, its slots and its instances: at most one of each. */
+export function obstaclesOf(service: string, status: ServiceStatus, instances: readonly ServiceInstance[]): Obstacle[] {
   const about = { service, edit: editCommand('service', service) };
+  const found: Obstacle[] = [];
   const [condition] = status.conditions;
-  if (condition) return { ...condition, reason: condition.type, what: '', about };
+  if (condition) found.push({ ...condition, reason: condition.type, what: '', about });
   // The wait for a promotion must not hide a canary that fails.
   const blocked = status.blocked.find(({ reason }) => reason !== 'canary_waiting');
   if (blocked) {
     const { slot } = blocked;
     const held = slot === undefined ? undefined : instances.find((one) => one.slot === slot && desiredOf(one) === 'running');
-    return { ...blocked, what: slot === undefined ? '' : `slot ${slot}: `, about: { ...about, ...(held && aboutOf(held)) } };
+    found.push({ ...blocked, what: slot === undefined ? '' : `slot ${slot}: `, about: { ...about, ...(held && aboutOf(held)) } });
   }
-  const ill = instances.find((one) => one.state !== 'ready' && one.reason !== undefined);
-  return ill && { ...reasonIn(ill, ill.state), what: '', about: { ...about, ...aboutOf(ill) } };
+  const ill = instances.filter((one) => one.state !== 'ready' && one.reason !== undefined);
+  const first = ill.find((one) => !isOther(one, status)) ?? ill[0];
+  if (first) found.push({ ...reasonIn(first, first.state), what: '', about: { ...about, ...aboutOf(first) } });
+  return found.filter((one, at) => found.findIndex(({ reason }) => reason === one.reason) === at);
+}
+
+/** Follows the services that a service waits for, and returns what blocks the first one that waits for no other. */
+function rootObstacle({ other, status }: Observed, seen: Set<string>): Obstacle | undefined {
+  const names = status?.blocked.find(({ reason }) => reason === 'waiting_for_dependency')?.details?.['services'] ?? [];
+  for (const name of names as string[]) {
+    if (!other || seen.has(name)) continue;
+    seen.add(name);
+    const dependency = other(name);
+    const own = dependency.status && obstaclesOf(name, dependency.status, dependency.instances).at(-1);
+    const found = rootObstacle(dependency, seen) ?? (own && { ...own, what: `${name}: ${own.what}` });
+    if (found) return found;
+  }
+  return undefined;
 }
 
 function aboutOf(instance: ServiceInstance): Partial<About> {

@@ -2,18 +2,18 @@
 // Guarantees: reports done only if at least one ingress node is alive, and every live one serves all routes of the service; reports failed
 // if no node has the role ingress, because waiting does not change that.
 import type { KeyValue } from '#platform/ports.ts';
-import { type Entry, type ParsedEntry, parseEntry } from '#model/entry.ts';
 import type { IngressTable, Node } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
 import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/route-options.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
-import type { Kind, RecordByKind } from '#model/kinds.ts';
+import type { Kind } from '#model/kinds.ts';
 import { type Claim, describeConflict, ingressRole, settleRoutes } from '#plan/cluster/ingress.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
 import { explain } from '#model/reasons.ts';
 import { editCommand } from '#model/reasons/commands.ts';
 import { type StreamStates, streamStates } from '#plan/why/streams.ts';
 import type { Mirror } from '#store/mirror.ts';
+import { validIn } from './records.ts';
 import type { Progress } from './rollout-progress.ts';
 
 /** The store prefixes that `routeChecker` reads. */
@@ -21,14 +21,9 @@ export function routePrefixes(clusterId: string): string[] {
   return (['service', 'service-status', 'ingress', 'node', 'liveness'] as const).map((kind) => prefixOf(clusterId, kind));
 }
 
-/** Adds the state of a service's routes to the progress of its instances. Each record is parsed once. */
+/** Adds the state of a service's routes to the progress of its instances. */
 export function routeChecker(clusterId: string): (mirror: Mirror, service: string, progress: Progress) => Progress {
-  const known = new WeakMap<KeyValue, ParsedEntry | undefined>();
-  const read = <K extends Kind>(kind: K, kv: KeyValue | undefined): Entry<RecordByKind[K]>[] => {
-    if (kv && !known.has(kv)) known.set(kv, parseEntry(clusterId, kv));
-    const parsed = kv && known.get(kv);
-    return parsed?.ok && parsed.kind === kind ? [parsed.entry as unknown as Entry<RecordByKind[K]>] : [];
-  };
+  const read = <K extends Kind>(kind: K, kv: KeyValue | undefined) => validIn(clusterId, kind, kv);
   return (mirror, service, progress) => {
     const [own] = read('service', mirror.get(keyOf(clusterId, 'service', service)));
     if (!own?.record.routes?.length) return progress;

@@ -1,5 +1,6 @@
 // Waits until the records of a cluster show that a change is complete.
 // Guarantees: evaluates only after all watched records are listed. Reports an unreachable store and waits for it.
+import { sameJson } from '#model/json.ts';
 import { covers, leaderKey } from '#model/keys.ts';
 import type { OpContext } from '#ops/context.ts';
 import { type StoreEvent, stream, withMirror } from '#ops/stream.ts';
@@ -11,6 +12,8 @@ export interface Row {
   name: string;
   /** The argument of `why` that explains it. */
   about?: string;
+  /** The service whose output may explain a failure. */
+  service?: string;
   evaluate: (mirror: Mirror) => Progress;
 }
 
@@ -26,8 +29,10 @@ export type WaitEvent = { type: 'progress'; rows: (Progress & { name: string })[
 /** How a wait ended. */
 export interface WaitResult {
   outcome: 'done' | 'failed' | 'timed_out' | 'interrupted';
-  /** The first row that failed, else the first that still waits. */
+  /** The first row that failed, else the first that is blocked, else the first that still waits. */
   pending?: { about?: string; advice?: string };
+  /** The services that failed or are blocked; after a timeout, all that are not done. */
+  unfinished?: string[];
   /** Why nothing could progress until the timeout. */
   cause?: 'store_unreachable' | 'no_leader';
 }
@@ -57,14 +62,14 @@ async function evaluateRows(
 ): Promise<WaitResult> {
   const { promise, resolve } = Promise.withResolvers<WaitResult['outcome']>();
   let isListed = false;
-  let pending = pendingOf(rows[0]);
+  let all: (Progress & { name: string })[] = [];
   const evaluate = (): void => {
     if (!isListed) return;
-    const all = rows.map((row) => ({ name: row.name, ...row.evaluate(mirror) }));
-    const at = ['failed', 'waiting'].map((state) => all.findIndex((one) => one.state === state)).find((found) => found >= 0) ?? -1;
-    pending = pendingOf(rows[at], all[at]);
-    emit({ type: 'progress', rows: all });
-    if (all[at]?.state !== 'waiting') resolve(all[at] ? 'failed' : 'done');
+    const next = rows.map((row) => ({ name: row.name, ...row.evaluate(mirror) }));
+    if (!sameJson(all, next)) emit({ type: 'progress', rows: next });
+    all = next;
+    if (all.some(({ state }) => state === 'failed')) resolve('failed');
+    else if (all.every(({ state }) => state === 'done')) resolve('done');
   };
   mirror.ready.then(
     () => {
@@ -83,11 +88,16 @@ async function evaluateRows(
   timer.cancel();
   changes.cancel();
   const isUnreachable = outcome === 'timed_out' && mirror.state() !== 'live';
-  return { outcome, ...(pending && { pending }), ...(isUnreachable && { cause: 'store_unreachable' }) };
-}
-
-function pendingOf(row: Row | undefined, progress?: Progress): WaitResult['pending'] {
-  return (
-    row && { ...(row.about !== undefined && { about: row.about }), ...(progress?.advice !== undefined && { advice: progress.advice }) }
-  );
+  const open = rows.map((row, at) => ({ ...row, ...all[at] })).filter(({ state }) => state !== 'done');
+  const blocked = open.filter(({ advice, state }) => state === 'failed' || advice !== undefined);
+  const first = blocked.find(({ state }) => state === 'failed') ?? blocked[0] ?? open[0];
+  const unfinished = (outcome === 'failed' ? blocked : open).flatMap(({ service }) => service ?? []);
+  return {
+    outcome,
+    ...(first && {
+      pending: { ...(first.about !== undefined && { about: first.about }), ...(first.advice !== undefined && { advice: first.advice }) },
+    }),
+    ...(unfinished.length > 0 && { unfinished }),
+    ...(isUnreachable && { cause: 'store_unreachable' }),
+  };
 }

@@ -1,21 +1,23 @@
 // Waits for services: until they reach their desired state, or until they are gone.
 import { count } from '#model/count.ts';
 import { isGlobal, replicasOf } from '#model/defaults.ts';
-import { parseEntry } from '#model/entry.ts';
-import type { Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
+import type { Entry } from '#model/entry.ts';
+import type { Service } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { isReplacedInPlace } from '#model/secrets.ts';
 import type { OpContext } from '#ops/context.ts';
+import { type CrashMemory, findCrashLoop, mayNeed, type ServiceRecords } from '#plan/cluster/services/crash-loops.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { missingGrant } from './grants.ts';
 import { loginPrefix, missingLogin } from './logins.ts';
-import { type Observed, type Progress, progressOf, type Target } from './rollout-progress.ts';
+import { validIn } from './records.ts';
+import { failureOf, type Observed, type Progress, progressOf, type Target } from './rollout-progress.ts';
 import { routeChecker, routePrefixes } from './routes-served.ts';
 import { type Rows, type Wait, waitRows } from './rows.ts';
 
 /**
- * Waits until the services reach their desired state, and their routes are served. Fails with a rollout, without a grant or a login, or if a
- * service is deleted.
+ * Waits until the services reach their desired state, and their routes are served. Fails with a rollout, in a crash loop, without a grant or
+ * a login, or if a service is deleted or its change is replaced.
  */
 export function waitServices(context: OpContext, { targets, timeoutMs }: { targets: readonly Target[]; timeoutMs: number }): Wait {
   return waitRows(context, serviceRows(context, targets), timeoutMs);
@@ -24,53 +26,65 @@ export function waitServices(context: OpContext, { targets, timeoutMs }: { targe
 /** The rows of `waitServices`, for operations that also wait for other things. */
 export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]): Rows {
   const routes = routeChecker(clusterId);
-  const rows = targets.map((target) => ({
-    name: target.service,
-    about: target.service,
-    evaluate: (mirror: Mirror) => {
-      const progress = missingGrant(clusterId, mirror, target.service) ?? progressOf(target, observe(clusterId, mirror, target.service));
-      const login = progress.state === 'waiting' && missingLogin(clusterId, mirror, target.service);
-      if (login) return login;
-      return progress.state === 'failed' ? progress : routes(mirror, target.service, progress);
-    },
-  }));
-  const watched = targets.flatMap(({ service }) => partPrefixes(clusterId, service));
-  return { rows, watched: [...watched, prefixOf(clusterId, 'grant'), loginPrefix(clusterId), ...routePrefixes(clusterId)] };
+  const names = new Set(targets.map(({ service }) => service));
+  const rows = targets.map((target) => {
+    const { service } = target;
+    const crashLoop = crashLoopChecker(clusterId, service, names);
+    const evaluate = (mirror: Mirror): Progress => {
+      const progress = missingGrant(clusterId, mirror, service) ?? progressOf(target, observe(clusterId, mirror, service));
+      const failure = progress.state === 'waiting' && (missingLogin(clusterId, mirror, service) ?? crashLoop(mirror));
+      if (failure) return failure;
+      return progress.state === 'failed' ? progress : routes(mirror, service, progress);
+    };
+    return { name: service, about: service, service, evaluate };
+  });
+  // Also the instances of other services, which may be the cause.
+  const watched = [prefixOf(clusterId, 'instance'), prefixOf(clusterId, 'grant'), loginPrefix(clusterId), ...routePrefixes(clusterId)];
+  return { rows, watched };
+}
+
+/** Returns the check whether a service is in a crash loop. `changed`: the services of the same change. */
+function crashLoopChecker(clusterId: string, name: string, changed: ReadonlySet<string>): (mirror: Mirror) => Progress | undefined {
+  let memory: CrashMemory | undefined;
+  return (mirror) => {
+    const recordsOf = ({ modRevision, record }: Entry<Service>): ServiceRecords => {
+      const { instances, status } = observe(clusterId, mirror, record.name);
+      return { service: record, instances, status: status && status.observed_mod_revision >= modRevision ? status : undefined };
+    };
+    const [own] = validIn(clusterId, 'service', mirror.get(keyOf(clusterId, 'service', name))).map(recordsOf);
+    if (!own?.instances.some(({ restarts }) => restarts)) return undefined;
+    const needed = [...mirror.entries(prefixOf(clusterId, 'service'))]
+      .flatMap((kv) => validIn(clusterId, 'service', kv))
+      .filter(({ record }) => mayNeed(own.service, record, changed.has(record.name)));
+    const found = findCrashLoop(own, needed.map(recordsOf), memory);
+    ({ memory } = found);
+    return found.looping && failureOf(found.looping, `crash loop after ${found.looping.restarts} restarts`);
+  };
 }
 
 /** Waits until no instance of the deleted services is left. Fails if a service is created again. */
 export function waitGone(context: OpContext, { services, timeoutMs }: { services: readonly string[]; timeoutMs: number }): Wait {
   const { clusterId } = context;
   const rows = services.map((service) => ({ name: service, evaluate: (mirror: Mirror) => goneProgress(clusterId, mirror, service) }));
-  const watched = services.flatMap((service) => [keyOf(clusterId, 'service', service), ...partPrefixes(clusterId, service)]);
+  const watched = services.flatMap((service) => [keyOf(clusterId, 'service', service), prefixOf(clusterId, 'instance', service)]);
   return waitRows(context, { rows, watched }, timeoutMs);
-}
-
-function partPrefixes(clusterId: string, service: string): string[] {
-  return [keyOf(clusterId, 'service-status', service), prefixOf(clusterId, 'instance', service)];
 }
 
 function observe(clusterId: string, mirror: Mirror, service: string): Observed {
   const record = mirror.get(keyOf(clusterId, 'service', service));
-  const statusKv = mirror.get(keyOf(clusterId, 'service-status', service));
-  const status = statusKv && parseEntry(clusterId, statusKv);
-  const instances: ServiceInstance[] = [];
-  let unreadable = 0;
-  for (const kv of mirror.entries(prefixOf(clusterId, 'instance', service))) {
-    const parsed = parseEntry(clusterId, kv);
-    if (parsed?.ok) instances.push(parsed.entry.record as ServiceInstance);
-    else unreadable++;
-  }
-  const parsed = record && parseEntry(clusterId, record);
-  const desired = parsed?.ok ? (parsed.entry.record as Service) : undefined;
+  const desired = validIn(clusterId, 'service', record)[0]?.record;
+  const kvs = [...mirror.entries(prefixOf(clusterId, 'instance', service))];
+  const instances = kvs.flatMap((kv) => validIn(clusterId, 'instance', kv)).map((one) => one.record);
   return {
     service: record?.modRevision,
     isJob: desired?.kind === 'job',
+    isUnmanaged: desired !== undefined && !desired.run,
     ...(desired?.run && !isGlobal(desired) && { replicas: replicasOf(desired) }),
     versions: (desired?.run?.secrets ?? []).flatMap((use) => (isReplacedInPlace(use) && use.version) || []),
-    status: status?.ok ? (status.entry.record as ServiceStatus) : undefined,
+    status: validIn(clusterId, 'service-status', mirror.get(keyOf(clusterId, 'service-status', service)))[0]?.record,
     instances,
-    unreadable,
+    unreadable: kvs.length - instances.length,
+    other: (name) => observe(clusterId, mirror, name),
   };
 }
 

@@ -19,7 +19,7 @@ export function isSelected(subject: LogSubject, { instance_id: id, job, service 
   return names[subject.kind].includes(name);
 }
 
-/** Whether the last output of this instance may explain a failure. */
-export function hasFailed({ reason, state }: ServiceInstance): boolean {
-  return reason !== undefined && state !== 'ready';
+/** Whether the last output of this instance may explain a failure. Between a restart and the next crash, it has no reason. */
+export function hasFailed({ reason, restarts = 0, state }: ServiceInstance): boolean {
+  return (reason !== undefined || (restarts > 0 && state !== 'completed')) && state !== 'ready';
 }

@@ -5,11 +5,10 @@ import type { ErrorCode } from '#model/errors.ts';
 import type { Event, ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import type { AnyRecord } from '#model/kinds.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
+import { crashes } from '#plan/cluster/services/crash-loops.ts';
 import { backoffFor, type BackoffRule, crashBackoff } from '#plan/shared/backoff.ts';
 import { assignmentOf, type Why } from './parts.ts';
 
-/** Reasons after which the agent restarts an app. */
-export const crashes: ReadonlySet<string> = new Set(['exited', 'out_of_memory', 'start_failed', 'restarting']);
 /** Failures that the agent retries. */
 const failures: readonly ErrorCode[] = [
   'image_missing',

@@ -2,6 +2,7 @@
 import { desiredOf, meshModeOf, timingsOf } from '#model/defaults.ts';
 import type { Assignment, Event, ServiceInstance } from '#model/generated.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
+import { crashes } from '#plan/cluster/services/crash-loops.ts';
 import { crashBackoff } from '#plan/shared/backoff.ts';
 import { blockWaiting } from './placement.ts';
 import { driverOfRun } from '#model/drivers.ts';
@@ -12,7 +13,7 @@ import { editCommand, outputPlace } from '#model/reasons/commands.ts';
 import { explain } from '#model/reasons.ts';
 import { capabilityRemedy } from './capabilities.ts';
 import { type ExplainedReason, reasonIn } from './explained-reason.ts';
-import { crashes, failsAt, fateOf, followAttempt, followInstance } from './follow.ts';
+import { failsAt, fateOf, followAttempt, followInstance } from './follow.ts';
 import {
   assignmentOf,
   brokenSince,

@@ -1,15 +1,36 @@
 // Prints the last output of instances that failed, after the explanation of a failure.
+import { asPhotonError } from '#model/errors.ts';
 import type { PlacedInstance } from '#ops/agents/context.ts';
 import type { LastOutput } from '#ops/agents/logs/last-output.ts';
+import type { Wait } from '#ops/wait/rows.ts';
 import type { Context, Terminal } from '#cli/context.ts';
+import { visible } from '#cli/output/table.ts';
+import { showWait } from '#cli/output/wait.ts';
 import { safe } from './print.ts';
 
-/** Of the failed instances of a service, on stderr. */
-export async function printFailedOutput(context: Context, service: string): Promise<void> {
-  const { terminal } = context;
-  const { outputs, unanswered } = await context.ops.readFailedOutput({ service });
-  for (const { message } of unanswered) terminal.err(`${message}\n`);
-  for (const output of outputs) terminal.err(textOf(terminal, output));
+const mostServices = 10;
+
+/** Shows a wait for services as `showWait` does. If it fails or times out, prints the last output of their failed instances on stderr. */
+export async function showWaitWithOutput(context: Context, wait: Wait, timeoutMs: number): Promise<number> {
+  const { ops, terminal } = context;
+  let services: readonly string[] = [];
+  async function* noted(): Wait {
+    const result = yield* wait;
+    if (result.outcome !== 'interrupted' && result.cause !== 'store_unreachable') services = result.unfinished ?? [];
+    return result;
+  }
+  const code = await showWait(context, noted(), timeoutMs);
+  const texts = services.slice(0, mostServices).map((service) =>
+    ops.readFailedOutput({ service }).then(
+      ({ outputs, unanswered }) => [
+        ...unanswered.map(({ message }) => `${visible(message)}\n`),
+        ...outputs.map((one) => textOf(terminal, one)),
+      ],
+      (thrown: unknown) => [`could not read the last output of ${service}: ${visible(asPhotonError(thrown).explain())}\n`],
+    ),
+  );
+  terminal.err((await Promise.all(texts)).flat().join(''));
+  return code;
 }
 
 /** Of these instances, if their nodes answer, on stdout. */

@@ -1,7 +1,8 @@
 // Reads the last output of instances that failed, as an addition to the explanation of a failure.
-// Guarantees: takes a few seconds at most. What can't be read is left out: the explanation is complete without it.
+// Guarantees: takes a limited time, and a slow node does not use up that of the others.
 import { logsPath, parseLogsPath } from '#api/agent-protocol.ts';
-import { PhotonError } from '#model/errors.ts';
+import { desiredOf } from '#model/defaults.ts';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { type Agents, type AgentsContext, type PlacedInstance, type Unanswered, withAgents, withTimeLimit } from '#ops/agents/context.ts';
 import { listKind } from '#ops/records/read.ts';
 import { hasFailed } from '#plan/logs/subjects.ts';
@@ -10,6 +11,9 @@ import { findGone } from './gone.ts';
 const query = { follow: false, tail: 10 };
 const mostInstances = 3;
 const patienceMs = 5000;
+/** After a failure, the output is often all that a pipeline can show, and the machine of an app that crashes is often busy. */
+const afterFailureMs = 45_000;
+const attempts = 3;
 
 /** The last ten lines of an instance, as the app wrote them, with any control characters. */
 export interface LastOutput {
@@ -17,26 +21,32 @@ export interface LastOutput {
   lines: string[];
 }
 
-/**
- * Of the first three failed instances of a service. If there are none any more, as after a rollback, of the last one that is gone;
- * `unanswered` has the nodes that could not be asked for it. Throws nothing.
- */
-export async function readFailedOutput(
-  context: AgentsContext,
-  { service }: { service: string },
-): Promise<{ outputs: LastOutput[]; unanswered: Unanswered[] }> {
-  const found = await listKind(context, 'instance', [service]).catch(() => []);
-  const failed = found.flatMap((one) => (one.ok && one.kind === 'instance' && hasFailed(one.entry.record) ? [one.entry.record] : []));
-  const result = await tryAgents(context, async (agents, signal) => {
-    if (failed.length > 0) return { outputs: await readOutputs(agents, failed, signal), unanswered: [] };
-    const { gone, unanswered } = await findGone({ ...context, signal }, agents, service);
-    const last = gone.sort((a, b) => (a.ended_at > b.ended_at ? -1 : 1)).slice(0, 1);
-    return { outputs: await readOutputs(agents, last, signal), unanswered };
-  });
-  return result ?? { outputs: [], unanswered: [] };
+interface Outputs {
+  outputs: LastOutput[];
+  unanswered: Unanswered[];
 }
 
-/** Of the first three of these instances. Throws only `invalid_argument`, for an invalid id. */
+/**
+ * Reads that of three instances of a service that have failed or still start. If there are none, as after a rollback, of the last one that
+ * is gone. `unanswered` has the nodes that could not be asked. Throws the errors of the store, and `api_denied`.
+ */
+export async function readFailedOutput(context: AgentsContext, { service }: { service: string }): Promise<Outputs> {
+  const all = (await listKind(context, 'instance', [service])).flatMap((one) =>
+    one.ok && one.kind === 'instance' ? [one.entry.record] : [],
+  );
+  const failed = all
+    .filter((one) => hasFailed(one) || one.state === 'starting')
+    .sort((a, b) => Number(desiredOf(b) === 'running') - Number(desiredOf(a) === 'running') || (b.restarts ?? 0) - (a.restarts ?? 0));
+  return askAgents(context, afterFailureMs, async (agents, signal) => {
+    if (failed.length > 0) return readOutputs(agents, failed, signal);
+    const { gone, unanswered } = await findGone(context, agents, service);
+    const last = gone.sort((a, b) => (a.ended_at > b.ended_at ? -1 : 1)).slice(0, 1);
+    const read = await readOutputs(agents, last, signal);
+    return { ...read, unanswered: [...unanswered, ...read.unanswered] };
+  });
+}
+
+/** Of the first three of these instances, without what can't be read within seconds. Throws only `invalid_argument`, for an invalid id. */
 export async function readLastOutput(
   context: AgentsContext,
   { instances }: { instances: readonly PlacedInstance[] },
@@ -45,28 +55,49 @@ export async function readLastOutput(
     if (parseLogsPath(logsPath(service, id, query))?.instanceId !== id)
       throw new PhotonError('invalid_argument', `${JSON.stringify(`${service}/${id}`)} is not a valid instance id`);
   if (instances.length === 0) return [];
-  return (await tryAgents(context, (agents, signal) => readOutputs(agents, instances, signal))) ?? [];
+  const read = askAgents(context, patienceMs, (agents, signal) => readOutputs(agents, instances, signal));
+  return (await read.catch(() => undefined))?.outputs ?? [];
 }
 
-/** Undefined after any error. */
-async function tryAgents<R>(context: AgentsContext, ask: (agents: Agents, signal: AbortSignal) => Promise<R>): Promise<R | undefined> {
+async function askAgents(
+  context: AgentsContext,
+  limitMs: number,
+  ask: (agents: Agents, signal: AbortSignal) => Promise<Outputs>,
+): Promise<Outputs> {
   // Without an agent that serves logs, no certificate is needed.
-  const nodes = await listKind(context, 'node').catch(() => []);
-  if (!nodes.some((one) => one.ok && one.kind === 'node' && one.entry.record.api_port !== undefined)) return undefined;
-  return withTimeLimit(context, patienceMs, (signal) => withAgents(context, (agents) => ask(agents, signal))).catch(() => undefined);
+  const nodes = await listKind(context, 'node');
+  if (!nodes.some((one) => one.ok && one.kind === 'node' && one.entry.record.api_port !== undefined))
+    return { outputs: [], unanswered: [] };
+  return withAgents(context, (agents) => withTimeLimit(context, limitMs, (signal) => ask(agents, signal)));
 }
 
-async function readOutputs(agents: Agents, instances: readonly PlacedInstance[], signal: AbortSignal): Promise<LastOutput[]> {
-  const outputs: LastOutput[] = [];
-  for (const instance of instances.slice(0, mostInstances)) {
+async function readOutputs(agents: Agents, instances: readonly PlacedInstance[], signal: AbortSignal): Promise<Outputs> {
+  const unanswered: Unanswered[] = [];
+  const read = async (instance: PlacedInstance): Promise<LastOutput> => {
+    const { instance_id, node_id } = instance;
+    const lines = await readLines(agents, instance, signal).catch((thrown: unknown) => {
+      const why = signal.aborted ? 'timed out' : asPhotonError(thrown).explain();
+      unanswered.push({ node_id, message: `could not read the last output of ${instance_id} from ${node_id}: ${why}` });
+      return [];
+    });
+    return { instance_id, lines };
+  };
+  const outputs = await Promise.all(instances.slice(0, mostInstances).map(read));
+  return { outputs: outputs.filter(({ lines }) => lines.length > 0), unanswered };
+}
+
+async function readLines(agents: Agents, instance: PlacedInstance, signal: AbortSignal): Promise<string[]> {
+  for (let attempt = 1; ; attempt++) {
     let lines: string[] = [];
     try {
       for await (const items of agents.logs(instance, query, signal))
         lines = [...lines, ...items.flatMap((item) => ('text' in item ? [item.text] : []))].slice(-query.tail);
-    } catch {
+      return lines;
+    } catch (thrown) {
+      const { code } = asPhotonError(thrown);
       // An instance that never started has no output.
+      if (code === 'not_found' || lines.length > 0) return lines;
+      if (code !== 'api_unreachable' || signal.aborted || attempt === attempts) throw thrown;
     }
-    if (lines.length > 0) outputs.push({ instance_id: instance.instance_id, lines });
   }
-  return outputs;
 }

@@ -32,7 +32,7 @@ export const tour: Tour = async (ops, context) => {
   assert.equal((await ops.rolloutStatus(context, { service })).observed, false);
 
   const waited = await settle(context, collect(ops.waitServices(context, { targets: [{ service, modRevision }], timeoutMs: 1000 })));
-  assert.deepEqual(waited.result, { outcome: 'timed_out', pending: { about: service }, cause: 'no_leader' });
+  assert.deepEqual(waited.result, { outcome: 'timed_out', pending: { about: service }, unfinished: [service], cause: 'no_leader' });
   await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'service', service) }]);
   const gone = await settle(context, collect(ops.waitGone(context, { services: [service], timeoutMs: 1000 })));
   assert.deepEqual(gone.events.at(-1), { type: 'progress', rows: [{ name: service, state: 'done', text: 'gone' }] });

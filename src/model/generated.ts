@@ -1829,6 +1829,10 @@ export interface Backup {
      * Failed attempts in a row.
      */
     failures?: number;
+    /**
+     * None of these failures has found a fault of the backup: their cause was a lost node or a full disk, for example.
+     */
+    inconclusive?: boolean;
   };
   /**
    * The controller deletes old backups at an S3 or SFTP target. The next attempt waits for that.
@@ -4169,6 +4173,10 @@ export interface OrderStatus {
    * After a verification: whether the backup has databases, and each has loaded or passed its check.
    */
   opened?: boolean;
+  /**
+   * After a failed verification: its cause is not the backup, but a lock or a full disk, for example.
+   */
+  inconclusive?: boolean;
 }
 /**
  * The snapshot that the agent has saved, verified or restored.
@@ -6095,6 +6103,10 @@ export interface OrderStatus1 {
    * After a verification: whether the backup has databases, and each has loaded or passed its check.
    */
   opened?: boolean;
+  /**
+   * After a failed verification: its cause is not the backup, but a lock or a full disk, for example.
+   */
+  inconclusive?: boolean;
 }
 /**
  * The node with the data of one slot of a service: key `volumes/{service}/{slot}`. The controller writes it with the first instance that has local volumes, and keeps it if the instance or the service is deleted: the next instance starts on that node, or waits for it. So do other services with the same volumes, if they have no data of their own. If the operator releases the slot with `photoncloud-ctl volume release`, it starts without data on any node; the old data stays on its disk. `photoncloud-ctl volume move` brings the data to another node.

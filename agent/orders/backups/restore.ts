@@ -8,7 +8,7 @@ import { withRegularFile } from '#agent/drivers/host-paths.ts';
 import { type OpenCopy, unusable } from '#agent/orders/copies.ts';
 import type { OrderRun, Progress } from '#agent/orders/handler.ts';
 import { mountBelow } from '#agent/orders/users.ts';
-import { PhotonError } from '#model/errors.ts';
+import { asPhotonError, type ErrorCode, PhotonError } from '#model/errors.ts';
 import { imagesOfOrder, type OrderVolume } from '#model/orders.ts';
 import { normalizePath } from '#model/path.ts';
 import { parseTimestamp } from '#model/time.ts';
@@ -17,7 +17,7 @@ import { isUncheckable, sqlite, sqlitePath } from '#plan/backups/scripts/sqlite.
 import { forLoad, snapshotPathOf, withDump } from '#plan/node/one-shots.ts';
 import { isInside } from '#plan/volumes/holds.ts';
 import { runProgram } from '#platform/system/exec.ts';
-import type { Snapshot } from '#platform/system/restic.ts';
+import { ResticUnfinished, type Snapshot } from '#platform/system/restic.ts';
 import { directoriesAmong } from './backup.ts';
 import { findDatabases } from './databases.ts';
 import { runOnEach, type Shown } from './sandbox.ts';
@@ -39,7 +39,20 @@ function pathsIn({ paths, tags: own }: Snapshot, volumes: readonly OrderVolume[]
   return ({ from, source }) => only ?? snapshotPathOf(from ?? source);
 }
 
+/** Failures of the node, which any backup would meet. */
+const ofNode: readonly ErrorCode[] = ['api_denied', 'disk_full', 'engine_failed', 'image_missing', 'policy_refused', 'timeout'];
+
+/** Before it throws, it reports whether the backup may be the cause. */
 export async function verify(context: BackupContext, run: OrderRun): Promise<Progress> {
+  try {
+    return await checkBackup(context, run);
+  } catch (thrown) {
+    run.report({ inconclusive: thrown instanceof ResticUnfinished || ofNode.includes(asPhotonError(thrown).code) });
+    throw thrown;
+  }
+}
+
+async function checkBackup(context: BackupContext, run: OrderRun): Promise<Progress> {
   const session = await Session.open(context, run, 'read');
   if (!session.isAppendOnly) await session.restic.unlock();
   await session.restic.check();

@@ -432,6 +432,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   data_backup_failed: (_, { slot }) => `fix that; the controller retries, or run photoncloud-ctl backup run ${slot}`,
   data_verify_failed: (_, { slot }) =>
     `do not rely on this backup. Fix the cause; for a damaged repository, set another backup.target. Then: photoncloud-ctl backup run ${slot}`,
+  data_verify_inconclusive: (_, { slot }) =>
+    `fix that; it is no fault of the backup. The controller retries, or run photoncloud-ctl backup verify ${slot}`,
   data_backup_waits: (_, { slot }) => `fix that; to see the last backups: photoncloud-ctl backup list ${slot}`,
   data_backup_overdue: (_, { slot }) => `to start it now, or to see why it does not: photoncloud-ctl backup run ${slot}`,
   data_verify_overdue: (_, { slot }) => `to start it now, or to see why it does not: photoncloud-ctl backup verify ${slot}`,

@@ -29,6 +29,7 @@ export const backupReasons = {
   ),
   data_backup_failed: failed('back up'),
   data_verify_failed: failed('verify the backup of'),
+  data_verify_inconclusive: failed('finish the verification of'),
   data_backup_warning: row({ slot: 'text', problem: 'text' }, ({ problem, slot }) => `saved a backup of ${slot}, but ${problem}`),
   data_backup_waits: failed('start a backup or a verification of'),
   data_backup_overdue: overdue('backup'),

@@ -128,10 +128,15 @@ function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder
 }
 
 function fail(attempt: Attempt, problem: string): void {
-  const { entry, order, running } = attempt;
+  const { entry, running } = attempt;
   if (running.snapshot !== undefined) return end(attempt, entry.record, { snapshot: running.snapshot }, problem);
-  const isRefuted = running.task === 'verify' && order?.record.status?.state === 'failed';
-  end(attempt, isRefuted ? withCheck(attempt, {}) : entry.record, { problem });
+  end(attempt, isRefuted(attempt) ? withCheck(attempt, {}) : entry.record, { problem });
+}
+
+/** Whether a verification has found a fault of its backup. */
+function isRefuted({ order, running }: Attempt): boolean {
+  const status = order?.record.status;
+  return running.task === 'verify' && status?.state === 'failed' && !status.inconclusive;
 }
 
 /** It is no failure: the attempt stays due, and its requests stay open. */
@@ -144,9 +149,12 @@ function cancel(attempt: Attempt, reason: string): void {
 function end(attempt: Attempt, { running: _running, ...record }: Backup, result: RequestResult, warning?: string): void {
   const { context, order, running } = attempt;
   const { problem, snapshot } = result;
+  // An interrupted retry does not undo a finding.
+  const wasRefuted = record.verify?.failures !== undefined && !record.verify.inconclusive;
   const outcome = {
     ended_at: timestamp(context.snapshot.nowMs),
     ...(problem !== undefined && { problem, failures: (record[running.task]?.failures ?? 0) + 1 }),
+    ...(problem !== undefined && running.task === 'verify' && !isRefuted(attempt) && !wasRefuted && { inconclusive: true }),
     ...(warning !== undefined && { warning }),
   };
   const results = resultWrites(context, record, running.requests ?? [], result);

@@ -36,6 +36,10 @@ export function agesOf(backups: readonly Backup[]): BackupAges {
   };
 }
 
+function failureCodeOf({ verify }: Backup, task: 'backup' | 'verify') {
+  return task === 'verify' && verify?.inconclusive ? 'data_verify_inconclusive' : (`data_${task}_failed` as const);
+}
+
 /** A failure counts as long as the controller plans another attempt. */
 export function backupFindings(record: Backup, nowMs: number): ExplainedReason[] {
   const slot = `${record.service}/${record.slot}`;
@@ -43,7 +47,7 @@ export function backupFindings(record: Backup, nowMs: number): ExplainedReason[]
     const due = task === 'backup' ? record.due_at : record.verify_due_at;
     const { ended_at: since, problem } = record[task] ?? {};
     if (due === undefined) return [];
-    if (problem !== undefined) return [{ ...explain(`data_${task}_failed`, { slot, problem }), since }];
+    if (problem !== undefined) return [{ ...explain(failureCodeOf(record, task), { slot, problem }), since }];
     if (record.running?.task === task || record.prune || nowMs - (parseTimestamp(due) ?? nowMs) <= graceMs) return [];
     return [{ ...explain(`data_${task}_overdue`, { slot, due, problem: record.obstacle }), since: due }];
   });
@@ -64,6 +68,6 @@ export function backupEvents({ action, tables }: { action: ClusterAction; tables
   const explained =
     problem === undefined
       ? explain(task === 'backup' ? 'data_backed_up' : checked, { slot, snapshot })
-      : explain(`data_${task}_failed`, { slot, problem });
+      : explain(failureCodeOf(after, task), { slot, problem });
   return [{ kind: 'service', id: after.service, ...explained }];
 }

@@ -254,6 +254,42 @@ test('a backup that fails a later verification no longer counts as verified', ()
   assert.deepEqual(cluster.problems(), ['data_verify_failed']);
 });
 
+test('a verification that its node does not finish is a failure, but casts no doubt on the backup', () => {
+  const lose = (cluster: Cluster): void => {
+    cluster.die('n1');
+    cluster.run(20);
+  };
+  const lock = (cluster: Cluster): void => cluster.report({ state: 'failed', problem: 'locked', inconclusive: true });
+  for (const [interrupt, problem] of [
+    [lose, 'the node n1 is lost'],
+    [lock, 'locked'],
+  ] as const) {
+    const cluster = new Cluster();
+    cluster.finish();
+    const results = cluster.request('a', { task: 'verify' });
+    interrupt(cluster);
+    assert.deepEqual([results(), !!cluster.record().snapshots[0]?.verified_at], [[{ slot: '0', problem }], true]);
+    assert.equal(cluster.events.at(-1), `could not finish the verification of db/0: ${problem}`);
+    assert.ok(!cluster.problems().includes('data_verify_failed'));
+  }
+});
+
+test('the first verification of a backup is retried after an interruption, which never hides an earlier finding', () => {
+  const cluster = new Cluster();
+  cluster.report();
+  for (const [inconclusive, code] of [
+    [true, 'data_verify_inconclusive'],
+    [false, 'data_verify_failed'],
+    [true, 'data_verify_failed'],
+  ] as const) {
+    cluster.report({ state: 'failed', problem: 'a problem', inconclusive });
+    assert.deepEqual(cluster.problems(), [code]);
+    cluster.run(300);
+  }
+  cluster.report();
+  assert.deepEqual(cluster.problems(), []);
+});
+
 test('a request is answered by a backup that starts after it, also without a schedule', () => {
   const cluster = new Cluster({ backup: { enabled: false } });
   assert.deepEqual(cluster.tasks(), []);

@@ -109,8 +109,11 @@ const causes: [pattern: RegExp, why: string, next: string][] = [
   ],
 ];
 
+/** A command was killed, timed out, or could not begin. That says nothing about the data in the repository. */
+export class ResticUnfinished extends PhotonError {}
+
 /** Another restic holds the lock that a command needs. */
-export class RepositoryLocked extends PhotonError {}
+export class RepositoryLocked extends ResticUnfinished {}
 
 /** All methods throw `process_failed`, and `aborted` after the signal. */
 export class Restic {
@@ -231,7 +234,7 @@ export class Restic {
     const [, why, next] = causes.find(([pattern]) => pattern.test(said)) ?? [];
     const words = [...new Set(lines)].filter((line) => !/^(Is there a repo|s3:|sftp:|rest:|\t|[\w./-]+\.[\w.()*]+$)/.test(line));
     const text = why ?? (words.slice(-3).join('; ').slice(0, 500) || `restic ended with ${code ?? 'a signal'}`);
-    return this.#failure(verb, withoutKeys(text, this.#keys), next);
+    return this.#failure(verb, withoutKeys(text, this.#keys), next, code === null && !why ? ResticUnfinished : PhotonError);
   }
 
   #failure(verb: string, why: string, next?: string, kind = PhotonError): PhotonError {

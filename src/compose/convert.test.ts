@@ -425,6 +425,44 @@ test('a route in x-photoncloud keeps its options, and names the service of forwa
   assert.deepEqual(services[0]?.routes, [{ host: 'a.example', sticky: true, forward_auth: { service: 'shop-my-sso' } }]);
 });
 
+/** Converts a service of a stack with these keys and routes. */
+function routed(keys: string, routes: string): ReturnType<typeof convert> {
+  const yaml = `services:\n  web:\n    image: web\n    ${keys}\n    x-photoncloud: { routes: [${routes}] }\n`;
+  return convert({ 'compose.yaml': yaml }, { stack: 'shop' });
+}
+
+test('a route makes its port one for HTTP, without app_protocol and without a finding', () => {
+  const host = 'a.example';
+  const beside = { ports: { tcp: 22 }, extra_ports: [{ port: 80, protocol: 'http' }] };
+  for (const [keys, routes, expected] of [
+    ['expose: [80]', '{ host: a.example }', { ports: { http: 80 }, routes: [{ host }] }],
+    ['ports: ["8080:80"]', '{ host: a.example }', { ports: { http: 80 }, routes: [{ host }] }],
+    ['ports: ["127.0.0.1::80"]', '{ host: a.example }', { ports: { http: 80 }, routes: [{ host }] }],
+    ['init: true', '{ host: a.example, port: 80 }', { ports: { http: 80 }, routes: [{ host }] }],
+    ['expose: [22, 80]', '{ host: a.example, port: 80 }', { ...beside, routes: [{ host, port: 80 }] }],
+    ['expose: [22, 80]', '{ host: a.example }, { listen: 2222 }', { ...beside, routes: [{ host, port: 80 }, { listen: 2222 }] }],
+    [
+      'ports: [22, { target: 80, host_ip: 127.0.0.1, app_protocol: http }]',
+      '{ host: a.example }',
+      { ...beside, routes: [{ host, port: 80 }] },
+    ],
+    ['expose: [5432]', '{ listen: 5432 }', { ports: { tcp: 5432 }, routes: [{ listen: 5432 }] }],
+  ] as const) {
+    const { lines, services } = routed(keys, routes);
+    const { extra_ports: extra, ports, routes: found } = services[0] ?? assert.fail(lines.join());
+    assert.deepEqual([lines, { ports, routes: found, ...(extra && { extra_ports: extra }) }], [[], expected], keys);
+  }
+});
+
+test('a route whose port is unknown, a guess, or not for HTTP is refused in the words of the file', () => {
+  for (const [keys, why] of [
+    ['init: true', 'a route needs the port at which the app listens; add it, such as expose: [8080]'],
+    ['expose: [22, 80]', 'the service has the ports 22, 80; add the one for HTTP to the route, as port: NUMBER'],
+    ['ports: [{ target: 443, app_protocol: https }]', 'a route needs plain HTTP, and port 443 has app_protocol https'],
+  ] as const)
+    assert.deepEqual(routed(keys, '{ host: a.example }').lines, [`compose.yaml:5: web: x-photoncloud.routes is refused: ${why}`]);
+});
+
 test('in a stack, the UDP ports of ports and expose are reached from other machines', () => {
   const yaml = 'services: { dns: { image: dns, expose: ["67-68/udp", 80], ports: ["80:80", "5353:53/udp"] } }';
   assert.deepEqual(convert({ 'compose.yaml': yaml }, { stack: 'shop' }).services[0]?.udp_ports, [67, 68, 53]);

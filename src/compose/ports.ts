@@ -1,7 +1,8 @@
 // The ports that a compose file declares for a service. In a stack, its name also leads to all others.
 import { hasEveryPort } from '#model/defaults.ts';
 import type { ExtraPort, Service } from '#model/generated.ts';
-import { itemsOf, textOf } from './file/part.ts';
+import { isHttpRoute, streamsOf } from '#model/routes.ts';
+import { fieldsOf, itemsOf, textOf } from './file/part.ts';
 import { publishedPorts } from './publish.ts';
 import type { Scope } from './scope.ts';
 
@@ -14,15 +15,31 @@ function rangeOf(text: string): number[] {
   return Array.from({ length: Math.min(mostPorts + 1, last - first + 1) || 0 }, (_, at) => first + at);
 }
 
-/** Adds the ports of `ports` and `expose`; the first is the main one. */
+/** Adds the ports of `ports`, `expose` and HTTP routes; the first is the main one. A route makes its port one for HTTP. */
 export function withPorts(record: Service, scope: Scope): Service {
   const tcp = publishedPorts(scope.keys).filter(({ protocol }) => protocol === 'tcp');
   const exposed = itemsOf(scope.keys.get('expose')).map(textOf);
-  const declared = [...tcp.map(({ target }) => target), ...exposed.filter((text) => !text.endsWith('/udp')).flatMap(rangeOf)];
-  const [port, ...others] = [...new Set(declared.filter((one) => one > 0))].slice(0, mostPorts);
+  const routes = (record.routes ?? []).filter(isHttpRoute);
+  const declared = [
+    ...tcp.map(({ target }) => target),
+    ...exposed.filter((text) => !text.endsWith('/udp')).flatMap(rangeOf),
+    ...routes.flatMap((route) => route.port ?? []),
+  ];
+  const all = [...new Set(declared.filter((one) => one > 0))].slice(0, mostPorts);
+  const appOf = (one: number): string => tcp.find(({ app, target }) => target === one && app !== '')?.app ?? '';
+  const usual = routes.some((route) => route.port === undefined) ? portForRoutes(record, all, appOf, scope) : undefined;
+  const [port, ...others] = all;
   if (port === undefined) return record;
-  const protocolOf = (one: number): 'http' | 'tcp' =>
-    tcp.some(({ app, target }) => target === one && app.startsWith('http') && app !== 'https') ? 'http' : 'tcp';
+  const routed = new Set(routes.flatMap((route) => route.port ?? usual ?? []));
+  for (const one of routed)
+    if (appOf(one) !== '' && !isHttp(appOf(one)))
+      refuseRoutes(scope, `a route needs plain HTTP, and port ${one} has app_protocol ${appOf(one)}`);
+  const protocolOf = (one: number): 'http' | 'tcp' => (routed.has(one) || isHttp(appOf(one)) ? 'http' : 'tcp');
+  // In a record, a route names only an extra port.
+  const leading = record.routes?.map((route) => {
+    const { port: target = usual, ...fields } = route;
+    return isHttpRoute(route) ? { ...fields, ...(target !== undefined && target !== port && { port: target }) } : route;
+  });
   const { extra_ports: given = [], name, ports: _ports, protocol: _protocol, ...rest } = record;
   const found = others.map((one): ExtraPort => ({ port: one, protocol: protocolOf(one) }));
   const extra = [
@@ -35,8 +52,26 @@ export function withPorts(record: Service, scope: Scope): Service {
     ports: { [protocolOf(port)]: port },
     ...(extra.length > 0 && { extra_ports: extra }),
     ...rest,
+    ...(leading && { routes: leading }),
     run: { ...record.run, ...ownNameOf(record, scope) },
   };
+}
+
+const isHttp = (app: string): boolean => app.startsWith('http') && app !== 'https';
+
+/** The port for routes that name none. Refuses them if it would be a guess: HTTP at the wrong port also breaks its other callers. */
+function portForRoutes(record: Service, ports: readonly number[], appOf: (port: number) => string, scope: Scope): number | undefined {
+  const streamed = streamsOf(record).flatMap(({ stream }) => (stream.protocol === 'tcp' ? (stream.port ?? ports[0] ?? []) : []));
+  const open = ports.filter((port) => appOf(port) === '' && !streamed.includes(port));
+  const found = ports.find((port) => isHttp(appOf(port))) ?? (open.length > 1 ? undefined : (open[0] ?? ports[0]));
+  if (ports.length === 0) refuseRoutes(scope, 'a route needs the port at which the app listens; add it, such as expose: [8080]');
+  else if (found === undefined)
+    refuseRoutes(scope, `the service has the ports ${open.join(', ')}; add the one for HTTP to the route, as port: NUMBER`);
+  return found;
+}
+
+function refuseRoutes({ at, keys, report }: Scope, why: string): void {
+  report('refused', fieldsOf(keys.get('x-photoncloud')).get('routes') ?? at, 'x-photoncloud.routes', why);
 }
 
 /** Outside of a stack, the name of a service leads to its ready instances, but its check must reach the app before that. */

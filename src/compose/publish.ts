@@ -62,7 +62,7 @@ export function publishedPorts(keys: Fields): { target: number; protocol: string
 }
 
 /** `room`: how many more ports the service can publish. */
-function publicationsOf({ address, hosts, part, protocol, targets }: Mapping, room: number, { keys, report }: Scope): Publication[] {
+function publicationsOf({ address, app, hosts, part, protocol, targets }: Mapping, room: number, { keys, report }: Scope): Publication[] {
   const [inside, outside, ip] = [rangeOf(targets), rangeOf(hosts), normalizedIp(address)];
   const what = `the published port ${hosts || targets}`;
   const none = (effect: 'ignored' | 'refused', why: string): [] => {
@@ -79,8 +79,11 @@ function publicationsOf({ address, hosts, part, protocol, targets }: Mapping, ro
     if (sizeOf(inside) > 1) return none('refused', `it must have as many ports as ${targets}`);
     report('ignored', part, `the range ${hosts}`, 'only its first port counts');
   }
-  if (!outside && ip !== undefined && isLoopback(ip))
-    return none('ignored', 'on a loopback address it needs a number; add one, or use photoncloud-ctl port-forward');
+  if (!outside && ip !== undefined && isLoopback(ip)) {
+    // This form declares a port for routes, or its protocol, without publishing it.
+    const isDeclaration = app !== '' || fieldsOf(keys.get('x-photoncloud')).has('routes');
+    return isDeclaration ? [] : none('ignored', 'on a loopback address it needs a number; add one, or use photoncloud-ctl port-forward');
+  }
   return portsIn(inside).map((port, at) => ({
     ...(ip !== undefined && { address: ip }),
     ...(outside && { host_port: outside.first + at }),

@@ -1,6 +1,7 @@
 // Tests the real agent with a simulated machine and store.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { adviceOn } from '#model/reasons/advice.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { Log } from '#platform/ports.ts';
 import type { Run, ServiceInstance } from '#model/generated.ts';
@@ -214,13 +215,15 @@ test('a container whose network was removed during its restart pause is recreate
     assert.equal(bed.host.gate.counts.get('engine.create'), 2);
   }));
 
-test('an app that the kernel kills for lack of memory is reported as out_of_memory', () =>
+test('an app that the kernel kills for lack of memory is reported with its limit, and the keys that set it', () =>
   withBed(async (bed) => {
     await bed.cluster('node-1');
     bed.host.behaviour = () => ({ exitAfterMs: 100, exitCode: 137, oomKills: 1 });
     bed.run();
-    await bed.assign('web-0');
-    assert.equal((await bed.untilState('web-0', 'unhealthy')).reason_code, 'out_of_memory');
+    await bed.assign('web-0', { resources: { memory_bytes: 64 * 1024 ** 2 } });
+    const { reason, reason_details: details } = await bed.untilState('web-0', 'unhealthy');
+    assert.equal(reason, 'out_of_memory: killed: out of memory, with a limit of 64 MiB');
+    assert.match(adviceOn('out_of_memory', {}, details), /raise its limit: mem_limit/);
   }));
 
 test('a missing image gives the instance a reason and growing pauses, and its record does not flap', () =>

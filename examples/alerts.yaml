@@ -51,7 +51,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Instance {{ $labels.instance_id }} uses more than 90 % of its memory limit
-          description: "The kernel kills it at the limit. Raise resources.memory_bytes of service {{ $labels.service }}, or find out why it needs more"
+          description: "The kernel kills it at the limit. Raise the memory limit of service {{ $labels.service }}, or find out why it needs more"
       - alert: DiskAlmostFull
         expr: photoncloud_node_disk_free_bytes < 0.1 * (photoncloud_node_disk_free_bytes + photoncloud_node_disk_used_bytes)
         for: 10m

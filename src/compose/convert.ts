@@ -68,8 +68,8 @@ export interface Conversion {
 interface Draft {
   scope: Scope;
   record: Service;
-  /** The value that each field of the record comes from, by path: `run.env`. */
-  origins: ReadonlyMap<string, Part>;
+  /** The key that each field of the record comes from, by path: `run.env`. */
+  origins: ReadonlyMap<string, { key: string; part: Part }>;
 }
 
 export function convertCompose(input: ComposeInput): Conversion {
@@ -179,8 +179,8 @@ function draftsOf(project: Project, { imageVolumes = new Map(), taken }: Compose
       report: (effect, at, key, why) => report(effect, at, `${service}: ${key}`, why),
     };
     const pieces = piecesOf(scope);
-    const origins = new Map(pieces.flatMap(([from, piece]) => fieldsIn(piece).map((field) => [field, from] as const)));
-    const record = join([networkFieldsOf(scope), ...pieces.map(([, piece]) => piece)]);
+    const origins = new Map(pieces.flatMap(({ piece, ...from }) => fieldsIn(piece).map((field) => [field, from] as const)));
+    const record = join([networkFieldsOf(scope), ...pieces.map(({ piece }) => piece)]);
     return { scope, origins, record };
   });
   const backup = backupOfStack(project.model, report);
@@ -207,8 +207,9 @@ function backupOfStack(model: Part, report: Report): Service['backup'] {
 }
 
 /** `replicas`, `run.env`. */
-function fieldsIn({ run = {}, ...others }: Piece): string[] {
-  return [...Object.keys(others), ...Object.keys(run).map((field) => `run.${field}`)];
+function fieldsIn({ resources = {}, run: { sandbox = {}, ...run } = {}, ...others }: Piece): string[] {
+  const below = (path: string, fields: object): string[] => Object.keys(fields).map((field) => `${path}.${field}`);
+  return [...Object.keys(others), ...below('resources', resources), ...below('run', run), ...below('run.sandbox', sandbox)];
 }
 
 function finish(piece: Piece, { aliases, record: name }: ServiceName, scope: Scope): Service {
@@ -250,9 +251,16 @@ function checkRecord({ origins, record, scope }: Draft): void {
   const result = validateInput('service', record);
   for (const problem of result.ok ? [] : result.problems) {
     const path = problem.path.replace('$.', '');
-    const from = [...origins].find(([field]) => path.startsWith(field))?.[1];
-    scope.report('refused', from ?? scope.at, path, describeProblem({ ...problem, path: 'it' }));
+    const [field, from] = [...origins].find(([one]) => path.startsWith(one) && !/\w/.test(path.charAt(one.length))) ?? [];
+    scope.report('refused', from?.part ?? scope.at, keyText(from?.key, path, path === field), describeProblem({ ...problem, path: 'it' }));
   }
+}
+
+/** Names a field of the record by its key in the file; also by its path, if the key has several values. */
+function keyText(key: string | undefined, path: string, isWhole: boolean): string {
+  if (key === undefined) return path;
+  if (key === 'x-photoncloud') return `${key}.${path}`;
+  return isWhole && key !== 'deploy' ? key : `${key} (${path})`;
 }
 
 /** Services of a common network may call each other. */

@@ -1,7 +1,9 @@
 // Replicas, resources, GPUs, placement and updates of compose files.
+import { bytesText } from '#model/bytes.ts';
 import { nodeIdLabel } from '#model/constraints.ts';
 import type { Service } from '#model/generated.ts';
 import { architectures } from '#model/installation.ts';
+import { leastMemory } from '#model/validation/startable.ts';
 import { type Fields, fieldsOf, itemsOf, type Part, plainOf, textOf } from './file/part.ts';
 import { normalizeService } from './file/normalize.ts';
 import { restartPolicy } from './lifecycle.ts';
@@ -16,6 +18,13 @@ export const cpus: Rule = (part, scope) => {
 
 export const memory: Rule = (part, scope) => {
   const bytes = bytesOf(part, 'memory', scope);
+  if (bytes > 0 && bytes < leastMemory)
+    scope.report(
+      'refused',
+      part,
+      'the memory limit',
+      `it must be at least ${bytesText(leastMemory)}, such as 512m; found ${bytesText(bytes)}`,
+    );
   return bytes > 0 ? { resources: { memory_bytes: bytes } } : {};
 };
 

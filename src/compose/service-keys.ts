@@ -163,7 +163,7 @@ const rules: ReadonlyMap<string, Rule> = new Map(
 export const knownKeys: ReadonlySet<string> = new Set([...rules.keys(), ...unsupported.keys()]);
 
 /** What each key of a service adds to its record. */
-export function piecesOf(scope: Scope): [part: Part, piece: Piece][] {
+export function piecesOf(scope: Scope): { key: string; part: Part; piece: Piece }[] {
   for (const [key, part] of scope.keys) {
     const [effect, why] = unsupported.get(key) ?? [];
     if (effect !== undefined && why !== undefined) scope.report(effect, part, key, why);
@@ -171,6 +171,6 @@ export function piecesOf(scope: Scope): [part: Part, piece: Piece][] {
   reportReadable(scope);
   return [...rules].flatMap(([key, rule]) => {
     const part = scope.keys.get(key);
-    return part ? [[part, rule(part, scope)]] : [];
+    return part ? [{ key, part, piece: rule(part, scope) }] : [];
   });
 }

@@ -1,4 +1,4 @@
-// Sizes in messages and tables.
+// Sizes and amounts in messages and tables.
 
 /** Such as `1.5 GiB`; empty if the size is unknown. */
 export function bytesText(bytes: number | undefined): string {
@@ -8,6 +8,11 @@ export function bytesText(bytes: number | undefined): string {
   let value = bytes;
   for (; value >= 1024 && at < units.length - 1; at++) value /= 1024;
   return `${Number.isInteger(value) ? value : value.toFixed(1)} ${units[at]}`;
+}
+
+/** Such as `0.5 CPUs`, as `cpus` of a compose file counts them. */
+export function cpusText(millicores: number): string {
+  return `${millicores / 1000} ${millicores === 1000 ? 'CPU' : 'CPUs'}`;
 }
 
 /** Reads a size such as `64m` or `1.5GiB`; undefined if it is none. */

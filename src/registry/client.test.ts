@@ -185,7 +185,7 @@ test('a registry needs a certificate of a known CA; certs.d adds CAs, as for Doc
   mkdirSync(join(directory, 'certs.d', registry), { recursive: true });
   const foreign = createAuthorities({ clusterId: 'demo', now: Date.now() }).root.certPem;
   writeFileSync(join(directory, 'certs.d', registry, 'ca.crt'), foreign);
-  await assert.rejects(clientOf().digestOf(`${registry}/app:1`), /is unreachable: .*certificate/);
+  await assert.rejects(clientOf().digestOf(`${registry}/app:1`), /unknown CA: .* \/etc\/docker\/certs\.d\/[^/]+:\d+\/ca\.crt/);
   writeFileSync(join(directory, 'certs.d', registry, 'ca.crt'), authorities.root.certPem);
   assert.equal(await clientOf().digestOf(`${registry}/app:1`), `${registry}/app@${one}`);
 });

@@ -206,8 +206,12 @@ export function agentFor(url: URL): Agent {
 /** How OpenSSL reports an answer in another protocol. */
 const notTls = /wrong version number|packet length too long/;
 
+const unknownCa = /^(DEPTH_ZERO_SELF_SIGNED_CERT|SELF_SIGNED_CERT_IN_CHAIN|UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT(_LOCALLY)?))$/;
+
 /** OpenSSL's own text helps no operator. */
-function connectionProblem({ message }: Error): string {
+function connectionProblem({ code = '', message }: NodeJS.ErrnoException, host: string): string {
+  if (unknownCa.test(code))
+    return `has a certificate of an unknown CA: to trust it, save that of the CA as /etc/docker/certs.d/${host}/ca.crt on the machines of controllers and nodes`;
   if (notTls.test(message))
     return `answers without TLS: to accept that, add it to insecure-registries in ${daemonFile} on the machines of controllers and nodes`;
   const [, reason] = /:SSL routines:[^:]*:([^:]+)/.exec(message) ?? [];
@@ -361,7 +365,7 @@ class Repository {
       const [code, problem] =
         cause.code === 'ETIMEDOUT'
           ? (['timeout', `did not answer within ${timeoutMs / 1000} s`] as const)
-          : (['image_missing', connectionProblem(cause)] as const);
+          : (['image_missing', connectionProblem(cause, url.host)] as const);
       throw new PhotonError(code, `the registry ${host} ${problem}`, { cause });
     }
   }

@@ -67,9 +67,20 @@ describe('a proxy of the Docker socket', () => {
   });
 });
 
-test('after a failed pull, the next step depends on whether the registry answered', () => {
-  assert.match(pullAdvice('Get "https://r/v2/": dial tcp: lookup r on 10.0.0.1:53: no such host'), /reaches the registry/);
-  assert.match(pullAdvice('manifest for r/app:1 not found: manifest unknown'), /correct run\.image/);
+test('after a failed pull, the next step fits the cause, and only a missing image is to be pushed', () => {
+  const adviceOn = (words: string): string => pullAdvice(words, 'r.example:5000');
+  assert.match(adviceOn('manifest for r/app:1 not found: manifest unknown'), /^Push the image or correct its name/);
+  for (const [words, expected] of [
+    ['Get "https://r/v2/": dial tcp: lookup r on 10.0.0.1:53: no such host', /reaches the registry/],
+    ['tls: failed to verify certificate: x509: certificate signed by unknown authority', /\/certs\.d\/r\.example:5000\/ca\.crt/],
+    ['tls: failed to verify certificate: x509: certificate has expired or is not yet valid', /valid certificate for r\.example:5000/],
+    ['toomanyrequests: You have reached your pull rate limit', /registry login r\.example:5000/],
+    ['no matching manifest for linux/arm64/v8 in the manifest list entries', /architecture of the node/],
+    ['received unexpected HTTP status: 503 Service Unavailable', /registry's log/],
+  ] as const) {
+    assert.match(adviceOn(words), expected);
+    assert.doesNotMatch(adviceOn(words), /push/i);
+  }
 });
 
 test('the problem of a pull names its kind and status, and quotes no answer', () => {

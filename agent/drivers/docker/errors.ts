@@ -79,7 +79,7 @@ const meanings: readonly [RegExp, ErrorCode, string?][] = [
     'engine_failed',
     "Restart dockerd: another program removed Docker's rules from the packet filter",
   ],
-  [/error gathering device information/i, 'process_failed', 'Check run.devices: this node lacks the device'],
+  [/error gathering device information/i, 'process_failed', 'Check the devices of the service: this node lacks one'],
   [
     /could not select device driver/i,
     'process_failed',
@@ -106,28 +106,59 @@ function boundAt(words: string): ErrorFacts {
   return address === undefined ? {} : { address: `${address}:${port}`, port: Number(port) };
 }
 
-/** Pattern of the engine's message → what users read; the first match counts. */
-const pullProblems: readonly [RegExp, string][] = [
-  [/no space left|disk quota/i, 'no space left on device'],
-  [/no such host|server misbehaving|lookup \S+( on \S+)?: /i, 'the name of the registry was not found'],
-  [/connection refused/i, 'connection refused: the registry is down, or it leads to another local address'],
-  [/no route to host|network is unreachable/i, 'the network of the registry is unreachable'],
-  [/timeout|deadline exceeded/i, 'the connection to the registry timed out'],
-  [/HTTP response to HTTPS client/i, 'the registry answers without TLS'],
-  [/x509: .*unknown authority/i, 'the TLS certificate of the registry is signed by an unknown authority'],
-  [/x509: /i, 'the TLS certificate of the registry has expired, or is invalid for its name'],
-  [/tls: /i, 'the TLS handshake with the registry failed'],
-  [/toomanyrequests|too many requests/i, 'the registry limits the rate of pulls'],
-  [/pull access denied/i, 'access denied: the repository does not exist, or requires a login'],
-  [/unauthori[sz]ed|no basic auth credentials|authentication required|denied|forbidden/i, 'the registry denied access'],
-  [/no matching manifest|no match for platform|cannot be used on this platform/i, 'the image is not built for this platform'],
-  [/manifest unknown|not found|no such image/i, 'the registry has no such image'],
-  [/invalid reference format/i, 'the name of the image is invalid'],
-  [/verification failed|unexpected commit digest/i, 'the content does not match its digest'],
-  [/failed to (register|extract) layer/i, 'Docker could not unpack a layer'],
-  [/\bEOF\b|connection reset|ended early/i, 'the pull ended early'],
+const reachRegistry = 'Check that the node reaches the registry; the agent retries the pull';
+const askRegistry = "Run docker pull on the node, and read the registry's log; the agent retries the pull";
+
+/** Pattern of the engine's message → what users read, and their next step; the first match counts. `HOST` is the registry. */
+const pullProblems: readonly [pattern: RegExp, problem: string, next: string][] = [
+  [/no space left|disk quota/i, 'no space left on device', nextStep('disk_full')],
+  [
+    /no such host|server misbehaving|lookup \S+( on \S+)?: /i,
+    'the name of the registry was not found',
+    'Check the name of the image, and that the node reaches the registry; the agent retries the pull',
+  ],
+  [/connection refused/i, 'connection refused: the registry is down, or it leads to another local address', reachRegistry],
+  [/no route to host|network is unreachable/i, 'the network of the registry is unreachable', reachRegistry],
+  [/timeout|deadline exceeded/i, 'the connection to the registry timed out', reachRegistry],
+  [
+    /HTTP response to HTTPS client/i,
+    'the registry answers without TLS',
+    'Give the registry a certificate, or add it to insecure-registries in /etc/docker/daemon.json and reload Docker',
+  ],
+  [
+    /x509: .*unknown authority/i,
+    'the TLS certificate of the registry is signed by an unknown authority',
+    'Save the certificate of its CA as /etc/docker/certs.d/HOST/ca.crt on the machines of nodes and controllers; the agent retries the pull',
+  ],
+  [
+    /x509: /i,
+    'the TLS certificate of the registry has expired, or is invalid for its name',
+    'Give the registry a valid certificate for HOST, and check the clock of the node; the agent retries the pull',
+  ],
+  [/tls: /i, 'the TLS handshake with the registry failed', askRegistry],
+  [
+    /toomanyrequests|too many requests/i,
+    'the registry limits the rate of pulls',
+    'Wait, the agent retries the pull; or raise the limit with a login: photoncloud-ctl registry login HOST',
+  ],
+  [/pull access denied/i, 'access denied: the repository does not exist, or requires a login', nextStep('image_missing')],
+  [
+    /unauthori[sz]ed|no basic auth credentials|authentication required|denied|forbidden/i,
+    'the registry denied access',
+    'Check the name of the image, or add a login: photoncloud-ctl registry login HOST',
+  ],
+  [
+    /no matching manifest|no match for platform|cannot be used on this platform/i,
+    'the image is not built for this platform',
+    'Build it for the architecture of the node, or choose other nodes: platform in a compose file, placement in a record',
+  ],
+  [/manifest unknown|not found|no such image/i, 'the registry has no such image', nextStep('image_missing')],
+  [/invalid reference format/i, 'the name of the image is invalid', 'Correct the name of the image'],
+  [/verification failed|unexpected commit digest/i, 'the content does not match its digest', askRegistry],
+  [/failed to (register|extract) layer/i, 'Docker could not unpack a layer', nextStep('engine_failed')],
+  [/\bEOF\b|connection reset|ended early/i, 'the pull ended early', reachRegistry],
   // Docker 26 omits the status of an answer that is not JSON.
-  [/(^|: )unknown: /, 'the registry refused'],
+  [/(^|: )unknown: /, 'the registry refused', askRegistry],
 ];
 
 /** Why a pull failed, without any text of the engine's message: that can quote the answer of any server to which a registry leads. */
@@ -139,11 +170,8 @@ export function pullProblem(words: string): string {
 }
 
 /** The operator's next step after a failed pull, from the engine's message. */
-export function pullAdvice(words: string): string {
-  if (/HTTP response to HTTPS client/i.test(words))
-    return 'Give the registry a certificate, or add it to insecure-registries in /etc/docker/daemon.json and reload Docker';
-  const isUnreached = /no such host|connection refused|no route to host|network is unreachable|timeout|deadline exceeded/i.test(words);
-  return isUnreached ? 'Check that the node reaches the registry; the agent retries the pull' : nextStep('image_missing');
+export function pullAdvice(words: string, registry: string): string {
+  return (pullProblems.find(([pattern]) => pattern.test(words))?.[2] ?? askRegistry).replace('HOST', () => registry);
 }
 
 /** The program that the image lacks, from the message of the container runtime. */

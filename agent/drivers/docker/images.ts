@@ -85,7 +85,7 @@ export class DockerImages implements ImageStore, PushStore {
         `could not pull ${image}: it is not on this node, and ${registry} without a port is no registry`,
         {
           facts: { image },
-          next: `Build or load the image on the node, or correct run.image, for example to the id that this prints: photoncloud-ctl image push ${image}`,
+          next: `Build or load the image on the node, or correct its name, for example to the id that this prints: photoncloud-ctl image push ${image}`,
         },
       );
     }
@@ -211,7 +211,9 @@ export class DockerImages implements ImageStore, PushStore {
   async #inspect(image: string): Promise<Docker.ImageInspectInfo | undefined> {
     // The name becomes a part of a URL, and a deployer can write any text to the store.
     if (!imageReference.test(image))
-      throw new PhotonError('image_missing', `${JSON.stringify(image)} is not the name of an image`, { next: 'Correct run.image' });
+      throw new PhotonError('image_missing', `${JSON.stringify(image)} is not the name of an image`, {
+        next: 'Correct the name of the image',
+      });
     return this.#inspectAs(await this.localName(image));
   }
 
@@ -295,7 +297,7 @@ function missing(image: string, words: string): PhotonError {
   }
   return new PhotonError('image_missing', `could not pull ${image}: ${pullProblem(words)}`, {
     facts: { image, ...(wantsLogin(words) && { registry: registryHostOf(image) }) },
-    next: pullAdvice(words),
+    next: pullAdvice(words, registryHostOf(image)),
   });
 }
 

@@ -396,10 +396,7 @@ test('apply, deploy and scale refuse what exceeds a quota', async (t) => {
   await assert.rejects(ops.applyDocuments(context, sized(3)), exceeded);
   await ops.applyDocuments(context, sized(2));
   await assert.rejects(ops.scaleServices(context, { replicas: { 'shop-a': 3 } }), exceeded);
-  await assert.rejects(
-    collect(ops.deployStack(context, stackOf('services: {b: {image: "app:1"}}'))),
-    /shop-b needs resources.memory_bytes/,
-  );
+  await assert.rejects(collect(ops.deployStack(context, stackOf('services: {b: {image: "app:1"}}'))), /shop-b needs a memory limit/);
 });
 
 test('an almost full store refuses what a deployer adds, but no deletion and no operator', async (t) => {

@@ -152,8 +152,8 @@ test('ctl why reports a service in its desired state, and ctl events lists its h
 
 test('if no node fits, ctl why shows what the nodes lack', async () => {
   const { found } = await obstacle('huge', 'no_node');
-  assert.match(found.message, worded(/none of 3 nodes fits: 3 do not have enough free CPU or memory/));
-  assert.match(found.message, worded(/node-2 has too little room: \d+ of 16000 millicores free, 64000 desired/));
+  assert.match(found.message, worded(/none of 3 nodes fits: 3 do not have 64 CPUs free \(at most [\d.]+\)/));
+  assert.match(found.message, worded(/node-2 has too little room: [\d.]+ of 16 CPUs free, 64 desired/));
   await readable('huge', /no_node, for \d+s/, /do: add a larger node/);
   assert.equal((await ctl('delete', 'service', 'huge')).code, 0);
 });

@@ -53,6 +53,8 @@ type Advice<C extends Advised> = string | ((about: About, details: C extends Rea
 export const enableDriver = "set enabled = true for the driver in the agent's configuration and restart the agent";
 const fixedRunc = '1.2.8, 1.3.3, 1.4.0 or a later release of these series';
 const enableControllers = "turn the missing cgroup controllers on in the node's boot options, such as cgroup_enable=memory, and reboot it";
+const memoryKeys = 'mem_limit or deploy.resources.limits.memory in a compose file, resources.memory_bytes in a record';
+const cpuKeys = 'cpus or deploy.resources.limits.cpus in a compose file, resources.cpu_millicores in a record';
 const editMeta = 'photoncloud-ctl edit cluster';
 
 function signatureAdvice(image: string, found: string | undefined): string {
@@ -125,7 +127,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   affinity_unmet: ({ service }) => `place its instances again, unless their data binds them: photoncloud-ctl rollout restart ${service}`,
   no_node: (_, { faulty }) =>
     faulty === undefined
-      ? 'free capacity on a node, add a node, or ask for less: placement, resources, ports'
+      ? 'free capacity on a node, add a node, or ask for less: lower its limits of CPU and memory, or change its placement or ports'
       : `repair ${faulty}: photoncloud-ctl why node/${faulty} says how; or add a node that fits`,
   node_unfit: ({ edit }) => `fix that on the node, or exclude the node with placement: ${edit}`,
   moves_soon: 'repair the node: photoncloud-ctl status shows its conditions',
@@ -175,8 +177,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
       : `an operator checks and grants it: photoncloud-ctl grant add ${service}; or remove the access from the service`,
   quota_exceeded: (_, { stack }) =>
     `lower replicas or resources in the stack; or an operator raises the quota: ${editCommand('quota', stack)}`,
-  quota_needs_resources: (_, { resource }) =>
-    `set it; in a compose file that is deploy.resources.limits.${resource === 'memory_bytes' ? 'memory' : 'cpus'}`,
+  quota_needs_resources: (_, { resource }) => `set it: ${resource === 'memory_bytes' ? memoryKeys : cpuKeys}`,
   quota_in_use: 'wait until they have ended; drain_s and run.stop_timeout_s limit that time',
   size_exceeded: 'run fewer instances, or move large files into the image or a volume',
   secret_missing: (_, { lacks, ...id }) =>
@@ -309,18 +310,21 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   certificate_failed: reachSigner,
   identity_lost: joinAgain,
   // Instances.
-  image_missing:
-    'push the image or correct run.image; if a compose file builds it, add --build to stack deploy. The agent retries the pull',
+  image_missing: 'push the image or correct its name; if a compose file builds it, add --build to stack deploy. The agent retries the pull',
   port_taken: (_, { port }) =>
-    `free the port on the node${typeof port !== 'number' ? '' : ` (ss -ltunp 'sport = :${port}' shows the process)`}, or change host_port in run, run.publish or extra_ports; without host_port the controller chooses another port`,
+    `free the port on the node${typeof port !== 'number' ? '' : ` (ss -ltunp 'sport = :${port}' shows the process)`}, or choose another: ports in a compose file, host_port in a record. Without a number, a free port is chosen`,
   waiting: 'check that the agent reaches the store',
   unit_broken: 'nothing: the agent creates its container again',
   exited: ({ output, replace }) => `read ${output}; then ${replace}`,
   not_restarted: ({ output, service }) => `read ${output}; to start it again: photoncloud-ctl rollout restart ${service}`,
-  out_of_memory: 'raise resources.memory_bytes, or let the app use less memory',
-  start_failed: 'correct command, args, user or volumes in run',
-  process_failed: 'correct command, args or user in run',
-  probe_failed: ({ output }) => `read ${output}; check health (type, path or command) and the port of the protocol`,
+  out_of_memory: (_, { limit }) =>
+    limit === undefined
+      ? `free memory on its node, or reserve some with a limit: ${memoryKeys}`
+      : `let the app use less memory, or raise its limit: ${memoryKeys}`,
+  start_failed: 'correct the command, the user or the volumes of the service',
+  process_failed: 'correct the command or the user of the service',
+  probe_failed: ({ output }) =>
+    `read ${output}; check the port of the app, and its health check: healthcheck in a compose file, health in a record`,
   starting: ({ node, output }) => `wait; if it stays, read ${output}, and the log of the agent: ${nodeLogs({ node })}`,
   sidecar_pending: ({ node }) => `see the conditions of its node: photoncloud-ctl why node/${node}`,
   certificate_pending: (about) => `${reachSigner(about)}; see photoncloud-ctl why node/${about.node}`,

@@ -1,4 +1,5 @@
 // Codes of events: what happened. Events about a condition have the code of the condition.
+import { memoryLack } from './instance.ts';
 import { row } from './row.ts';
 
 const rollout = row({ service: 'text', revision: 'text', previous: 'text?' }, ({ revision, previous }) =>
@@ -19,7 +20,7 @@ export const eventReasons = {
   ready: row({}, () => 'ready'),
   completed: row({}, () => 'the app exited with code 0, and is not restarted (run.restart_policy)'),
   unhealthy: row({ problem: 'text?' }, ({ problem }) => problem ?? 'no longer ready'),
-  process_killed: row({}, () => 'the kernel killed one of its processes for lack of memory: check resources.memory_bytes'),
+  process_killed: row({ limit: 'number?' }, ({ limit }) => `the kernel killed one of its processes: ${memoryLack(limit)}`),
   signalled: row({ signals: 'texts' }, ({ signals }) => `got ${signals.join(' and ')} for new versions of its secrets`),
   stopped: row({ signal: 'text?' }, ({ signal }) => `stopped with ${signal ?? 'its default signal'}`),
   gone: row({}, () => 'nothing of it is left on its node'),

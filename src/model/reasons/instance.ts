@@ -1,4 +1,5 @@
 // Reasons that are about an instance: why it does not run, or is not ready.
+import { bytesText } from '#model/bytes.ts';
 import { row } from './row.ts';
 
 const missingSignatures = {
@@ -69,7 +70,8 @@ export const instanceReasons = {
     code === undefined ? 'the app exited; the exit code is unknown' : `the app exited with code ${code}`,
   ),
   not_restarted: row({ exit_code: 'number' }, ({ exit_code: code }) => `the app exited with code ${code}, and run.restart_policy is never`),
-  out_of_memory: row(crash, ({ output }) => withOutput('killed: it used more memory than resources.memory_bytes allows', output)),
+  /** `limit`: in bytes. */
+  out_of_memory: row({ limit: 'number?', ...crash }, ({ limit, output }) => withOutput(`killed: ${memoryLack(limit)}`, output)),
   crashed: row({ problem: 'text', ...crash }, ({ problem, output }) => withOutput(problem, output)),
   /** `timeout_ms`: the app was ready before, and did not answer within this time. It may be only slow. */
   probe_failed: row({ problem: 'text?', timeout_ms: 'number?' }, ({ problem }) => problem ?? 'no health check has passed yet'),
@@ -100,6 +102,11 @@ export const instanceReasons = {
       `the store was unreachable for more than ${after_s} s (disconnect.stop_after_s); the app starts again when the store is reachable`,
   ),
 } as const;
+
+/** Why the kernel has killed a process. Under a limit, it may also have been the node that had no memory left. */
+export function memoryLack(limit: number | undefined): string {
+  return limit === undefined ? 'its node ran out of memory' : `out of memory, with a limit of ${bytesText(limit)}`;
+}
 
 function because(problem: string | undefined): string {
   return problem === undefined ? '' : `: ${problem}`;

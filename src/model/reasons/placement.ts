@@ -1,5 +1,5 @@
 // Reasons that are about placement: why a node can't run one more instance, and why no node does.
-import { bytesText } from '#model/bytes.ts';
+import { bytesText, cpusText } from '#model/bytes.ts';
 import { row } from './row.ts';
 
 export const placementReasons = {
@@ -82,15 +82,17 @@ export const placementReasons = {
     ({
       node,
       cpu,
-      cpu_free: cpuFree,
-      cpu_requested: cpuRequested,
+      cpu_free: cpuFree = 0,
+      cpu_requested: cpuRequested = 0,
       memory,
       memory_free: memoryFree = 0,
       memory_requested: memoryRequested = 0,
     }) => {
       const lacks = [
-        ...(cpu === undefined ? [] : [`${cpuFree} of ${cpu} millicores free, ${cpuRequested} desired`]),
-        ...(memory === undefined ? [] : [`${mib(memoryFree)} of ${mib(memory)} MiB free, ${mib(memoryRequested)} desired`]),
+        ...(cpu === undefined ? [] : [`${cpuFree / 1000} of ${cpusText(cpu)} free, ${cpuRequested / 1000} desired`]),
+        ...(memory === undefined
+          ? []
+          : [`${bytesText(memoryFree)} of ${bytesText(memory)} of memory free, ${bytesText(memoryRequested)} desired`]),
       ];
       return `${node} has too little room: ${lacks.join('; ')}`;
     },
@@ -108,7 +110,3 @@ export const placementReasons = {
     ({ node, instances, max_per_node: most }) => `${node} has ${instances} of it already; max_per_node is ${most}`,
   ),
 } as const;
-
-function mib(bytes: number): number {
-  return Math.round(bytes / 1024 ** 2);
-}

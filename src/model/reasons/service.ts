@@ -1,5 +1,5 @@
 // Reasons that are about a service: why it has fewer instances than it asks for, and what its rollout waits for.
-import { bytesText } from '#model/bytes.ts';
+import { bytesText, cpusText } from '#model/bytes.ts';
 import { secretTitle } from '#model/secrets.ts';
 import { row } from './row.ts';
 
@@ -95,16 +95,17 @@ export const serviceReasons = {
   ),
   /** `resource`: a field of `resources`. */
   quota_exceeded: row({ stack: 'text', resource: 'text', quota: 'number', desired: 'number' }, ({ desired, quota, resource, stack }) => {
-    const [name, text] = resource === 'memory_bytes' ? ['memory', bytesText] : ['CPU', (amount: number) => `${amount} millicores`];
-    return `the stack ${stack} would need ${text(desired)} of ${name}, and its quota is ${text(quota)}`;
+    const [name, text] = resource === 'memory_bytes' ? [' of memory', bytesText] : ['', cpusText];
+    return `the stack ${stack} would need ${text(desired)}${name}, and its quota is ${text(quota)}`;
   }),
   quota_needs_resources: row(
     { stack: 'text', resource: 'text', service: 'text?' },
-    ({ resource, service = 'the service', stack }) => `the stack ${stack} has a quota, so ${service} needs resources.${resource}`,
+    ({ resource, service = 'the service', stack }) =>
+      `the stack ${stack} has a quota, so ${service} needs a ${resourceWord(resource)} limit`,
   ),
   quota_in_use: row(
     { stack: 'text', resource: 'text' },
-    ({ resource, stack }) => `instances that still end use the quota of the stack ${stack} (${resource})`,
+    ({ resource, stack }) => `instances that still end use the ${resourceWord(resource)} quota of the stack ${stack}`,
   ),
   /** `scope`: `service` or `stack`. `bytes`: of all these instances together. */
   size_exceeded: row(
@@ -135,3 +136,7 @@ export const serviceReasons = {
   canary_impossible: row({ service: 'text', problem: 'text' }, ({ problem }) => `no canary can start beside the old instances: ${problem}`),
   rollout_deadline: row({}, () => 'a rollout is in progress'),
 } as const;
+
+function resourceWord(resource: string): string {
+  return resource === 'memory_bytes' ? 'memory' : 'CPU';
+}

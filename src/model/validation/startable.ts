@@ -1,5 +1,6 @@
 // Finds values that the schema accepts but with which no instance could start. They are refused in new input only:
 // a stored record with such values stays valid, so that its running instances are not affected.
+import { bytesText } from '#model/bytes.ts';
 import { isIp } from '#model/address.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import { dataVolumes } from '#model/defaults.ts';
@@ -11,7 +12,7 @@ const longestString = 131_071;
 /** An instance's record contains the run spec too, and must fit in the store. */
 const largestRun = 1024 * 1024;
 /** Docker's minimum. */
-const leastMemory = 6 * 1024 * 1024;
+export const leastMemory = 6 * 1024 * 1024;
 
 type Refuse = (path: string, found: unknown, message: string) => void;
 
@@ -91,10 +92,14 @@ function checkContainer({ resources, update }: Service, run: Run, refuse: Refuse
     refuse('$.run.privileged', true, 'gives all capabilities, and sandbox.strict drops them; leave out one of both');
   const memory = resources?.memory_bytes;
   if (memory !== undefined && memory < leastMemory)
-    refuse('$.resources.memory_bytes', memory, `must be at least ${leastMemory} for a container; found ${memory}`);
+    refuse('$.resources.memory_bytes', memory, `must be at least ${bytesText(leastMemory)} for a container; found ${bytesText(memory)}`);
   const reserved = run.memory_reservation_bytes ?? 0;
   if (memory !== undefined && reserved > memory)
-    refuse('$.run.memory_reservation_bytes', reserved, `must not be above resources.memory_bytes (${memory}); found ${reserved}`);
+    refuse(
+      '$.run.memory_reservation_bytes',
+      reserved,
+      `must not be above the memory limit (${bytesText(memory)}); found ${bytesText(reserved)}`,
+    );
   for (const [name, value] of Object.entries(run.sysctls ?? {})) {
     if (run.ipc === 'host' && !name.startsWith('net.'))
       refuse(childPath('$.run.sysctls', name), value, 'would change the whole machine with ipc host; set it on the machine instead');

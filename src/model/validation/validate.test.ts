@@ -409,7 +409,7 @@ test('a value that prevents every start is refused in input, with the field and 
     [{ ...container({ network: 'host' }), extra_ports: [{ port: 9, host_port: 10 }] }, '$.extra_ports[0].host_port', /must be 9/],
     [container({ extra_hosts: { db: '10.0.0.256' } }), '$.run.extra_hosts.db', /IP address or host-gateway/],
     [container({ ulimits: [{ name: 'nofile', soft: 2, hard: 1 }] }), '$.run.ulimits[0].soft', /not be above hard \(1\)/],
-    [{ resources: { memory_bytes: 5_000_000 } }, '$.resources.memory_bytes', /at least 6291456/],
+    [{ resources: { memory_bytes: 5_000_000 } }, '$.resources.memory_bytes', /at least 6 MiB for a container; found 4.8 MiB/],
     [{ health: { path: '/a b' } }, '$.health.path', /as in a URL/],
     [{ health: { command: ['CMD-SHELL', 'a'] } }, '$.health.command[0]', /without CMD-SHELL; .*-c, SCRIPT/],
     [{ health: { command: ['/a', '\0'] } }, '$.health.command[1]', /null byte/],

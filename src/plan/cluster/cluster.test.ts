@@ -52,7 +52,12 @@ test('a service that does not fit stays pending, and shows what the nodes lack a
   assert.deepEqual(cluster.instances('big'), []);
   const [blocked] = cluster.status('big')?.blocked ?? [];
   assert.equal(blocked?.reason, 'no_node');
-  assert.equal(blocked.message, 'none of 3 nodes fits: 1 does not meet zone!=c, 2 do not have enough free CPU or memory');
+  assert.equal(blocked.message, 'none of 3 nodes fits: 1 does not meet zone!=c, 2 do not have 2 CPUs free (at most 1)');
+  for (const [id, gib] of Object.entries({ a: 1, b: 1.5 }))
+    cluster.put('node', { ...cluster.node(id), node_id: id, ip: cluster.node(id)?.ip ?? '', capacity: { memory_bytes: gib * 2 ** 30 } });
+  cluster.put('service', serviceOf('big', { resources: { memory_bytes: 2 ** 31 }, placement: { constraints: ['zone!=c'] } }));
+  cluster.settle();
+  assert.match(cluster.status('big')?.blocked[0]?.message ?? '', /2 do not have 2 GiB of memory free \(at most 1\.5 GiB\)$/);
 });
 
 test('four replicas of a fixed host port on three nodes: three run, one is pending with the reason', () => {

@@ -255,7 +255,7 @@ test('if instance and assignment are both broken, a running controller keeps the
   cluster.put('service', serviceOf('big', { resources: { cpu_millicores: 800 } }));
   cluster.put('service', serviceOf('other'));
   cluster.settle();
-  assert.equal(cluster.status('big')?.blocked[0]?.message, 'none of 1 node fits: 1 does not have enough free CPU or memory');
+  assert.equal(cluster.status('big')?.blocked[0]?.message, 'none of 1 node fits: 1 does not have 0.8 CPUs free (at most 0.2)');
   assert.equal(portsOf(cluster, 'other').filter((port) => held.includes(port)).length, 0);
 });
 

@@ -151,7 +151,8 @@ export function eventsOfPass(before: LastPass | undefined, snapshot: NodeSnapsho
     notes.push({ ...node, ...explain('store_back') });
   }
   for (const one of work) {
-    if (hasNewKill(before?.kills.get(one.name), one)) notes.push({ ...subjectOf(one), ...explain('process_killed') });
+    if (hasNewKill(before?.kills.get(one.name), one))
+      notes.push({ ...subjectOf(one), ...explain('process_killed', { limit: one.assignment.resources?.memory_bytes }) });
     const problem = hookProblem(snapshot, one.name);
     // The previous agent has reported the calls that ended before this agent started.
     if (problem && before && before.called.get(one.name) !== snapshot.hooks.get(one.name)?.unit)

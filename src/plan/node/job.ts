@@ -25,17 +25,17 @@ export function taskEnd(
 ): TaskEnd | undefined {
   if (!assignment.job) return undefined;
   const seen = unit.known ? unit.value : undefined;
-  return memory.taskEnd ?? (seen?.state === 'exited' ? endOf(seen, nowMs, isInterrupted) : undefined);
+  return memory.taskEnd ?? (seen?.state === 'exited' ? endOf(seen, assignment, nowMs, isInterrupted) : undefined);
 }
 
-function endOf(unit: Unit, nowMs: number, isInterrupted: boolean): TaskEnd {
+function endOf(unit: Unit, { resources }: LocalInstance['assignment'], nowMs: number, isInterrupted: boolean): TaskEnd {
   const { exitCode, endedAt } = unit;
   // It may exit with 0 before its work is done.
   if (isInterrupted) return { endedAtMs: endedAt ?? nowMs, reason: reasonOf('task_stopped') };
   return {
     endedAtMs: endedAt ?? nowMs,
     ...(exitCode !== undefined && { exitCode }),
-    ...(exitCode !== 0 && { reason: exitReason(unit) }),
+    ...(exitCode !== 0 && { reason: exitReason(unit, resources) }),
   };
 }
 

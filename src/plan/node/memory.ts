@@ -6,7 +6,7 @@ import { isEnding, isLeaving, type LocalInstance } from './local-instances.ts';
 import type { Assignment, DriverName, Grant, IngressTable } from '#model/generated.ts';
 import { driverOf } from '#model/drivers.ts';
 import { sameJson } from '#model/json.ts';
-import { afterCrash, runKey } from './health/health.ts';
+import { afterCrash, exitReason, runKey } from './health/health.ts';
 import { phaseOf } from './instance.ts';
 import { begunAfter, taskEnd } from './job.ts';
 import { probeStateOf } from './health/container-check.ts';
@@ -186,7 +186,14 @@ export function remember(
     if (!isLeaving(one) && unit?.state === 'exited' && !end && !mayStayEnded && !one.isResting) {
       // A unit that the agent stopped itself has not crashed.
       if (one.outage !== 'none' || one.memory.halted === runKey(unit)) memory.halted = runKey(unit);
-      else memory.crash = afterCrash(crash, unit, snapshot.monotonicMs, chance(), restarting?.reason);
+      else
+        memory.crash = afterCrash(
+          crash,
+          unit,
+          snapshot.monotonicMs,
+          chance(),
+          restarting?.reason ?? exitReason(unit, one.assignment.resources),
+        );
     }
     if (Object.keys(memory).length > 0) next.set(one.name, memory);
   }

@@ -153,7 +153,7 @@ test('if the node with the data has no room, the service waits, says why, and st
   const [home = ''] = nodesOf(cluster, 'app');
   apply(cluster, serviceWith('cron', ['html'], { resources }));
   assert.deepEqual(blockedOf(cluster, 'cron'), [
-    `it waits for node ${home}, which has its data: ${home} has too little room: 400 of 1000 millicores free, 600 desired`,
+    `it waits for node ${home}, which has its data: ${home} has too little room: 0.4 of 1 CPU free, 0.6 desired`,
   ]);
   apply(cluster, serviceWith('app', ['html'], { resources: { cpu_millicores: 100 } }));
   assert.equal(together(cluster, 'app', 'cron'), home);

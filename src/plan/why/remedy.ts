@@ -54,7 +54,7 @@ export function remedyOf(why: Why, search: NodeSearch, refusals: ReadonlyMap<str
     large.push(...helped);
   }
   return large.length > 0
-    ? 'add a larger node, or lower resources: no node is large enough'
+    ? 'add a larger node, or lower its limits of CPU and memory: no node is large enough'
     : 'add a node that fits, or change placement, resources or ports: every node lacks more than one thing';
 }
 
@@ -91,7 +91,7 @@ function adviceOnFilter(why: Why, filter: PlacementFilter, nodes: readonly NodeU
     case 'ports':
       return adviceOnPorts(why, nodes, search);
     case 'resources':
-      return `free capacity on ${id}, add a node, or lower resources`;
+      return `free capacity on ${id}, add a node, or lower its limits of CPU and memory`;
     case 'disks':
       return adviceOnPools(nodes, search);
     case 'marks':

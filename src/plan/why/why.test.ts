@@ -111,9 +111,9 @@ test('if no node fits, the answer counts what nodes lack and names each node', (
   cluster.put('service', serviceOf('web', { resources: { cpu_millicores: 5000 }, placement: { constraints: ['zone!=x'] } }));
   cluster.settle();
   const found = obstacle(ask(cluster, 'service', ['web']), 'no_node');
-  assert.match(found.message, /none of 3 nodes fits: 1 does not take new instances, 2 do not have enough free CPU or memory/);
+  assert.match(found.message, /none of 3 nodes fits: 1 does not take new instances, 2 do not have 5 CPUs free \(at most 4\)/);
   assert.match(found.message, /node-1 is cordoned/);
-  assert.match(found.message, /node-2 has too little room: 4000 of 4000 millicores free, 5000 desired/);
+  assert.match(found.message, /node-2 has too little room: 4 of 4 CPUs free, 5 desired/);
   assert.ok(found.since);
   assert.match(found.advice, /^add a larger node/);
 });
@@ -224,7 +224,7 @@ test('a missing image is named, with its time and advice', () => {
     assert.equal(found.subject, instance.instance_id);
     assert.match(found.message, /app:1: manifest unknown/);
     assert.equal(found.since, missing.first_at);
-    assert.match(found.advice, /run\.image/);
+    assert.match(found.advice, /correct its name/);
     assert.deepEqual(answer.history, [missing]);
   }
 });

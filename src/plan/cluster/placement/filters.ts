@@ -2,6 +2,7 @@
 // out what would help.
 // Guarantees: a new filter does not compile without its reason and its relaxation.
 import { calledName } from '#model/address.ts';
+import { bytesText, cpusText } from '#model/bytes.ts';
 import { appAddrOf, hostPortsOf } from '#model/defaults.ts';
 import { abilitiesOf, driverOfRun } from '#model/drivers.ts';
 import type { DriverName, Node, Run, Service } from '#model/generated.ts';
@@ -150,14 +151,23 @@ export const filters = {
   resources: {
     scope: 'instance',
     fits: (use, request) => !lacksCpu(use, request) && !lacksMemory(use, request),
-    lack: () => 'have enough free CPU or memory',
+    lack: (request, refused) => {
+      const { cpu_millicores: cpu = 0, memory_bytes: memory = 0 } = request.resources;
+      const cpus = refused.filter((use) => lacksCpu(use, request)).map(freeCpu);
+      const memories = refused.filter((use) => lacksMemory(use, request)).map(freeMemory);
+      const lacks = [
+        ...(cpus.length > 0 ? [`${cpusText(cpu)} free (at most ${Math.max(...cpus) / 1000})`] : []),
+        ...(memories.length > 0 ? [`${bytesText(memory)} of memory free (at most ${bytesText(Math.max(...memories))})`] : []),
+      ];
+      return `have ${lacks.join(' or ')}`;
+    },
     explain: (use, request) => {
       const { capacity = {} } = use.node;
       const { cpu_millicores: cpu = 0, memory_bytes: memory = 0 } = capacity;
       return reasonOf('capacity_short', {
         node: use.view.id,
-        ...(lacksCpu(use, request) && { cpu, cpu_free: cpu - use.cpu, cpu_requested: request.resources.cpu_millicores }),
-        ...(lacksMemory(use, request) && { memory, memory_free: memory - use.memory, memory_requested: request.resources.memory_bytes }),
+        ...(lacksCpu(use, request) && { cpu, cpu_free: freeCpu(use), cpu_requested: request.resources.cpu_millicores }),
+        ...(lacksMemory(use, request) && { memory, memory_free: freeMemory(use), memory_requested: request.resources.memory_bytes }),
       });
     },
     relax: (search) => changeRequest(search, { resources: {} }),
@@ -304,6 +314,10 @@ function portsNeeded(use: NodeUse, { meshMode, ownPorts, run, service, upstreams
   const missing = upstreams.filter((called) => called.bind === undefined && isMissing(shared?.upstreams.get(calledName(called))));
   return ownPorts + (shared?.control === undefined ? 1 : 0) + missing.length;
 }
+
+/** Instances can use more than a node has, if its capacity was lowered. */
+const freeCpu = ({ cpu, node }: NodeUse): number => Math.max(0, (node.capacity?.cpu_millicores ?? 0) - cpu);
+const freeMemory = ({ memory, node }: NodeUse): number => Math.max(0, (node.capacity?.memory_bytes ?? 0) - memory);
 
 function lacksCpu({ cpu, node }: NodeUse, { resources: { cpu_millicores: desired } }: PlacementRequest): boolean {
   const all = node.capacity?.cpu_millicores;

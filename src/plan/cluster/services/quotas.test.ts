@@ -37,7 +37,7 @@ test('the services of a stack start only within its quota, also in one plan, and
   assert.partialDeepStrictEqual(explain(input, { kind: 'service', ids: ['shop-b'] })?.blocked, [
     {
       reason: 'quota_exceeded',
-      message: 'the stack shop would need 400 millicores of CPU, and its quota is 300 millicores',
+      message: 'the stack shop would need 0.4 CPUs, and its quota is 0.3 CPUs',
       advice: 'lower replicas or resources in the stack; or an operator raises the quota: photoncloud-ctl edit quota shop',
     },
   ]);

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { sentenceOf } from '#model/reasons.ts';
 import { healthOf } from '#model/defaults.ts';
 import { afterCrash, afterProbe, exitReason, firstProbeState, probePauseMs, sharedPauseMs } from './health.ts';
 import { unit } from '#plan/node/testing/fixtures.ts';
@@ -48,9 +49,10 @@ test('probes are frequent at first, and use the interval after the app is ready 
 });
 
 test('a crash is counted once, however often the agent sees it', () => {
-  const first = afterCrash(undefined, unit('a', { state: 'exited', exitCode: 1 }), 1000, 0.5);
-  assert.equal(afterCrash(first, unit('a', { state: 'exited', exitCode: 1 }), 2000, 0.5), first);
-  const second = afterCrash(first, unit('a', { state: 'exited', exitCode: 1, startedAt: 2 }), 3000, 0.5);
+  const reason = exitReason(unit('a', { exitCode: 1 }));
+  const first = afterCrash(undefined, unit('a', { state: 'exited', exitCode: 1 }), 1000, 0.5, reason);
+  assert.equal(afterCrash(first, unit('a', { state: 'exited', exitCode: 1 }), 2000, 0.5, reason), first);
+  const second = afterCrash(first, unit('a', { state: 'exited', exitCode: 1, startedAt: 2 }), 3000, 0.5, reason);
   assert.equal(second.failures, 2);
   assert.ok(second.retryAt - 3000 > first.retryAt - 1000);
 });
@@ -58,7 +60,7 @@ test('a crash is counted once, however often the agent sees it', () => {
 test('the end of a unit has a code, with the exit code or the message of the engine', () => {
   assert.deepEqual(exitReason(unit('a', { exitCode: 3 })), { code: 'exited', details: { exit_code: 3 } });
   assert.deepEqual(exitReason(unit('a')), { code: 'exited', details: {} });
-  assert.equal(exitReason(unit('a', { state: 'exited', exitCode: 137, oomKills: 1 })).code, 'out_of_memory');
+  assert.equal(sentenceOf(exitReason(unit('a', { state: 'exited', exitCode: 137, oomKills: 1 }))), 'killed: its node ran out of memory');
   const failed = exitReason(unit('a', { error: 'exec format error' }));
   assert.deepEqual(failed, { code: 'start_failed', details: { problem: 'exec format error' } });
 });

@@ -1,6 +1,7 @@
 // Derives readiness from probe results, and restart pauses from crashes. Pure.
 // Guarantees: until a unit is ready for the first time, failures within its start period do not count. Then `unhealthy_after` failures in a
 // row make an instance unready, and `healthy_after` passes in a row make it ready. Each crash counts once.
+import type { Resources } from '#model/generated.ts';
 import type { ResolvedHealth } from '#model/defaults.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 import type { Unit } from '#plan/shared/unit.ts';
@@ -68,10 +69,10 @@ export function isOutOfMemory({ exitCode = killedCode, oomKills = 0, state }: Un
   return state === 'exited' && oomKills > 0 && exitCode === killedCode;
 }
 
-/** Why an exited unit ended. */
-export function exitReason(unit: Unit): Reason {
+/** Why an exited unit ended. `resources`: those of its assignment. */
+export function exitReason(unit: Unit, resources?: Resources): Reason {
   if (unit.error) return reasonOf('start_failed', { problem: unit.error });
-  if (isOutOfMemory(unit)) return reasonOf('out_of_memory');
+  if (isOutOfMemory(unit)) return reasonOf('out_of_memory', { limit: resources?.memory_bytes });
   return reasonOf('exited', { exit_code: unit.exitCode });
 }
 
@@ -80,15 +81,15 @@ export function runKey(unit: Pick<Unit, 'id' | 'startedAt'>): string {
   return `${unit.id}@${unit.startedAt ?? 0}`;
 }
 
-/** Adds the crash of an exited unit; the same run counts only once. `why`: set if the agent stopped the unit itself. */
+/** Adds the crash of an exited unit; the same run counts only once. */
 export function afterCrash(
   before: InstanceMemory['crash'],
   unit: Unit,
   nowMs: number,
   chance: number,
-  why?: Reason,
+  reason: Reason,
 ): NonNullable<InstanceMemory['crash']> {
   const seen = runKey(unit);
   if (before?.unit === seen) return before;
-  return { ...afterFailure(crashBackoff, before, nowMs, chance), unit: seen, reason: why ?? exitReason(unit) };
+  return { ...afterFailure(crashBackoff, before, nowMs, chance), unit: seen, reason };
 }

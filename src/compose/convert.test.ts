@@ -806,7 +806,9 @@ test('cycles of joins, missing targets and the keys that Docker refuses in a joi
       key,
     );
   assert.deepEqual(joined('a: *a\nb: { <<: *a, network_mode: "service:a", ports: [], extra_hosts: [] }').lines, []);
-  assert.match(joined('a: { <<: *a, cap_add: [NET_ADMIN] }\nb: { <<: *a, network_mode: "service:a" }').lines.join(), /from a VPN/);
+  const vpn = 'a: { <<: *a, cap_add: [NET_ADMIN] }\nb: { <<: *a, network_mode: "service:a" }';
+  assert.doesNotMatch(joined(vpn).lines.join(), /from a VPN/, 'it has nothing to call');
+  assert.match(joined(`${vpn}\nc: *a`).lines.join(), /from a VPN/);
   assert.match(joined('a: { <<: *a, pid: "service:b" }\nb: { <<: *a, network_mode: "service:a" }').lines.join(), /a joins b joins a/);
   assert.match(joined('a: { <<: *a, pid: "service:b" }').lines.join(), /service:b is no service of these files/);
 });

@@ -56,13 +56,19 @@ function joining(part: Part, key: Key, scope: Scope): Piece {
   return { ...(key === 'network_mode' && { mesh_mode: 'none' }), run: { join } };
 }
 
+/** Whether the files have more for a joiner to call than its target: another service, a network, or an upstream or a database. */
+function mayCallOthers({ keys, project }: Scope): boolean {
+  const unjoined = [...servicesOf(project).values()].filter((one) => !textOf(fieldsOf(one).get('network_mode')).includes(':'));
+  return unjoined.length > 1 || fieldsOf(project.model).has('networks') || keys.has('x-photoncloud');
+}
+
 export const networkMode: Rule = (part, scope) => {
   if (textOf(part) === 'host') return { run: { network: 'host' } };
   if (textOf(part) === 'none') return { mesh_mode: 'none', run: { network: 'none' } };
   if (['bridge', 'default'].includes(textOf(part))) return {};
   const piece = joining(part, 'network_mode', scope);
   const added = piece.run?.join ? wayOf(scope, 'network_mode').at(-1)?.get('cap_add') : undefined;
-  if (added && itemsOf(added).some((item) => /NET_ADMIN$/i.test(textOf(item))))
+  if (added && itemsOf(added).some((item) => /NET_ADMIN$/i.test(textOf(item))) && mayCallOthers(scope))
     scope.report(
       'note',
       part,

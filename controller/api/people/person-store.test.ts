@@ -4,7 +4,9 @@ import { test, type TestContext } from 'node:test';
 import type { MTLSPolicy, Service } from '#model/generated.ts';
 import { clusterPrefix, deployerPrefix, idFields, keyOf, reportsPrefix, secretsPrefix } from '#model/keys.ts';
 import { type Kind, type KindInfo, kinds } from '#model/kinds.ts';
+import { explain } from '#model/reasons.ts';
 import * as ops from '#ops/index.ts';
+import { readValid } from '#ops/records/change.ts';
 import { testWrite } from '#ops/records/write-access.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';
 import { isAllowed, type PersonRole, personRoles, storeRoles } from '#plan/access/access-roles.ts';
@@ -383,6 +385,39 @@ test('a deployer of a stack deploys it with the policies of a common network, an
     deleted.map(({ action }) => action),
     ['deleted', 'deleted', 'deleted'],
   );
+});
+
+test('no warning or preview of a deployer of a stack takes a service that it cannot see for absent', async (t) => {
+  const { as, root } = await start(t);
+  const context = as(ofShop('deployer'));
+  await ops.createDatabaseServer(root, { image: 'postgres:17', name: 'main', resources: { cpu_millicores: 500, memory_bytes: 2 ** 29 } });
+  await putAs(root, key('cluster'), { ...(await readValid(root, 'cluster', [])).record, mesh_access: 'deny' });
+  await putAs(root, key('policy', 'to-hidden'), policy('*', 'hidden-tcp', { policy_id: 'to-hidden' }));
+  const fields = 'databases: [{server: main, env: URL}], upstreams: [{service: hidden-tcp}]';
+  const release = (tag: number) =>
+    stackOf(`services: {web: {image: "app:${tag}", networks: [proxy], x-photoncloud: {${fields}}}}\nnetworks: {proxy: {external: true}}`);
+  await collect(ops.deployStack(as({ role: 'deployer' }), release(1)));
+  await ops.deleteRecords(root, { kind: 'policy', ids: ['shop-web-to-hidden-web'] });
+  const { result: preview } = await collect(ops.diffStack(context, release(2)));
+  assert.doesNotMatch(JSON.stringify(preview.blocked), /no such service/);
+  const { result } = await collect(ops.deployStack(context, release(2)));
+  assert.deepEqual(
+    result.filter(({ action }) => action !== 'unchanged').map(({ action, id, notes = [] }) => [`${id} ${action}`, ...notes]),
+    [['shop-web-to-hidden-web created'], ['shop-web updated']],
+  );
+  const blocked = [
+    {
+      slot: 0,
+      since: '2026-12-01T00:00:00Z',
+      ...explain('waiting_for_dependency', { services: ['job'], problems: ['job: it has not run yet'] }),
+    },
+  ];
+  const { record: status } = await readValid(root, 'service-status', ['shop-web']);
+  const { modRevision } = await readValid(root, 'service', ['shop-web']);
+  await putAs(root, key('service-status', 'shop-web'), { ...status, observed_mod_revision: modRevision, blocked });
+  const explained = JSON.stringify(await ops.explainSubject(context, { subject: 'shop-web' }));
+  assert.match(explained, /it has not run yet/);
+  assert.doesNotMatch(explained, /apply service|no such service/);
 });
 
 test('apply, deploy and scale refuse what exceeds a quota', async (t) => {

@@ -3,7 +3,7 @@ services:
   db:
     image: postgres:17-alpine
     restart: always
-    volumes: ["db:/var/lib/postgresql/data:Z"]
+    volumes: ["db:/var/lib/postgresql/data"]
     env_file: [db.env]
 
   redis:
@@ -13,7 +13,7 @@ services:
   app:
     image: nextcloud:fpm-alpine
     restart: always
-    volumes: ["nextcloud:/var/www/html:z"]
+    volumes: ["nextcloud:/var/www/html"]
     environment:
       - POSTGRES_HOST=db
       - REDIS_HOST=redis
@@ -24,13 +24,13 @@ services:
     build: ./web
     restart: always
     ports: ["127.0.0.1:8080:80"]
-    volumes: ["nextcloud:/var/www/html:z,ro"]
+    volumes: ["nextcloud:/var/www/html:ro"]
     depends_on: [app]
 
   cron:
     image: nextcloud:fpm-alpine
     restart: always
-    volumes: ["nextcloud:/var/www/html:z"]
+    volumes: ["nextcloud:/var/www/html"]
     entrypoint: /cron.sh
     depends_on: [db, redis]
 

@@ -6,7 +6,7 @@ services:
     container_name: supabase-studio
     image: supabase/studio:2025.12.17
     restart: unless-stopped
-    volumes: ["./volumes/snippets:/app/snippets:Z", "./volumes/functions:/app/edge-functions:Z"]
+    volumes: ["./volumes/snippets:/app/snippets", "./volumes/functions:/app/edge-functions"]
     healthcheck:
       test:
         [CMD, node, -e, "fetch('http://studio:3000/api/platform/profile').then((r) => {if (r.status !== 200) throw new Error(r.status)})"]
@@ -29,7 +29,7 @@ services:
     image: kong:2.8.1
     restart: unless-stopped
     ports: ["${KONG_HTTP_PORT}:8000/tcp", "${KONG_HTTPS_PORT}:8443/tcp"]
-    volumes: ["./volumes/api/kong.yml:/home/kong/temp.yml:ro,z"]
+    volumes: ["./volumes/api/kong.yml:/home/kong/temp.yml:ro"]
     depends_on:
       analytics:
         condition: service_healthy
@@ -76,7 +76,7 @@ services:
       test:
         [
           CMD-SHELL,
-          'curl -sSfL --head -o /dev/null -H "Authorization: Bearer ${ANON_KEY}" http://localhost:4000/api/tenants/realtime-dev/health',
+          'curl -sSfL --head -o /dev/null -H "Authorization: Bearer $$ANON_KEY" http://localhost:4000/api/tenants/realtime-dev/health',
         ]
       timeout: 5s
       interval: 30s
@@ -84,6 +84,7 @@ services:
       start_period: 10s
     environment:
       PORT: 4000
+      ANON_KEY: ${ANON_KEY}
       DB_HOST: ${POSTGRES_HOST}
       DB_PORT: ${POSTGRES_PORT}
       ERL_AFLAGS: -proto_dist inet_tcp
@@ -92,7 +93,7 @@ services:
     container_name: supabase-storage
     image: supabase/storage-api:v1.33.0
     restart: unless-stopped
-    volumes: ["./volumes/storage:/var/lib/storage:z"]
+    volumes: ["./volumes/storage:/var/lib/storage"]
     healthcheck:
       test: [CMD, wget, --no-verbose, --tries=1, --spider, "http://storage:5000/status"]
       timeout: 5s
@@ -114,7 +115,7 @@ services:
     container_name: supabase-imgproxy
     image: darthsim/imgproxy:v3.30.1
     restart: unless-stopped
-    volumes: ["./volumes/storage:/var/lib/storage:z"]
+    volumes: ["./volumes/storage:/var/lib/storage"]
     healthcheck:
       test: [CMD, imgproxy, health]
       timeout: 5s
@@ -136,7 +137,7 @@ services:
     container_name: supabase-edge-functions
     image: supabase/edge-runtime:v1.69.28
     restart: unless-stopped
-    volumes: ["./volumes/functions:/home/deno/functions:Z", "deno-cache:/root/.cache/deno"]
+    volumes: ["./volumes/functions:/home/deno/functions", "deno-cache:/root/.cache/deno"]
     depends_on:
       analytics:
         condition: service_healthy
@@ -166,8 +167,8 @@ services:
     image: supabase/postgres:15.8.1.085
     restart: unless-stopped
     volumes:
-      - ./volumes/db/roles.sql:/docker-entrypoint-initdb.d/init-scripts/99-roles.sql:Z
-      - ./volumes/db/data:/var/lib/postgresql/data:Z
+      - ./volumes/db/roles.sql:/docker-entrypoint-initdb.d/init-scripts/99-roles.sql
+      - ./volumes/db/data:/var/lib/postgresql/data
       - db-config:/etc/postgresql-custom
     healthcheck:
       test: [CMD, pg_isready, -U, postgres, -h, localhost]
@@ -188,8 +189,8 @@ services:
     image: timberio/vector:0.28.1-alpine
     restart: unless-stopped
     volumes:
-      - ./volumes/logs/vector.yml:/etc/vector/vector.yml:ro,z
-      - ${DOCKER_SOCKET_LOCATION}:/var/run/docker.sock:ro,z
+      - ./volumes/logs/vector.yml:/etc/vector/vector.yml:ro
+      - ${DOCKER_SOCKET_LOCATION}:/var/run/docker.sock:ro
     healthcheck:
       test: [CMD, wget, --no-verbose, --tries=1, --spider, "http://vector:9001/health"]
       timeout: 5s
@@ -203,7 +204,7 @@ services:
     image: supabase/supavisor:2.7.4
     restart: unless-stopped
     ports: ["${POSTGRES_PORT}:5432", "${POOLER_PROXY_PORT_TRANSACTION}:6543"]
-    volumes: ["./volumes/pooler/pooler.exs:/etc/pooler/pooler.exs:ro,z"]
+    volumes: ["./volumes/pooler/pooler.exs:/etc/pooler/pooler.exs:ro"]
     healthcheck:
       test: [CMD, curl, -sSfL, --head, -o, /dev/null, "http://127.0.0.1:4000/api/health"]
       interval: 10s

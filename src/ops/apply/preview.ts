@@ -150,6 +150,7 @@ async function passes(context: OpContext, draft: Draft, revision: number): Promi
         schedules: cronSchedules,
         tables: draft.tables,
         memory: emptyMemory(),
+        isPartial: context.stacks !== undefined,
       }),
     );
     blocked = plan.blocked;

@@ -1,7 +1,7 @@
 // Checks records against each other: dependency cycles, contradictory limits, data that stays on a node, routes of two services, and
 // policies without effect, or with more effect than expected.
 // Guarantees: refuses a dependency cycle and upstreams without ports, and only adds notes for other problems. Reads the store only if a
-// document needs the check.
+// document needs the check. No note takes a service for absent that a role for stacks may hide.
 import type { Change } from './change.ts';
 import { changingFilesAdvice } from '#model/backup-words.ts';
 import { targetSpecOf } from '#model/call-target.ts';
@@ -42,6 +42,11 @@ import { describeIncomplete, policiesWith, readSuggestions } from '#ops/policies
 
 const serviceOf = (change: Change): Service => change.record as Service;
 
+/** Whether a service may exist, and have policies, although the user does not see it. */
+function mayBeHidden({ stacks }: OpContext, known: { has(name: string): boolean } | undefined, name: string): boolean {
+  return stacks !== undefined && !known?.has(name);
+}
+
 /** Adds notes to the changes; throws `invalid_record` for a cycle, and for an upstream without ports. */
 export async function addWarnings(context: OpContext, changes: readonly Change[]): Promise<void> {
   const changed = (kind: string): Change[] => changes.filter(({ manifest, verdict }) => manifest.kind === kind && verdict !== 'unchanged');
@@ -78,7 +83,7 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
   const known = isOfMesh ? await servicesWith(context, changes) : undefined;
   for (const change of calling) {
     await context.giveWay?.();
-    if (meta) remarkRefused(change, { environment: meta.environment, policies: all, meshAccess: meshAccessOf(meta) }, known);
+    if (meta) remarkRefused(context, change, { environment: meta.environment, policies: all, meshAccess: meshAccessOf(meta) }, known);
   }
   for (const change of policies) {
     await context.giveWay?.();
@@ -87,13 +92,13 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
     if (mode === 'disabled' && required)
       change.notes.push('$.mtls_required: true has no effect with mode disabled: these calls are in plaintext');
     for (const name of new Set([source, target]))
-      if (![anyService, peopleCaller, reservedService].includes(name) && !known?.has(name))
+      if (![anyService, peopleCaller, reservedService].includes(name) && !known?.has(name) && !mayBeHidden(context, known, name))
         change.notes.push(`this policy has no effect until the service ${name} exists`);
     if (access !== undefined && source !== peopleCaller && known?.get(target)?.mesh_mode === 'none')
       change.notes.push(`$.access has no effect: ${target} has mesh_mode none, so no sidecar checks its callers`);
     if (meta && environment !== meta.environment)
       change.notes.push(`$.environment: a policy for ${environment} has no effect here: this cluster is ${meta.environment}`);
-    else if (meta) {
+    else if (meta && !mayBeHidden(context, known, target)) {
       const [own, called] = [meta.environment, known?.get(target)];
       remarkAnonymous(change, {
         environment: own,
@@ -115,9 +120,10 @@ async function checkPorts(context: OpContext, changes: readonly Change[], change
       serviceOf(change).kind !== 'job' &&
       !hasEveryPort(serviceOf(change)) &&
       !serviceOf(change).run?.join?.network &&
+      change.base !== undefined &&
       !isPortless(change.base)
     )
-      change.notes.push('it has no ports, so no other service can call it');
+      change.notes.push('it no longer has ports, so no other service can call it');
   const hadExtraPorts = changed.some(({ base }) => ((base as Service | undefined)?.extra_ports ?? []).length > 0);
   if (portless.length === 0 && !hadExtraPorts && changed.every((change) => (serviceOf(change).upstreams ?? []).length === 0)) return;
   const [all, names] = [await servicesWith(context, changes), new Set(changed.map((change) => serviceOf(change).name))];
@@ -145,12 +151,14 @@ async function checkPorts(context: OpContext, changes: readonly Change[], change
 
 /** Adds a note for each upstream that refuses the service's calls. */
 function remarkRefused(
+  context: OpContext,
   change: Change,
   query: Omit<AccessQuery, 'target'>,
   known: Awaited<ReturnType<typeof servicesWith>> | undefined,
 ): void {
   const { name, upstreams = [] } = serviceOf(change);
   for (const { service: target } of upstreams) {
+    if (mayBeHidden(context, known, target)) continue;
     const targetService = known?.get(target);
     const { allowed, rule } = accessOf({ ...query, target, targetService: targetService && targetSpecOf(targetService) }, name);
     if (allowed || targetService?.mesh_mode === 'none') continue;
@@ -317,7 +325,7 @@ async function remarkScaled(context: OpContext, { base, notes, record }: Change)
   if (note !== undefined) notes.push(note);
 }
 
-/** Adds a note to each service that now shares a volume with a service which these documents do not contain. */
+/** Adds a note to each service that now shares a volume with a service which these documents do not contain, if one of them writes to it. */
 async function remarkShared(context: OpContext, changes: readonly Change[], services: readonly Change[]): Promise<void> {
   const added = services.map((change) => {
     const before = new Set(shareableVolumes((change.base as Service | undefined)?.run));
@@ -326,12 +334,13 @@ async function remarkShared(context: OpContext, changes: readonly Change[], serv
   if (added.every(([, sources]) => sources.length === 0)) return;
   const given = new Set(changes.filter(({ manifest }) => manifest.kind === 'service').map((change) => serviceOf(change).name));
   const others = [...(await servicesWith(context, []))].filter(([name]) => !given.has(name));
-  for (const [{ notes }, sources] of added)
+  for (const [change, sources] of added)
     for (const source of sources) {
-      const sharing = others.filter(([, service]) => shareableVolumes(service?.run).includes(source)).map(([name]) => name);
-      if (sharing.length > 0)
-        notes.push(
-          `$.run.volumes: ${source} is also used by ${sharing.join(', ')}: they share its data, on the same node; for data of its own, choose another name`,
+      const sharing = others.filter(([, service]) => shareableVolumes(service?.run).includes(source));
+      const mounts = [serviceOf(change), ...sharing.map(([, service]) => service)].flatMap((service) => dataVolumes(service?.run));
+      if (sharing.length > 0 && mounts.some((one) => one.source === source))
+        change.notes.push(
+          `$.run.volumes: ${source} is also used by ${sharing.map(([name]) => name).join(', ')}: they share its data, on the same node; for data of its own, choose another name`,
         );
     }
 }
@@ -370,6 +379,7 @@ async function checkDependencies(context: OpContext, changes: readonly Change[],
     known.add(service.name);
     after.set(service.name, dependenciesOf(service));
   }
+  const isAbsent = (name: string): boolean => !known.has(name) && !mayBeHidden(context, known, name);
   for (const change of dependent) {
     await context.giveWay?.();
     const service = serviceOf(change);
@@ -385,10 +395,10 @@ async function checkDependencies(context: OpContext, changes: readonly Change[],
           next: nextStep('dependency_cycle'),
         },
       );
-    const unknown = dependenciesOf(service).filter((one) => !known.has(one));
+    const unknown = dependenciesOf(service).filter(isAbsent);
     for (const [field, missing] of Map.groupBy(unknown, (one) => dependencyFieldOf(service, one)))
       change.notes.push(`$.${field}: no instance starts until these services exist: ${missing.join(', ')}`);
-    const uncalled = upstreams.map((one) => one.service).filter((one) => !known.has(one));
+    const uncalled = upstreams.map((one) => one.service).filter(isAbsent);
     if (uncalled.length > 0) change.notes.push(`$.upstreams: calls fail until these services exist: ${uncalled.join(', ')}`);
   }
 }

@@ -251,11 +251,13 @@ test("an operator can set an instance's state only if no agent manages the insta
   assert.equal((await stored(context, key))?.['state'], 'draining');
 });
 
-test('a service without ports is created with a note, and is no upstream of another service', async () => {
+test('a service without ports gets a note only if it had some, and is no upstream of another service', async () => {
   const context = opContext();
   const sender = { kind: 'Service', name: 'sender', run: { image: 'sender:1' } };
+  assert.deepEqual((await plan(context, [sender]))[0]?.notes, []);
+  await apply(context, { ...sender, protocol: 'http', ports: { http: 80 } });
   const changes = await plan(context, [sender]);
-  assert.deepEqual(changes[0]?.notes, ['it has no ports, so no other service can call it']);
+  assert.deepEqual(changes[0]?.notes, ['it no longer has ports, so no other service can call it']);
   await writeChanges(context, changes);
   const { kind: _kind, ...record } = sender;
   assert.deepEqual(await stored(context, keyOf('demo', 'service', 'sender')), { ports: {}, protocol: 'tcp', ...record });

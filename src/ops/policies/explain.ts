@@ -141,5 +141,5 @@ async function sharedNode(context: OpContext, source: string, target: string): P
 
 async function unknownService(context: OpContext, name: string): Promise<string> {
   const near = nearest(name, (await listKind(context, 'service')).flatMap(idsOfFound));
-  return `there is no service ${name}${near ? `; did you mean ${near}?` : ''}`;
+  return `${context.stacks ? 'your stacks have' : 'there is'} no service ${name}${near ? `; did you mean ${near}?` : ''}`;
 }

@@ -26,7 +26,7 @@ export async function readSnapshot(
   const leader = kvs.find(({ key }) => key === leaderKey(clusterId));
   const memory = memoryOfRecords(tables, events, leader?.createRevision, { nowMs, monotonicMs });
   const snapshot = { revision, nowMs, monotonicMs, nonce: 'why', newUid: 'preview0', schedules: cronSchedules, tables, memory };
-  return { all, snapshot, events, leader: leader?.value };
+  return { all, snapshot: { ...snapshot, isPartial: context.stacks !== undefined }, events, leader: leader?.value };
 }
 
 /** Builds tables from a mirror. Parses a record only if it has changed. */

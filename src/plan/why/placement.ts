@@ -78,15 +78,17 @@ export function whyNoNode(
   });
   const search: NodeSearch = { fleet, request, leave: tie?.leave };
   const refusals = refusalsOf(search);
+  if ([...refusals.values()].every((filter) => filter === undefined)) return undefined;
   const texts: string[] = [];
   for (const [id, filter] of refusals) {
     const use = fleet.use(id);
+    // Only the controller's message has the true free amounts then.
+    if (filter === 'resources' && why.snapshot.isPartial) continue;
     if (filter !== undefined && use) texts.push(lackText(why.context, filter, use, request));
   }
-  if (texts.length === 0) return undefined;
   const more = texts.length > mostNodes ? [`and ${texts.length - mostNodes} more nodes do not fit`] : [];
   const fits = [...refusals.values()].includes(undefined);
-  const text = tie ? '' : ` (${[...texts.slice(0, mostNodes), ...more].join('; ')})`;
+  const text = tie || texts.length === 0 ? '' : ` (${[...texts.slice(0, mostNodes), ...more].join('; ')})`;
   return { text, advice: fits ? undefined : remedyOf(why, search, refusals), fits };
 }
 

@@ -2,7 +2,7 @@
 // period; and whether a disconnected agent stops them in time.
 // Guarantees: counts from when this leader saw the loss. A new leader counts from the loss that is recorded on the node, so that the wait
 // does not restart; only this case depends on wall clocks. Services without a longer wait are not delayed.
-import { calledProtocolOf, drainOf, hasEveryPort, resolveRun, runOf } from '#model/defaults.ts';
+import { calledProtocolOf, dataVolumes, drainOf, hasEveryPort, resolveRun, runOf } from '#model/defaults.ts';
 import type { Assignment, Service } from '#model/generated.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { lostAtMs, type NodeView } from './node-health.ts';
@@ -41,7 +41,8 @@ export function stoppedAfterS({ drain_s: drainS, pre_stop: preStop, run, stop_af
 export function duplicateInstancesWarning(service: Service, nodeGraceS: number): string | undefined {
   const { replace_after_s: replaceS, stop_after_s: stopS } = service.disconnect ?? {};
   const run = runOf(service);
-  if (stopS === undefined || !run) return undefined;
+  // Data binds an instance to its node, so no timer replaces it. `recover` waits for the stop itself.
+  if (stopS === undefined || !run || dataVolumes(run).length > 0) return undefined;
   const replacedS = Math.max(replaceS ?? 0, nodeGraceS);
   const preStopS = service.pre_stop ? (service.pre_stop.timeout_s ?? 10) : 0;
   const drainS = calledProtocolOf(service) === undefined && !hasEveryPort(service) ? 0 : drainOf(service);

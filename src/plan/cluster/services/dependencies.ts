@@ -22,10 +22,10 @@ export function dependencyWait(context: PlanContext, service: Dependent): Explai
 }
 
 function waitFor(context: PlanContext, name: string, until: 'ready' | 'started'): string | undefined {
-  const { tables } = context.snapshot;
+  const { isPartial, tables } = context.snapshot;
   const entry = tables.services.get(name);
   const broken = context.invalid.services.has(name);
-  if (!entry && !broken) return `${name}: there is no such service`;
+  if (!entry && !broken) return isPartial ? undefined : `${name}: there is no such service`;
   // The instances and runs of a service count even if its record is broken.
   if (until === 'ready' ? hasReady(context, name) : hasStarted(context, name)) return undefined;
   const isJob = entry ? entry.record.kind === 'job' : (tables.jobRuns.get(name)?.size ?? 0) > 0;

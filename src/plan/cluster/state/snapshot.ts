@@ -184,6 +184,8 @@ export interface ClusterSnapshot {
   schedules: Schedules;
   tables: ClusterTables;
   memory: ClusterMemory;
+  /** The tables have only what a role for stacks sees: other services, and their use of the nodes, are unknown. Never for a controller. */
+  isPartial?: boolean;
 }
 
 /** Tables without records; `putParsed` fills them. */

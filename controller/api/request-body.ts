@@ -8,6 +8,8 @@ import {
   type BackupKeysRequest,
   type CertificateRequest,
   type DebugReport,
+  type DigestsRequest,
+  mostTags,
   type InstanceSecretsRequest,
   type JoinRequest,
   type LoginRequest,
@@ -117,9 +119,18 @@ const secretFields: Record<keyof SecretsRequest, Check> = {
   version: text(16, /^[0-9a-f]{16}$/),
 };
 
-export function readSecretsRequest(body: unknown): SecretsRequest | PublicKeyRequest {
+const isTag: Check = (value) => isObject(value) && name(value['service']) && text(longestImage)(value['image']);
+
+const digestsFields: Record<keyof DigestsRequest, Check> = {
+  action: text(16),
+  stack: name,
+  tags: (value) => Array.isArray(value) && value.length <= mostTags && value.every(isTag),
+};
+
+export function readSecretsRequest(body: unknown): SecretsRequest | PublicKeyRequest | DigestsRequest {
   const fields = isObject(body) ? body : {};
   if (fields['action'] === 'public-key') return { action: 'public-key' };
+  if (fields['action'] === 'digests') return check(body, digestsFields, Object.keys(digestsFields)) as unknown as DigestsRequest;
   const needsValue = !['read', 'delete', 'root'].includes(String(fields['action']));
   return check(body, secretFields, ['action', 'scope', 'name', ...(needsValue ? ['value'] : [])]) as unknown as SecretsRequest;
 }

@@ -286,3 +286,29 @@ test('a deployer that writes without a pause is refused, and an operator is not'
   await assert.rejects(as('deployer', flood), { code: 'too_many_requests', message: /too many secrets/, next: /Try again/ });
   await as('operator', (secrets) => secrets.put(content));
 });
+
+test('a tag is resolved with the login of its stack; a viewer asks nothing, and a deployer reaches loopback only with a grant', async (t) => {
+  const digest = `sha256:${'1'.repeat(64)}`;
+  let requests = 0;
+  const registry = createServer(({ headers }, response) => {
+    requests++;
+    const isKnown = headers.authorization === `Basic ${btoa('anna:sesame')}`;
+    response.writeHead(isKnown ? 200 : 401, { 'www-authenticate': 'Basic realm="r"', 'docker-content-digest': digest }).end();
+  }).listen(0, '127.0.0.1');
+  t.after(() => registry.close());
+  await once(registry, 'listening');
+  const { port } = registry.address() as AddressInfo;
+  const image = `127.0.0.1:${port}/app`;
+  const value = Buffer.from(JSON.stringify({ username: 'anna', password: 'sesame' }));
+  await as('deployer', (secrets) => secrets.put({ ...loginId(`127.0.0.1:${port}`, 'tags'), value }));
+  const ask = async (role: PersonRole, stack: string) =>
+    JSON.stringify(await as(role, (secrets) => secrets.digestsOf(stack, [{ service: 'tags-web', image }])));
+  await assert.rejects(ask('viewer', 'tags'), { code: 'api_denied' });
+  assert.match(await ask('deployer', 'tags'), /needs a grant/);
+  await put(keyOf(clusterId, 'service', 'tags-web'), { name: 'tags-web', stack: 'tags', ports: {}, protocol: 'tcp', run: { image } });
+  await put(keyOf(clusterId, 'grant', 'tags-web'), { service: 'tags-web', access: [`loopback:${port}`], later_revisions: true });
+  assert.match(await ask('deployer', 'other'), /needs a grant/);
+  assert.equal(requests, 0);
+  assert.equal(await ask('deployer', 'tags'), JSON.stringify([{ digest: `${image}@${digest}` }]));
+  assert.match(await ask('operator', 'other'), /requires a login/);
+});

@@ -4,6 +4,7 @@
 import {
   type BackupKeysAnswer,
   type BackupKeysRequest,
+  type DigestsRequest,
   type InstanceSecretsAnswer,
   type InstanceSecretsRequest,
   type PublicKeyRequest,
@@ -25,18 +26,19 @@ import { refusalOf } from '#plan/access/authorize.ts';
 import { hasRole, type Person } from '#plan/access/person.ts';
 import { readJoined } from '#store/assignments.ts';
 import { decryptContent, publicKeyOf } from '#store/secrets/age.ts';
-import { chooseLogin, loginIn, loginsFor } from '#plan/secrets/logins.ts';
+import { loginIn } from '#plan/secrets/logins.ts';
 import { type ImageUser, loginRefusal, routeRefusal } from '#plan/secrets/nodes.ts';
 import { blocksOf, deployerRate } from '#plan/secrets/space.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { Clock, ClusterLogin, Log, Store } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
-import { openLogin } from '#store/secrets/logins.ts';
+import { currentLogin } from '#store/secrets/logins.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import type { Refusals } from './handshake-refusals.ts';
 import { keepReserve } from './people/person-store.ts';
 import { checkLogin } from './registry-logins.ts';
 import { denied } from './sign.ts';
+import { digestsFor } from './tag-digests.ts';
 import type { Authority } from '#pki/ca/issue.ts';
 import { createRouteCa, issueForRoute, readRouteCa } from '#pki/ca/route-ca.ts';
 import { readCsr } from '#pki/x509/csr.ts';
@@ -104,13 +106,7 @@ export class SecretsApi {
     const assignment = await ('order_id' in request ? this.#orderedImage(nodeId, request) : this.#assignment(nodeId, request));
     const refusal = loginRefusal(assignment, registry);
     if (refusal !== undefined) throw denied(refusal);
-    const { stack } = assignment;
-    const versions = new Map<string, string | undefined>();
-    for (const id of loginsFor(registry, stack)) versions.set(id.scope, await vault.current(id));
-    return openLogin(
-      vault,
-      chooseLogin(registry, stack, ({ scope }) => versions.get(scope)),
-    );
+    return currentLogin(vault, registry, assignment.stack);
   }
 
   /** The image that an order of the node names for a service. */
@@ -170,9 +166,10 @@ export class SecretsApi {
   }
 
   /** The caller must authenticate the person, and check the form of the request. */
-  async answer(person: Person, request: SecretsRequest | PublicKeyRequest): Promise<SecretsAnswer> {
+  async answer(person: Person, request: SecretsRequest | PublicKeyRequest | DigestsRequest): Promise<SecretsAnswer> {
     const { refusals, vault } = this.#options;
     if (request.action === 'public-key') return { public_key: await publicKeyOf(vault) };
+    if (request.action === 'digests') return { digests: await digestsFor(this.#options, person, request) };
     const { action, is_encrypted: isEncrypted = false, name, scope, value = '', version } = request;
     if (action === 'root') return { value: (await this.#internalCa()).certPem };
     const content = { scope, name, value: Buffer.from(value, 'base64'), isEncrypted };

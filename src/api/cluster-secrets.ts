@@ -2,11 +2,21 @@
 // Guarantees: a value goes only to a server with a certificate of the cluster's CA.
 import { type ErrorCode, PhotonError } from '#model/errors.ts';
 import { internalCa, largestSecretBytes, type SecretContent, type SecretId, secretTitle } from '#model/secrets.ts';
+import type { ImageAnswer } from '#plan/cluster/state/snapshot.ts';
+import type { ServiceTag } from '#plan/secrets/logins.ts';
 import type { KeyAnswer, KeyRequest } from '#plan/secrets/master-keys.ts';
 import { type ApiAnswer, callApi } from './client.ts';
 import { openIdentity, type PersonOptions, withController } from './clients/person.ts';
 import type { ClientIdentity } from './clients/register.ts';
-import { paths, type PublicKeyRequest, secretMessageBytes, type SecretsAnswer, type SecretsRequest } from './protocol.ts';
+import {
+  type DigestsRequest,
+  mostTags,
+  paths,
+  type PublicKeyRequest,
+  secretMessageBytes,
+  type SecretsAnswer,
+  type SecretsRequest,
+} from './protocol.ts';
 
 /** Errors that every controller would give. */
 const finalCodes: readonly ErrorCode[] = [
@@ -21,7 +31,7 @@ const finalCodes: readonly ErrorCode[] = [
   'too_many_requests',
 ];
 
-type Request = SecretsRequest | PublicKeyRequest;
+type Request = SecretsRequest | PublicKeyRequest | DigestsRequest;
 
 /** The caller must call `close`. */
 export class ClusterSecrets {
@@ -76,6 +86,12 @@ export class ClusterSecrets {
 
   async delete({ name, scope }: SecretId): Promise<void> {
     await this.#ask({ action: 'delete', scope, name });
+  }
+
+  async digestsOf(stack: string, tags: readonly ServiceTag[]): Promise<ImageAnswer[]> {
+    const requests: DigestsRequest[] = [];
+    for (let at = 0; at < tags.length; at += mostTags) requests.push({ action: 'digests', stack, tags: tags.slice(at, at + mostTags) });
+    return (await this.#ask(...requests)).flatMap(({ digests = [] }) => digests);
   }
 
   async publicKey(): Promise<string> {

@@ -15,11 +15,13 @@
 //   POST /v1/route-secrets  RouteSecretRequest; with a node's certificate → 200 RouteSecretAnswer
 //   POST /v1/backup-keys    BackupKeysRequest; with a node's certificate → 200 BackupKeysAnswer
 //   GET  /v1/repository     BackupKeysRequest as the query; with a node's certificate → 101, then `repositoryProtocol`
-//   POST /v1/secrets        SecretsRequest or PublicKeyRequest; with a person's certificate → 200 SecretsAnswer
+//   POST /v1/secrets        SecretsRequest, PublicKeyRequest or DigestsRequest; with a person's certificate → 200 SecretsAnswer
 //   POST /v1/master-key     KeyRequest (src/plan/secrets/master-keys.ts); with a person's certificate → 200 KeyAnswer
 //   POST /v1/peer-key       {id}; with a controller's certificate → 200 {key}, in hex
 // An error is {code, message, request_id}. 400 and 413 explain the fault; 401 and 403 do not, except `identity_revoked`, for a node with a
 // revoked certificate.
+import type { ImageAnswer } from '#plan/cluster/state/snapshot.ts';
+import type { ServiceTag } from '#plan/secrets/logins.ts';
 import type { Peer } from '#model/generated.ts';
 
 export const paths = {
@@ -223,7 +225,19 @@ export interface PublicKeyRequest {
   action: 'public-key';
 }
 
+/** Asks what tags name now, with the registry logins of a stack. */
+export interface DigestsRequest {
+  action: 'digests';
+  stack: string;
+  tags: readonly ServiceTag[];
+}
+
+/** In one `DigestsRequest`. The controller asks for all of them at once. */
+export const mostTags = 16;
+
 export interface SecretsAnswer {
+  /** In the order of the tags. */
+  digests?: ImageAnswer[];
   version?: string;
   variables?: Record<string, string>;
   changed?: boolean;

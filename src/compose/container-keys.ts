@@ -1,4 +1,6 @@
 // Keys of a service that only set options of its container.
+import { referenceOf } from '#plan/shared/image.ts';
+import type { PullPolicy } from '#plan/stacks/pulls.ts';
 import { normalizePath } from '#model/path.ts';
 import { cpus, join, memoryReservation } from './deploy.ts';
 import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
@@ -163,9 +165,25 @@ const logging: Rule = (part, scope) => {
   }
 };
 
+const pullPolicies = new Map<string, PullPolicy>([
+  ['always', 'always'],
+  ['missing', 'missing'],
+  ['if_not_present', 'missing'],
+  ['never', 'never'],
+  ['build', 'never'],
+]);
+
+/** The `pull_policy` of a service. A period, such as `daily`, counts as `always`. */
+export function pullPolicyOf({ keys }: Scope): PullPolicy | undefined {
+  const text = textOf(keys.get('pull_policy'));
+  const policy = text === '' ? undefined : (pullPolicies.get(text) ?? 'always');
+  // The Compose Specification pulls `latest` also with `missing`.
+  return policy === 'missing' && referenceOf(textOf(keys.get('image'))).tag === 'latest' ? undefined : policy;
+}
+
 const pullPolicy: Rule = (part, { report }) => {
-  if (!['missing', 'if_not_present'].includes(textOf(part)))
-    report('ignored', part, 'pull_policy', 'a tag is resolved once for each revision; photoncloud-ctl rollout restart resolves it again');
+  if (!pullPolicies.has(textOf(part)))
+    report('note', part, 'pull_policy', 'each deployment checks the tag; for a schedule, set update.follow in x-photoncloud');
   return {};
 };
 

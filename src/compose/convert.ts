@@ -7,8 +7,10 @@ import { validateInput } from '#model/validation/input.ts';
 import { type ComposeProject, type Taken, withExisting } from '#plan/stacks/existing.ts';
 import type { Place, RelativePath } from '#plan/stacks/places.ts';
 import { allowing, isCalled } from '#plan/stacks/policies.ts';
+import type { PullPolicy } from '#plan/stacks/pulls.ts';
 import { buildsOf, type ImageBuild } from './build.ts';
 import { checkFields, checkModel } from './check.ts';
+import { pullPolicyOf } from './container-keys.ts';
 import { join } from './deploy.ts';
 import { collectFindings, type Finding, type Report, sortFindings } from './file/findings.ts';
 import { overlay, type Variables } from './file/interpolate.ts';
@@ -61,6 +63,8 @@ export interface Conversion {
   builds: ImageBuild[];
   relative: RelativePath[];
   project: ComposeProject;
+  /** By the name of the record. */
+  pullPolicies: ReadonlyMap<string, PullPolicy | undefined>;
   /** `run.secrets` names them without a version. Its other names are those of existing secrets. */
   secrets: GivenSecret[];
 }
@@ -94,9 +98,20 @@ export function convertCompose(input: ComposeInput): Conversion {
   const names = new Map(drafts.map(({ record, scope }) => [record.name, scope.service]));
   const { directory = '/', ownName = '' } = project ?? {};
   const own = { name: ownName, directory, services: names };
-  if (isRefused) return { project: own, services: [], policies: [], builds: [], inactive, relative, secrets: [], findings };
+  const pullPolicies = new Map(drafts.map(({ record, scope }) => [record.name, pullPolicyOf(scope)]));
+  if (isRefused) return { project: own, pullPolicies, services: [], policies: [], builds: [], inactive, relative, secrets: [], findings };
   const policies = input.environment ? policiesOf(drafts, services, input.environment) : [];
-  return { project: own, services, policies, builds, inactive, relative, secrets: [...(project?.secrets.values() ?? [])], findings };
+  return {
+    project: own,
+    pullPolicies,
+    services,
+    policies,
+    builds,
+    inactive,
+    relative,
+    secrets: [...(project?.secrets.values() ?? [])],
+    findings,
+  };
 }
 
 function loadProject(input: ComposeInput, report: Report): Project | undefined {

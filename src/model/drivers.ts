@@ -23,6 +23,7 @@ export const plainOptions = [
 /** Fields of `run` that only some drivers support. */
 export const driverFields = [
   'image',
+  'pinned_image',
   'volumes',
   'restart_policy',
   'sandbox',

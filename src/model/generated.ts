@@ -805,6 +805,10 @@ export interface Run {
    */
   image?: string;
   /**
+   * `stack deploy` and `stack pull` write it: `image`, with `@` and the digest that runs. Ignored if it names another image. `rollout restart` removes it.
+   */
+  pinned_image?: string;
+  /**
    * Replaces the entrypoint of the image; `[""]` removes it. For a process, the program and its first arguments; for driver wasi, the path of the module on the node.
    *
    * @minItems 1

@@ -75,7 +75,7 @@ export { runJob, stopRun, waitRun } from './jobs/runs.ts';
 export { restartStack, rollbackStack, selectServices, stackVariables, startStack, stopStack } from './stacks/control.ts';
 export { convertBundle } from './stacks/convert.ts';
 export { deleteStack } from './stacks/delete.ts';
-export { deployStack, diffStack, waitDeployed } from './stacks/deploy.ts';
+export { deployStack, diffStack, pullStack, waitDeployed } from './stacks/deploy.ts';
 export { listServices, listStacks, stackStatus } from './stacks/list.ts';
 
 // Databases

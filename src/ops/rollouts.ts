@@ -10,9 +10,11 @@ import { withVersionsOf } from '#model/secrets.ts';
 import { isPromoted, nextNumber, requestedRevision, withPromotion } from '#plan/cluster/services/requested-revision.ts';
 import { previousRevision } from '#plan/cluster/services/rollback-target.ts';
 import { secretsOf } from '#plan/secrets/access.ts';
+import { withPin } from '#plan/stacks/pulls.ts';
 import type { UpdateOptions } from '#store/update.ts';
 import type { OpContext } from './context.ts';
 import { checkGranted } from './grants/plan.ts';
+import { GrantRecords } from './grants/records.ts';
 import type { Consent } from './grants/requests.ts';
 import { writeWithGrant } from './grants/write.ts';
 import { type Changed, changeRecord, readValid } from './records/change.ts';
@@ -112,13 +114,19 @@ export function pausedError(name: string): PhotonError {
 }
 
 /**
- * Replaces every instance with a new one of the same spec, in a rollout. Only an operator's restart lets a granted service follow its tag.
+ * Replaces every instance with a new one of the same spec, in a rollout. It runs what its tag names now, unless `keepsPin`. Only an
+ * operator's restart lets a granted service follow its tag.
  * Throws `GrantNeeded`, and `conflict` if the rollout is paused or during a mass loss.
  */
-export async function restartService(context: OpContext, { service: name }: OfService): Promise<Changed> {
+export async function restartService(
+  context: OpContext,
+  { keepsPin, service: name }: OfService & { keepsPin?: boolean },
+): Promise<Changed> {
   await checkMayStart(context, name);
   const refusal = massLossRefusal(`restart service/${name}`, [(await statusOf(context, name)) ?? {}]);
   if (refusal) throw refusal;
+  const records = new GrantRecords(context);
+  const isHeld = keepsPin || ((await records.valid('grant', name)).some((one) => !one.later_revisions) && !(await records.mayGrant()));
   // Computed once, so that a repeated write is still one restart.
   let raised: number | undefined;
   return changeService(
@@ -127,7 +135,7 @@ export async function restartService(context: OpContext, { service: name }: OfSe
     (service) => {
       if (updateOf(service).paused) throw pausedError(name);
       raised ??= (service.restart ?? 0) + 1;
-      return { ...service, restart: Math.max(raised, service.restart ?? 0) };
+      return { ...(isHeld ? service : withPin(service, undefined)), restart: Math.max(raised, service.restart ?? 0) };
     },
     writeWithGrant(context, {}),
   );

@@ -59,10 +59,18 @@ export async function startTokenRegistry(scratch: Scratch, realm?: string): Prom
   return startRegistry(scratch, `tokens-${port}`, { token }, port);
 }
 
-/** Pushes `benchImage` as `REPOSITORY:1` to a registry of `startPasswordRegistry`. The engine then lacks that name. Returns its digest. */
-export async function pushPrivate({ socketPath }: DockerEngineHandle, repository: string): Promise<string> {
+/**
+ * Pushes `benchImage` as `REPOSITORY:1` to a registry of `startPasswordRegistry`. The engine then lacks that name. Returns its digest.
+ * With a `variant`, it is an image with an id of its own.
+ */
+export async function pushPrivate({ socketPath }: DockerEngineHandle, repository: string, variant?: string): Promise<string> {
   const docker = dockerClient({ socketPath });
-  await docker.getImage(benchImage).tag({ repo: repository, tag: '1' });
+  if (variant === undefined) await docker.getImage(benchImage).tag({ repo: repository, tag: '1' });
+  else {
+    const container = await docker.createContainer({ Image: benchImage, Labels: { variant } });
+    await container.commit({ repo: repository, tag: '1' });
+    await container.remove();
+  }
   const image = docker.getImage(`${repository}:1`);
   const said = await text(await image.push({ authconfig: { ...registryLogin, serveraddress: repository.split('/')[0] ?? '' } }));
   await image.remove();

@@ -80,6 +80,16 @@ test('a stack waits for its login and continues with a digest; no other stack ru
   }
 });
 
+test('a deployment names the new image of a private tag, and stack pull runs it', async () => {
+  const repository = `${passwords}/team/shop`;
+  const deploy = ['stack', 'deploy', 'shop', '-f', join(cluster.dir, 'compose.yaml'), '--wait=300s'];
+  assertSays(await cluster.ctl(deploy), 0, 'shop-web unchanged');
+  const digest = await pushPrivate(engine, repository, 'second');
+  assertSays(await cluster.ctl(deploy), 0, `is now ${digest.slice(0, 19)}. To update it: photoncloud-ctl stack pull shop shop-web`);
+  assertSays(await cluster.ctl(['stack', 'pull', 'shop', 'shop-web', '--wait=300s']), 0, '1/1 ready');
+  assert.equal((await readyInstances(cluster, 'shop-web', 1))[0]?.image_digest, `${repository}@${digest}`);
+});
+
 test('with a token service, a job waits for the login of all stacks, and a node that joins later pulls with it', async () => {
   for (const name of ['report', 'late']) await pushPrivate(engine, `${passwords}/team/${name}`);
   await apply(cluster, {

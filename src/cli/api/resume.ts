@@ -171,6 +171,7 @@ export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [neve
   findCertificates: once,
   listCertificates: once,
   listVolumes: once,
+  pullStack: once,
   pushImage: once,
   readJobOutput: once,
   renewCertificates: once,

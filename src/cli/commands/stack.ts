@@ -1,7 +1,10 @@
-// stack deploy|list|status|delete: manages services that are deployed together, from compose files.
+// stack deploy|pull|list|status|delete: manages services that are deployed together, from compose files.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/errors.ts';
+import type { Consent } from '#ops/grants/requests.ts';
+import type { Written } from '#ops/records/written.ts';
 import type { DeployInput } from '#ops/stacks/deploy.ts';
+import type { StackEvent } from '#ops/stacks/events.ts';
 import { type Action, collect, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/host-access.ts';
@@ -32,6 +35,7 @@ export function addStackCommands(program: Command, action: Action, env: Environm
   composeOptions(stacks.command('deploy <stack>').description('create or update the services of compose files'))
     .option('--build', "build images with this machine's Docker, and send them to the nodes", false)
     .option('--dry-run', 'show the changes without writing them', false)
+    .option('--keep-images', 'keep the image that each service has, even if its tag has moved', false)
     .option('--prune', 'delete services of the stack that are not in the compose files any more', false)
     .option('--data-on <node>', 'use the existing data that this node reports; may be given more than once', collect)
     .option('--ignore-data-on <node>', 'deploy without the existing data on this node; may be given more than once', collect)
@@ -40,15 +44,29 @@ export function addStackCommands(program: Command, action: Action, env: Environm
     .addOption(waitFlag())
     .action(
       action(async (context, stack, { allowHostAccess, build, dataOn, dryRun, ignoreDataOn, laterRevisions, prune, wait, ...flags }) => {
+        const { keepImages } = flags;
         const { collectBundle } = await import('#cli/compose-bundle.ts');
         const { localDirectories } = await import('#cli/local-directories.ts');
         const directories = localDirectories(env);
         return withLocalDocker(env, context.signal, async (docker) => {
           const bundle = await collectBundle(flags, env, stack, build ? (one) => docker.build(one, context.terminal.err) : undefined);
-          const input = { stack, prune, laterRevisions, bundle, dataOn, ignoreDataOn };
+          const input = { stack, prune, keepImages, laterRevisions, bundle, dataOn, ignoreDataOn };
           if (dryRun) return preview(context, input, { directories });
-          return deploy(context, input, { directories, findImage: docker.find }, { allowHostAccess, laterRevisions, timeoutMs: wait });
+          const ports = { directories, findImage: docker.find };
+          const run = (consent: Consent) => context.ops.deployStack({ ...input, ...consent }, ports);
+          return deploy(context, stack, run, { allowHostAccess, laterRevisions, timeoutMs: wait });
         });
+      }),
+    );
+  stacks
+    .command('pull <stack> [service...]')
+    .description('update services to the images that their tags name now, also databases and services with a grant')
+    .addOption(allowFlag())
+    .addOption(waitFlag())
+    .action(
+      action((context, stack, services, { wait, ...flags }) => {
+        const run = (consent: Consent) => context.ops.pullStack({ stack, services, ...consent });
+        return deploy(context, stack, run, { ...flags, isStored: true, timeoutMs: wait });
       }),
     );
   stacks
@@ -97,13 +115,13 @@ async function preview(context: Context, input: DeployInput, ports: Ports): Prom
 
 async function deploy(
   context: Context,
-  input: DeployInput,
-  ports: Ports,
+  stack: string,
+  run: (consent: Consent) => AsyncGenerator<StackEvent, Written[]>,
   { timeoutMs, ...flags }: GrantFlags & { timeoutMs: number | undefined },
 ): Promise<number> {
   const shown = progressContext(context);
   const deployed = await withConsent(context, flags, (consent) =>
-    followCompose(shown.terminal, context.ops.deployStack({ ...input, ...consent }, ports), consent.confirmed !== undefined),
+    followCompose(shown.terminal, run(consent), consent.confirmed !== undefined),
   );
   if (!deployed) return exitCodes.invalid;
   printResult(context, deployed, () => undefined);
@@ -112,7 +130,7 @@ async function deploy(
   const ended = await showWaitWithOutput(context, context.ops.waitDeployed({ deployed, timeoutMs }), timeoutMs);
   if (ended !== exitCodes.done && ended !== exitCodes.failed && ended !== exitCodes.timedOut) return ended;
   // The stack may have been deleted meanwhile, and the wait has already explained the failure.
-  const states = await follow(context.ops.stackStatus({ stack: input.stack }), () => undefined).catch(() => []);
+  const states = await follow(context.ops.stackStatus({ stack }), () => undefined).catch(() => []);
   printPublished(shown.terminal, states);
   return ended;
 }

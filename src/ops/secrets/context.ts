@@ -1,6 +1,8 @@
 // The port through which operations reach the values of secrets. `src/api/cluster-secrets.ts` is its real implementation.
 import type { SecretContent, SecretId } from '#model/secrets.ts';
 import type { OpContext } from '#ops/context.ts';
+import type { ImageAnswer } from '#plan/cluster/state/snapshot.ts';
+import type { ServiceTag } from '#plan/secrets/logins.ts';
 
 /** One person's access to secrets. Each call throws `api_unreachable` if no controller answers, and `api_denied` for a viewer. */
 export interface Secrets {
@@ -17,6 +19,8 @@ export interface Secrets {
   read(id: SecretId, version?: string): Promise<{ version: string; value: Buffer }>;
   /** Throws `not_found`, and `conflict` if the secret is in use. */
   delete(id: SecretId): Promise<void>;
+  /** What each tag names now. The controller asks the registries with the logins of the stack. */
+  digestsOf(stack: string, tags: readonly ServiceTag[]): Promise<ImageAnswer[]>;
   /** The recipient for `age` whose files only controllers decrypt. A viewer gets it too. */
   publicKey(): Promise<string>;
   /** The certificate of the CA for `tls: internal`, in PEM; also for a viewer. */

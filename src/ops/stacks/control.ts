@@ -104,7 +104,7 @@ export async function* restartStack(context: OpContext, part: StackPart): AsyncG
     await checkGranted(context, service);
   }
   return await inOrder(services, async ({ name, stopped }) => {
-    const restarted = await restartService(context, { service: name });
+    const restarted = await restartService(context, { service: name, keepsPin: true });
     return stopped ? start(context, name) : restarted;
   });
 }

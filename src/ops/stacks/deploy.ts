@@ -25,7 +25,7 @@ import { parseWholeIds } from '#ops/records/kinds.ts';
 import { checkExists, entryOf, type Found, listKind } from '#ops/records/read.ts';
 import { isComplete, type Written } from '#ops/records/written.ts';
 import { currentRevision } from '#ops/rollouts.ts';
-import { withSecrets } from '#ops/secrets/context.ts';
+import { type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
 import { targetOf } from '#ops/wait/rollout-progress.ts';
 import { type Wait, waitRows } from '#ops/wait/rows.ts';
 import { serviceRows } from '#ops/wait/services.ts';
@@ -36,11 +36,14 @@ import { type DataChoice, twinsOf } from '#plan/stacks/existing.ts';
 import { lastUpdateOf } from '#plan/stacks/rollback.ts';
 import { policiesBetween } from '#plan/stacks/policies.ts';
 import { describePublished } from '#plan/stacks/published.ts';
+import { registryTagOf, withStoredPin } from '#plan/stacks/pulls.ts';
+import { selectServices, type StackPart } from './control.ts';
 import { convertRecords } from './convert.ts';
 import { type Placed, placePaths, readFacts, refuseUnsent, sendDirectories, type StackContext } from './directories.ts';
 import type { StackEvent } from './events.ts';
 import { findExisting } from './existing.ts';
 import { checkLeftData, type LeftFacts } from './left-behind.ts';
+import { planPulls } from './pulls.ts';
 import { readStack, type StackRecords } from './records.ts';
 import { deleteUnused, type PlannedSecret, protectValues, putSecrets, secretNames } from './secrets.ts';
 
@@ -50,6 +53,8 @@ export interface DeployInput extends Consent, DataChoice {
   bundle: ComposeBundle;
   /** Also deletes the services that the compose files no longer have. */
   prune?: boolean;
+  /** Each service keeps the image that it has for its tag, whatever its `pull_policy` is. */
+  keepImages?: boolean;
 }
 
 interface StackPlan extends Pick<Provision, 'writeShared'> {
@@ -62,7 +67,7 @@ interface StackPlan extends Pick<Provision, 'writeShared'> {
 
 async function* planStack(
   context: StackContext,
-  { bundle, dataOn, ignoreDataOn, prune, stack }: DeployInput,
+  { bundle, dataOn, ignoreDataOn, keepImages, prune, stack }: DeployInput,
 ): AsyncGenerator<StackEvent, StackPlan> {
   await checkExists(context);
   const { environment } = (await readValid(context, 'cluster', [])).record;
@@ -103,9 +108,16 @@ async function* planStack(
   // No compose file has the database servers of the stack.
   const inactive = [...converted.inactive, ...services.filter(isOfDatabase).map(({ name }) => name)];
   const desired = { services: [...apps, ...jobs], policies, inactive };
-  const manifests = [...desired.services, ...policies].map((record) => manifestOf(context, record, `stack ${stack}`));
+  const stored = new Map(services.map((one) => [one.name, one]));
+  const records = [...desired.services.map((one) => withStoredPin(one, stored.get(one.name))), ...policies];
   const supplied = secrets.map(({ value: _value, ...id }) => id);
-  const changes = await planChanges(context, manifests, { supplied });
+  const changes = yield* planPulls(context, {
+    stack,
+    manifests: records.map((record) => manifestOf(context, record, `stack ${stack}`)),
+    plan: (manifests) => planChanges(context, manifests, { supplied }),
+    policyOf: ({ name }) => (keepImages === true ? 'never' : converted.pullPolicies.get(name)),
+    otherwise: 'To deploy with the images that the services have, add --keep-images',
+  });
   refuseForeign(stack, changes);
   if (ofData) await checkLeftData(context, changes.filter(isService), ofData);
   return {
@@ -130,7 +142,7 @@ export async function* diffStack(context: StackContext, input: DeployInput): Asy
 /**
  * Returns the written records, the current run of each job, and the deleted records; stops after a step in which one has an `error`.
  * Throws `invalid_record` after the findings if a key is refused, `invalid_argument` if a record belongs to another stack or to none,
- * `GrantNeeded`, and as `findExisting`, `protectValues`, `refuseRenames` and `checkLeftData`. For a bundle with built images, it needs an
+ * `GrantNeeded`, and as `findExisting`, `protectValues`, `planPulls`, `refuseRenames` and `checkLeftData`. For a bundle with built images, it needs an
  * `ImagesContext`, and throws as `sendBuiltImages`.
  */
 export async function* deployStack(
@@ -176,6 +188,41 @@ export async function* deployStack(
   );
   yield { type: 'deleted', records };
   return [...written, ...records];
+}
+
+/**
+ * Updates services to the images that their tags name now, also databases and services with a grant. A changed job runs again if a
+ * service waits for it. Returns as `deployStack`. Throws `GrantNeeded`, and as `selectServices` and `planPulls`.
+ */
+export async function* pullStack(
+  context: SecretsContext,
+  { services = [], stack, ...consent }: StackPart & Consent,
+): AsyncGenerator<StackEvent, Written[]> {
+  const selected = yield* selectServices(context, { stack, services });
+  const present = recordsOf<Service>((yield* readStack(context, stack)).services);
+  for (const { name } of selected.filter((one) => registryTagOf(one) === undefined && !isOfDatabase(one)))
+    yield { type: 'note', message: `service/${name} stays as it is: its image is not the tag of a registry` };
+  const tagged = selected.filter((one) => registryTagOf(one) !== undefined);
+  const found = await Promise.all(tagged.map(({ name }) => readValid(context, 'service', [name])));
+  const changes = yield* planPulls(context, {
+    stack,
+    manifests: found.map(({ modRevision: readAt, record }) => ({
+      ...manifestOf(context, record, `stack ${stack}`),
+      readAt,
+      isStored: true,
+    })),
+    plan: (manifests) => planChanges(context, manifests, { whole: true }),
+    policyOf: () => 'always',
+    otherwise: `To update only other services, name them: photoncloud-ctl stack pull ${stack} SERVICE`,
+  });
+  const grants = await confirmedGrants(context, changes.map(subjectOf), consent);
+  yield { type: 'planned', changes: changes.map(plannedOf) };
+  const awaited = new Set(present.flatMap(({ after = [] }) => after));
+  const isRun = ({ record, verdict }: Change): boolean => verdict !== 'unchanged' && awaited.has((record as Service).name);
+  const written = yield* write(context, await withLastUpdate(context, changes, present), consent, grants, isRun);
+  const idle = changes.filter((change) => isJob(change) && !isRun(change));
+  // A wait would take a job without a run for a service.
+  return written.filter(({ error, key }) => error !== undefined || !idle.some(({ manifest }) => manifest.key === key));
 }
 
 /** Notes in each service that gets another revision what `stack rollback` returns it to. */
@@ -241,6 +288,7 @@ async function* write(
   changes: readonly Change[],
   consent: Consent,
   grants: readonly GrantChange[],
+  isRun = isJob,
 ): AsyncGenerator<StackEvent, Written[]> {
   const isFirst = (change: Change): boolean => !isService(change) || isJob(change);
   const others = changes.filter((change) => !isFirst(change));
@@ -252,7 +300,7 @@ async function* write(
     return first;
   }
   const runs: Written[] = [];
-  for (const { record } of changes.filter(isJob)) {
+  for (const { record } of changes.filter(isJob).filter(isRun)) {
     const run = await ensureRun(context, record as Service);
     runs.push(run);
     yield { type: 'written', records: [run] };

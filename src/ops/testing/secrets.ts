@@ -2,6 +2,7 @@
 import type { OpContext } from '#ops/context.ts';
 import type { SecretsContext } from '#ops/secrets/context.ts';
 import { masterKeyOf } from '#pki/ca/master-keys.ts';
+import type { ImageAnswer } from '#plan/cluster/state/snapshot.ts';
 import { decryptContent, publicKeyOf } from '#store/secrets/age.ts';
 import { Vault } from '#store/secrets/vault.ts';
 
@@ -13,7 +14,10 @@ export function vaultOf(context: OpContext): Vault {
   return new Vault({ ...context, keys: { current: () => Promise.resolve({ key, guard }), find: () => Promise.resolve(key) } });
 }
 
-export function memorySecrets(context: OpContext): SecretsContext['openSecrets'] {
+export function memorySecrets(
+  context: OpContext,
+  registry = (_image: string): ImageAnswer => ({ problem: 'no registry answers' }),
+): SecretsContext['openSecrets'] {
   const vault = vaultOf(context);
   return () =>
     Promise.resolve({
@@ -22,6 +26,7 @@ export function memorySecrets(context: OpContext): SecretsContext['openSecrets']
       put: async (content, isNew) => vault.put(await decryptContent(vault, content), context.operator, isNew),
       read: (id, version) => vault.read(id, version, context.operator),
       delete: (id) => vault.delete(id, context.operator),
+      digestsOf: (_stack, tags) => Promise.resolve(tags.map(({ image }) => registry(image))),
       publicKey: () => publicKeyOf(vault),
       internalRoot: () => Promise.resolve('the root'),
       close: () => Promise.resolve(),

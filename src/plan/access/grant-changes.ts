@@ -190,7 +190,8 @@ export function grantAfter(change: ServiceChange, inUse: InUse): Grant | undefin
 /** Without it, the controller pins the registry's answer again. */
 function keptImage(change: ServiceChange): string | undefined {
   const { after, before, grant } = change;
-  const isSame = before?.run?.image === after.run?.image && before?.restart === after.restart;
+  const isSameImage = (['image', 'pinned_image'] as const).every((field) => before?.run?.[field] === after.run?.[field]);
+  const isSame = isSameImage && before?.restart === after.restart;
   const { image: recorded = grant?.image } = requestedWorkload(after, change);
   return isSame && recorded === grant?.image && wasCovered(change) ? grant?.image : undefined;
 }

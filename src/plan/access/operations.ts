@@ -102,6 +102,7 @@ export const operationRules = {
   waitRun: { role: 'viewer', forStacks: true },
 
   // Stacks
+  pullStack: { role: 'deployer', forStacks: true, changes: true },
   restartStack: { role: 'deployer', forStacks: true, changes: true },
   rollbackStack: { role: 'deployer', forStacks: true, changes: true },
   selectServices: { role: 'viewer', forStacks: true },

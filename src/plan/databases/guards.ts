@@ -80,6 +80,15 @@ function runsDatabase(run: Run): boolean {
   return kind !== undefined && serverCommand.test(commandOf(run)) && (kind !== 'redis' || dataVolumes(run).length > 0);
 }
 
+/** Where the images of database servers keep their data, whatever their names are. */
+const dataDirectory = /^\/(var\/lib\/(postgresql|mysql)|data\/db|bitnami\/(postgresql|mysql|mariadb|mongodb))(\/|$)/;
+
+/** Whether the record of a service shows that it is a database server. */
+export function holdsDatabase({ backup, kind, run }: Service): boolean {
+  if (!run || kind === 'job') return false;
+  return runsDatabase(run) || !!backup?.dump?.length || dataVolumes(run).some(({ target }) => dataDirectory.test(target));
+}
+
 /** Returns a warning if a service for which `scalesOut` holds has a database. `backups`: those of its slots. */
 export function scaleWarning({ name, run }: Service, backups: readonly Backup[]): string | undefined {
   if (!run || replicationOption.test(commandOf(run))) return undefined;

@@ -39,6 +39,12 @@ export function loginsFor(registry: string, stack: string | undefined): SecretId
   return [...(stack === undefined ? [] : [loginId(registry, stack)]), loginId(registry, undefined)];
 }
 
+/** The image of a service, about which a controller asks with the login of its stack. */
+export interface ServiceTag {
+  service: string;
+  image: string;
+}
+
 /** The result of `chooseLogin`. */
 export interface ChosenLogin {
   /** Absent if the cluster has none. */

@@ -1,4 +1,5 @@
 // Reads image references. Pure.
+import type { Run } from '#model/generated.ts';
 
 /** Host of Docker Hub in image references. Images without a registry come from there. */
 export const hubHost = 'docker.io';
@@ -45,6 +46,12 @@ export function isImageId(image: string): boolean {
 /** Whether an image has no fixed content: it is neither a digest nor the id of an image that a node has. */
 export function isTagged(image: string): boolean {
   return !image.includes('@') && !image.startsWith('sha256:');
+}
+
+/** The digest to which the tag of a run spec is pinned, as `NAME@sha256:…`. The pin of another tag does not count. */
+export function pinnedDigestOf({ image, pinned_image: pin = '' }: Pick<Run, 'image' | 'pinned_image'>): string | undefined {
+  const [tag = '', digest] = pin.split('@');
+  return tag === image && isTagged(tag) ? `${referenceOf(tag).name}@${digest}` : undefined;
 }
 
 /** One spelling for all references to the same image: with registry, full path, and either digest or tag. An image id stays as it is. */

@@ -2,10 +2,20 @@
 import { PhotonError } from '#model/errors.ts';
 import { loginCommand } from '#model/reasons/commands.ts';
 import { secretTitle } from '#model/secrets.ts';
-import { type ChosenLogin, loginIn, type RegistryPassword } from '#plan/secrets/logins.ts';
+import { chooseLogin, type ChosenLogin, loginIn, loginsFor, type RegistryPassword } from '#plan/secrets/logins.ts';
 import type { ClusterLogin } from '#platform/ports.ts';
 import { setAgain } from './cipher.ts';
 import type { Vault } from './vault.ts';
+
+/** The login that holds for the services of a stack now. Throws as `Vault.value`. */
+export async function currentLogin(vault: Vault, registry: string, stack: string | undefined): Promise<ClusterLogin> {
+  const versions = new Map<string, string | undefined>();
+  for (const id of loginsFor(registry, stack)) versions.set(id.scope, await vault.current(id));
+  return openLogin(
+    vault,
+    chooseLogin(registry, stack, ({ scope }) => versions.get(scope)),
+  );
+}
 
 /** Throws as `Vault.value`, and `invalid_config` without a vault. */
 export async function openLogin(vault: Pick<Vault, 'value'> | undefined, { secret, ...rest }: ChosenLogin): Promise<ClusterLogin> {

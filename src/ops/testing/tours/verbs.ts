@@ -3,6 +3,7 @@ import { revisionOf } from '#model/digest.ts';
 import { keyOf } from '#model/keys.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
+import { memorySecrets } from '#ops/testing/secrets.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
 export const tour: Tour = async (ops, context) => {
@@ -18,6 +19,8 @@ export const tour: Tour = async (ops, context) => {
   for (const operation of [ops.stopStack, ops.startStack, ops.restartStack])
     assert.equal((await collect(operation(context, { stack }))).result[0]?.changed, true);
   assert.equal((await collect(ops.rollbackStack(context, { stack }))).result[0]?.target.revision, revision);
+  const openSecrets = memorySecrets(context, () => ({ digest: `db@sha256:${'1'.repeat(64)}` }));
+  assert.equal((await collect(ops.pullStack({ ...context, openSecrets }, { stack }))).result[0]?.action, 'updated');
   const interrupted = { ...context, openAgents: new MemoryAgents().openAgents, signal: AbortSignal.abort() };
   assert.equal((await settle(context, collect(ops.runOnce(interrupted, { service: name, id: 'a1', command: ['id'] })))).result, undefined);
 };

@@ -1,7 +1,7 @@
 // Decides which image a revision runs: the one that the registry has for its tag when the operator requests the revision.
 // Guarantees: the digest is known before the first instance starts, and never changes. It comes from the registry alone, never from a node.
 // If the registry does not answer, the revision runs the tag, and its record says why. If it requires a login, the revision waits.
-// A grant's image wins over the registry.
+// A grant's image wins over the pin of a deployment, and both win over the registry.
 import type { Service, ServiceRevision } from '#model/generated.ts';
 import { type Explained, explain } from '#model/reasons.ts';
 import { secretKey } from '#model/secrets.ts';
@@ -9,8 +9,9 @@ import { requestGap, workloadOfService } from '#plan/access/grants.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import type { ClusterTables, ImageQuestion } from '#plan/cluster/state/snapshot.ts';
 import { chooseLogin, loginIn } from '#plan/secrets/logins.ts';
-import { isImageId, isTagged, registryHostOf } from '#plan/shared/image.ts';
+import { isImageId, isTagged, pinnedDigestOf, registryHostOf } from '#plan/shared/image.ts';
 import type { InstanceView } from './instances.ts';
+import { isAbandoned, recordedRevisions } from './requested-revision.ts';
 
 /** The fields of a revision's record about its image. */
 export type RevisionImage = Pick<ServiceRevision, 'image_architectures' | 'image_digest' | 'image_problem'>;
@@ -40,16 +41,27 @@ export function imageOfRevision(
   if (granted !== undefined && isTagged(granted)) return { image_problem: 'its grant names the image by its tag' };
   // For an image whose digest is known, the registry adds only its architectures.
   const needsRegistry = granted === undefined && (hasTag || mayBeOfOtherStack(tables, run.image, service.stack));
-  const known = granted === undefined ? {} : { image_digest: granted };
+  const chosen = granted ?? pinOf(tables, service);
+  const known = chosen === undefined ? {} : { image_digest: chosen };
   // The question is itself an access, if the registry is on loopback.
   if (requestGap(grant, service, workload)) return needsRegistry ? undefined : known;
   const asked = questionOf(context, service, revision);
   const askedKey = granted === undefined ? asked.key : `${asked.key} ${granted}`;
-  context.images.set(askedKey, { ...asked.question, image: granted ?? run.image });
+  context.images.set(askedKey, { ...asked.question, image: chosen ?? run.image });
   const answer = memory.images.get(askedKey);
   if (!answer || ('refusal' in answer && needsRegistry)) return undefined;
   if ('digest' in answer) return { ...(hasTag && { image_digest: answer.digest }), ...known, ...architecturesIn(answer) };
-  return 'problem' in answer && hasTag && needsRegistry ? { image_problem: answer.problem.slice(0, 1000) } : known;
+  return 'problem' in answer && hasTag && chosen === undefined ? { image_problem: answer.problem.slice(0, 1000) } : known;
+}
+
+/** The pinned digest, unless `update.follow` has left it: the older image must not start on newer data. */
+function pinOf(tables: ClusterTables, { name, run = {} }: Service): string | undefined {
+  const pinned = pinnedDigestOf(run);
+  if (pinned === undefined) return undefined;
+  const [last] = recordedRevisions(tables, name)
+    .filter((one) => !isAbandoned(one))
+    .sort((a, b) => (b.number ?? 0) - (a.number ?? 0));
+  return last && pinnedDigestOf(last.spec.run) === pinned && last.image_digest !== pinned ? undefined : pinned;
 }
 
 /** The field of a revision's record for the architectures in an answer. */

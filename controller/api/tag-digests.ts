@@ -1,0 +1,50 @@
+// Asks registries what the tags of a stack name now, for a person who deploys it.
+// Guarantees: uses only the logins that hold for this stack. A deployer causes no request to loopback beyond the grant of a service.
+import type { DigestsRequest } from '#api/protocol.ts';
+import { parseEntry } from '#model/entry.ts';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { keyOf } from '#model/keys.ts';
+import { refusalOf } from '#plan/access/authorize.ts';
+import { hasRole, type Person } from '#plan/access/person.ts';
+import { loopbackPortOf } from '#plan/access/registry-addresses.ts';
+import type { ImageAnswer } from '#plan/cluster/state/snapshot.ts';
+import type { ServiceTag } from '#plan/secrets/logins.ts';
+import { registryHostOf } from '#plan/shared/image.ts';
+import type { Store } from '#platform/ports.ts';
+import { RegistryClient } from '#registry/client.ts';
+import { currentLogin } from '#store/secrets/logins.ts';
+import type { Vault } from '#store/secrets/vault.ts';
+
+interface Ports {
+  store: Store;
+  clusterId: string;
+  vault: Vault;
+}
+
+const registries = new RegistryClient();
+
+/** Returns an answer for each tag. Throws `api_denied`. */
+export function digestsFor(ports: Ports, person: Person, { stack, tags }: DigestsRequest): Promise<ImageAnswer[]> {
+  const refusal = refusalOf(person, { type: 'operation', rule: { role: 'deployer', forStacks: true }, stack });
+  if (refusal !== undefined) throw new PhotonError('api_denied', refusal);
+  const answerFor = async ({ image, service }: ServiceTag): Promise<ImageAnswer> => {
+    const host = registryHostOf(image);
+    const port = loopbackPortOf(host);
+    if (port !== undefined && !hasRole(person, 'operator') && !(await isGranted(ports, stack, service, port)))
+      return { refusal: `the registry ${host} is on loopback, which needs a grant`, advice: 'Ask an operator to deploy the stack' };
+    try {
+      return { digest: await registries.digestOf(image, await currentLogin(ports.vault, host, stack)) };
+    } catch (thrown) {
+      const { message, next } = asPhotonError(thrown);
+      return next === undefined ? { problem: message } : { refusal: message, advice: next };
+    }
+  };
+  return Promise.all(tags.map(answerFor));
+}
+
+async function isGranted({ clusterId, store }: Ports, stack: string, name: string, port: number): Promise<boolean> {
+  const found = await Promise.all((['service', 'grant'] as const).map((kind) => store.get(keyOf(clusterId, kind, name))));
+  const [service, grant] = found.map(({ kv }) => kv && parseEntry(clusterId, kv));
+  if (!service?.ok || service.kind !== 'service' || !grant?.ok || grant.kind !== 'grant') return false;
+  return service.entry.record.stack === stack && grant.entry.record.access.includes(`loopback:${port}`);
+}

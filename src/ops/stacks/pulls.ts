@@ -1,0 +1,89 @@
+// Pins the services of a stack to digests of their tags.
+// Guarantees: a service that is to be updated never stays as it is because its registry did not answer.
+import { PhotonError } from '#model/errors.ts';
+import type { Service } from '#model/generated.ts';
+import { type Change, subjectOf } from '#ops/apply/change.ts';
+import type { Manifest } from '#ops/apply/manifest.ts';
+import { GrantRecords } from '#ops/grants/records.ts';
+import { type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
+import { workloadOfService } from '#plan/access/grants.ts';
+import type { ImageAnswer } from '#plan/cluster/state/snapshot.ts';
+import type { ServiceTag } from '#plan/secrets/logins.ts';
+import { decidePull, type PullFacts, type PullPolicy, registryTagOf, tagToAsk } from '#plan/stacks/pulls.ts';
+import type { MessageEvent } from './events.ts';
+
+/** The input of `planPulls`. */
+export interface PullInput {
+  stack: string;
+  manifests: readonly Manifest[];
+  /** Compares manifests with the store. */
+  plan: (manifests: readonly Manifest[]) => Promise<Change[]>;
+  policyOf: (service: Service) => PullPolicy | undefined;
+  /** The next step if a registry does not answer. */
+  otherwise: string;
+}
+
+/** Plans the manifests with the pins of their services. Writes nothing. Throws `image_missing` if the digest for an update is unknown. */
+export async function* planPulls(context: SecretsContext, input: PullInput): AsyncGenerator<MessageEvent, Change[]> {
+  const { manifests, otherwise, plan, stack } = input;
+  const first = await plan(manifests);
+  const all = await readFacts(context, first, input);
+  const asked = all.flatMap((facts) => {
+    const image = tagToAsk(facts);
+    return image === undefined ? [] : [{ service: facts.desired.name, image }];
+  });
+  const answers = await askRegistries(context, stack, asked);
+  const pulls = new Map(all.map((facts) => [facts.desired.name, { ...facts, ...decidePull(facts, answers.get(facts.desired.name)) }]));
+  for (const { desired, unchecked } of pulls.values()) {
+    if (!unchecked) continue;
+    const problem = `could not check whether ${desired.run?.image} has a new image: ${unchecked.problem}`;
+    if (unchecked.isFatal)
+      throw new PhotonError('image_missing', `${problem}; nothing was written`, {
+        where: `service/${desired.name}`,
+        next: `${unchecked.advice ?? 'Check the name of the image and its registry'}. ${otherwise}`,
+      });
+    yield { type: 'warning', message: `service/${desired.name}: ${problem}` };
+  }
+  const pullOf = ({ ids: [name = ''], kind }: Manifest) => (kind === 'service' ? pulls.get(name) : undefined);
+  const pinned = manifests.map((manifest) => {
+    const pull = pullOf(manifest);
+    if (!pull?.service.run || pull.service === pull.desired) return manifest;
+    const { restart, run } = pull.service;
+    return { ...manifest, record: { ...(manifest.record as Service), run, ...(restart !== undefined && { restart }) } };
+  });
+  const changes = pinned.every((one, at) => one === manifests[at]) ? first : await plan(pinned);
+  for (const { manifest, notes } of changes) {
+    const { note } = pullOf(manifest) ?? {};
+    if (note !== undefined) notes.push(note);
+  }
+  return changes;
+}
+
+async function readFacts(context: SecretsContext, changes: readonly Change[], { policyOf }: PullInput): Promise<PullFacts[]> {
+  const records = new GrantRecords(context, changes.map(subjectOf));
+  const facts: PullFacts[] = [];
+  for (const { base, isValid, manifest, record } of changes) {
+    const desired = record as Service;
+    if (manifest.kind !== 'service' || registryTagOf(desired) === undefined) continue;
+    await context.giveWay?.();
+    facts.push({
+      stored: isValid ? (base as Service) : undefined,
+      desired,
+      revisions: await records.valid('revision', desired.name),
+      grant: (await records.valid('grant', desired.name))[0],
+      needsGrant: workloadOfService(desired, await records.reserved()).access.length > 0,
+      policy: policyOf(desired),
+    });
+  }
+  return facts;
+}
+
+/** By service. A controller asks, because only it has the logins. */
+async function askRegistries(context: SecretsContext, stack: string, tags: readonly ServiceTag[]): Promise<Map<string, ImageAnswer>> {
+  if (tags.length === 0) return new Map();
+  const answers = await withSecrets(context, (secrets) => secrets.digestsOf(stack, tags)).catch((thrown: unknown) => {
+    if (!(thrown instanceof PhotonError) || !['api_unreachable', 'api_denied'].includes(thrown.code)) throw thrown;
+    return tags.map(() => ({ refusal: `no controller has asked its registry: ${thrown.message}`, advice: thrown.next }));
+  });
+  return new Map(tags.map(({ service }, at) => [service, answers[at] ?? { problem: 'the controller gave no answer' }]));
+}

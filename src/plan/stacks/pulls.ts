@@ -1,0 +1,134 @@
+// Decides which image of its tag a service of a stack runs after a deployment. Pure.
+// Guarantees: a service that keeps its image keeps it also if its other settings change. If the image stays, this adds no revision. No
+// grant gets a digest that a deployer may have written.
+import { revisionOf } from '#model/digest.ts';
+import type { Grant, Service, ServiceRevision } from '#model/generated.ts';
+import { isGrantedAsItIs } from '#plan/access/grants.ts';
+import { isLoopbackRegistry, loopbackPortOf } from '#plan/access/registry-addresses.ts';
+import { requestedRevision } from '#plan/cluster/services/requested-revision.ts';
+import type { ImageAnswer } from '#plan/cluster/state/snapshot.ts';
+import { holdsDatabase } from '#plan/databases/guards.ts';
+import { isOfDatabase } from '#plan/databases/records.ts';
+import { isTagged, pinnedDigestOf, referenceOf, registryHostOf } from '#plan/shared/image.ts';
+
+/** `always`: runs what the tag names now. `missing`: keeps its image. `never`: keeps it, and does not ask the registry. */
+export type PullPolicy = 'always' | 'missing' | 'never';
+
+/** One service of a deployment. */
+export interface PullFacts {
+  stored: Service | undefined;
+  /** As it would be written, with the pin of `stored`. */
+  desired: Service;
+  revisions: readonly ServiceRevision[];
+  grant: Grant | undefined;
+  needsGrant: boolean;
+  /** Without it, only databases and services with a grant keep their image. */
+  policy: PullPolicy | undefined;
+}
+
+/** The result of `decidePull`. */
+export interface Pull {
+  service: Service;
+  note?: string;
+  /** The registry gave no digest, so the service may run an old image. `isFatal`: the deployment was to update it. */
+  unchecked?: { problem: string; advice: string | undefined; isFatal: boolean };
+}
+
+/** The tag of a service; undefined if its image is a digest or an id, or one that only the machines have. */
+export function registryTagOf(service: Service): string | undefined {
+  const image = service.run?.image;
+  // The jobs of a managed database follow its server, and other commands write them too.
+  if (image === undefined || !isTagged(image) || (service.kind === 'job' && isOfDatabase(service))) return undefined;
+  const host = registryHostOf(image);
+  return isLoopbackRegistry(host) && loopbackPortOf(host) === undefined ? undefined : image;
+}
+
+/** The service, pinned to this digest of its tag; without one, unpinned. */
+export function withPin(service: Service, digest: string | undefined): Service {
+  if (!service.run) return service;
+  const { pinned_image: _pin, ...run } = service.run;
+  return { ...service, run: { ...run, ...(digest !== undefined && { pinned_image: `${run.image}@${referenceOf(digest).digest}` }) } };
+}
+
+/** The service with the pin of its stored record, if that is for the same tag. */
+export function withStoredPin(service: Service, stored: Service | undefined): Service {
+  const pin = stored?.run?.pinned_image;
+  return pin === undefined ? service : withPin(service, pinnedDigestOf({ ...service.run, pinned_image: pin }));
+}
+
+function recordOf(service: Service, revisions: readonly ServiceRevision[]): ServiceRevision | undefined {
+  const requested = requestedRevision(service, revisions);
+  return revisions.find(({ revision }) => revision === requested);
+}
+
+/** The image that the service has for its tag. Undefined if it has none yet; without `digest` if each node has chosen one. */
+function currentOf({ desired, grant, revisions, stored }: PullFacts): { digest: string | undefined } | undefined {
+  if (!stored?.run || stored.run.image !== desired.run?.image) return undefined;
+  const recorded = recordOf(stored, revisions);
+  if (recorded) return { digest: recorded.image_digest };
+  // A job has no revision before its first run.
+  const chosen = pinnedDigestOf(stored.run) ?? (isGrantedAsItIs(stored, grant) ? grant?.image : undefined);
+  return chosen === undefined ? undefined : { digest: isTagged(chosen) ? undefined : chosen };
+}
+
+/** Whether the deployment would grant an image that no operator has chosen. */
+function isUnseen({ grant, needsGrant, stored }: PullFacts): boolean {
+  return needsGrant && !grant?.later_revisions && !(stored && isGrantedAsItIs(stored, grant));
+}
+
+function whyKept(facts: PullFacts): string | undefined {
+  const { desired, needsGrant, policy } = facts;
+  if (policy === 'always' || isUnseen(facts)) return undefined;
+  if (policy !== undefined) return 'of its pull_policy';
+  return holdsDatabase(desired) ? 'it is a database' : needsGrant ? 'it has a grant' : undefined;
+}
+
+/** The tag about which `decidePull` needs the answer of the registry. */
+export function tagToAsk(facts: PullFacts): string | undefined {
+  return facts.policy === 'never' && currentOf(facts) && !isUnseen(facts) ? undefined : registryTagOf(facts.desired);
+}
+
+const shortOf = (digest: string): string => (referenceOf(digest).digest ?? '').slice(0, 19);
+
+/** Returns the service to write. `answer`: for `tagToAsk`. */
+export function decidePull(facts: PullFacts, answer: ImageAnswer | undefined): Pull {
+  const { desired, policy } = facts;
+  const { name, run, stack } = desired;
+  const current = currentOf(facts);
+  const why = current && whyKept(facts);
+  const kept = isUnseen(facts) ? withPin(desired, undefined) : running(facts, current?.digest);
+  if (!answer) return { service: kept };
+  if (!('digest' in answer)) {
+    const failure = 'problem' in answer ? { ...answer, advice: undefined } : { problem: answer.refusal, advice: answer.advice };
+    const isFatal = policy === 'always' || (policy !== 'never' && why === undefined && current?.digest !== undefined);
+    // The controller asks again for a new tag, and reports the result.
+    return { service: kept, ...((current || isFatal) && { unchecked: { ...failure, isFatal } }) };
+  }
+  const { digest } = answer;
+  if (!current) return { service: running(facts, digest) };
+  if (current.digest === digest) return { service: isUnseen(facts) ? withPin(desired, digest) : kept };
+  const before = current.digest === undefined ? 'the image that each node had' : shortOf(current.digest);
+  // Without a digest or a grant, nothing holds the image of a new revision.
+  if (why === undefined || (current.digest === undefined && !facts.needsGrant && !isSameRevision(facts)))
+    return { service: running(facts, digest), note: `${run?.image} changes from ${before} to ${shortOf(digest)}` };
+  const command = `photoncloud-ctl stack pull ${stack} ${name}`;
+  return { service: kept, note: `keeps ${before}, because ${why}; ${run?.image} is now ${shortOf(digest)}. To update it: ${command}` };
+}
+
+function isSameRevision({ desired, stored }: PullFacts): boolean {
+  return stored !== undefined && revisionOf(stored) === revisionOf(desired);
+}
+
+/** The desired service, so that it runs this digest. */
+function running(facts: PullFacts, digest: string | undefined): Service {
+  const { desired, grant, revisions } = facts;
+  if (digest === undefined) return desired;
+  // A pin would change what the grant covers, and the grant keeps the image anyway.
+  const isHeld = isSameRevision(facts) || (facts.needsGrant && grant?.image === digest);
+  if (isHeld && currentOf(facts)?.digest === digest) return desired;
+  const pinned = withPin(desired, digest);
+  const recorded = recordOf(pinned, revisions);
+  if (!recorded?.followed || recorded.image_digest === digest) return pinned;
+  // `update.follow` has led from this pin to another image.
+  return { ...pinned, restart: 1 + Math.max(...revisions.map(({ spec }) => spec.restart ?? 0)) };
+}

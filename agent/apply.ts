@@ -1,7 +1,7 @@
 // The handlers of all actions, one per kind.
 // Guarantees: each handler may run again after a crash at any point. Handlers decide nothing; the planner does.
 import type { Handlers } from '#loop/executor.ts';
-import type { AskLogin, CaddyAdmin, Engine, ImageStore, Signer } from '#platform/ports.ts';
+import type { AskLogin, ClusterLogin, MayUseImage, CaddyAdmin, Engine, ImageStore, Signer } from '#platform/ports.ts';
 import { drainOf } from '#model/defaults.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { LoginUser } from '#api/protocol.ts';
@@ -10,6 +10,7 @@ import type { OrderImage } from '#model/orders.ts';
 import { policyRefusal } from '#plan/access/node-policy.ts';
 import { caddyServerPath } from '#plan/node/caddy.ts';
 import type { NodeAction } from '#plan/node/snapshot.ts';
+import { imageKey } from '#plan/node/images/view.ts';
 import { fullReference } from '#plan/shared/image.ts';
 import { caddyProcess, managedCaddy } from './caddy/caddy.ts';
 import type { AgentConfig, AgentPaths } from './config.ts';
@@ -42,7 +43,7 @@ export interface ApplyContext {
   identity: NodeIdentity;
   bundle: TrustBundle;
   mesh: MeshStore;
-  /** Image reference → repository digest or id, for pulled and found images. */
+  /** `imageKey` → repository digest or id, for pulled and found images. */
   images: Map<string, string>;
   /** `service/instance` → id of the unit created last. */
   created: Map<string, string>;
@@ -85,17 +86,26 @@ export function createHandlers(context: ApplyContext): Handlers<NodeAction> {
   return { ...unitHandlers(context), ...otherHandlers(context) };
 }
 
+/** Returns the digest of the image. */
 async function ensureImage(
-  { cleaner, images, interfaces }: ApplyContext,
+  { cleaner, interfaces }: ApplyContext,
   store: ImageStore,
   { image, ...user }: { image: string } & LoginUser,
   signal: AbortSignal,
-): Promise<void> {
-  const askLogin: AskLogin = async (registry) => interfaces.askLogin?.({ ...user, registry }) ?? {};
-  const { digest, pulled } = await store.ensure(image, signal, askLogin);
-  if (pulled !== undefined) await cleaner.notePulled(image, pulled);
+  mayUse: MayUseImage,
+): Promise<string> {
+  let used: ClusterLogin = {};
+  const askLogin: AskLogin = async (registry) => (used = (await interfaces.askLogin?.({ ...user, registry })) ?? {});
+  const { digest, pulled } = await store.ensure(image, signal, askLogin, mayUse);
+  if (pulled !== undefined) await cleaner.notePulled(image, pulled, used.login && used.stack);
   await interfaces.policy.admitImage(digest, askLogin);
-  images.set(image, digest);
+  return digest;
+}
+
+/** The next start looks for these images again. */
+function forgetImages({ images }: ApplyContext, names: readonly string[]): void {
+  const gone = new Set(names.map(fullReference));
+  for (const key of images.keys()) if (gone.has(fullReference(key.split(' ')[0] ?? ''))) images.delete(key);
 }
 
 /** As `OrderTools.pullImage`. */
@@ -105,7 +115,9 @@ export async function pullForOrder(context: ApplyContext, order: VolumeOrder, na
   const refusal = policyRefusal({ ...policy.rules(), strict: false }, { run: { image }, ...(digest && { image_digest: digest }) });
   if (refusal) throw refused(refusal);
   const asked = { image: digest ?? image, service, order_id: order.order_id };
-  await ensureImage(context, provided(storeOf(engines, 'images'), 'images'), asked, signal);
+  // An order without an app only fetches images for later instances.
+  const mayUse: MayUseImage = (id) => !order.app || context.cleaner.isOpenTo(order.app.stack, id);
+  await ensureImage(context, provided(storeOf(engines, 'images'), 'images'), asked, signal, mayUse);
 }
 
 function unitHandlers(context: ApplyContext): Pick<Handlers<NodeAction>, UnitActions> {
@@ -124,8 +136,10 @@ function unitHandlers(context: ApplyContext): Pick<Handlers<NodeAction>, UnitAct
       await provided(storeOf(interfaces.engines, 'networks'), 'networks').ensure(service, hasIpv6);
     },
     remove_network: ({ network }) => provided(storeOf(interfaces.engines, 'networks'), 'networks').remove(network),
-    ensure_image: ({ driver, image, instance, service }, signal) =>
-      ensureImage(context, provided(engine(driver).images, 'images'), { image, service, instance_id: instance }, signal),
+    ensure_image: async ({ driver, image, instance, service, stack }, signal) => {
+      const [store, asked] = [provided(engine(driver).images, 'images'), { image, service, instance_id: instance }];
+      images.set(imageKey(image, stack), await ensureImage(context, store, asked, signal, (id) => cleaner.isOpenTo(stack, id)));
+    },
     fetch_secrets: async ({ instance, secrets, service }) => {
       const given = await signerOf(interfaces).secrets(service, instance);
       const values = secrets.map((id) => {
@@ -148,7 +162,8 @@ function unitHandlers(context: ApplyContext): Pick<Handlers<NodeAction>, UnitAct
         created.set(`${service}/${instance}`, await engine(driver).create(spec));
       } catch (thrown) {
         // The image was removed by another program: the next attempt pulls it again.
-        if (thrown instanceof PhotonError && thrown.code === 'image_missing' && spec.image !== undefined) images.delete(spec.image);
+        if (thrown instanceof PhotonError && thrown.code === 'image_missing' && spec.image !== undefined)
+          forgetImages(context, [spec.image]);
         throw thrown;
       }
     },
@@ -172,9 +187,7 @@ function unitHandlers(context: ApplyContext): Pick<Handlers<NodeAction>, UnitAct
     },
     remove_image: async ({ image, names }) => {
       cleaner.take();
-      // The next start pulls it again.
-      const gone = new Set([image, ...names.map(fullReference)]);
-      for (const known of images.keys()) if (gone.has(fullReference(known))) images.delete(known);
+      forgetImages(context, [image, ...names]);
       await provided(storeOf(interfaces.engines, 'images'), 'images').remove(names);
     },
   };

@@ -154,3 +154,28 @@ test('a pushed image that the state file lacks is kept like a new one, and anoth
     await pushed.keep(id);
     assert.equal(cleaner.view(true).unusedImage, undefined);
   }));
+
+test("another stack must pull an image that a stack's login has pulled, also after a logout and a restart of the agent", () =>
+  withBed(async (bed) => {
+    const image = 'registry.example/team/shop:1';
+    const login = { username: 'anna', password: 'sesame' };
+    const start = async (id: string, stack: string): Promise<string | undefined> => {
+      await bed.assign(id, { stack, run: { driver: 'docker', image } });
+      await bed.clock.advance(10_000);
+      const instance = await bed.instance(id);
+      return instance?.started ? 'started' : instance?.reason_code;
+    };
+    bed.host.docker.privateImages.add(image);
+    await bed.cluster('node-1');
+    bed.run();
+    bed.askLogin = () => Promise.resolve({ login, stack: 'shop' });
+    assert.equal(await start('web-0', 'shop'), 'started');
+    bed.askLogin = () => Promise.resolve({});
+    assert.equal(await start('web-1', 'blog'), 'image_missing');
+    bed.runs[0]?.life.end();
+    bed.run();
+    assert.equal(await start('web-2', 'blog'), 'image_missing');
+    assert.equal(await start('web-3', 'shop'), 'started');
+    bed.askLogin = () => Promise.resolve({ login });
+    assert.equal(await start('web-4', 'blog'), 'started', 'the login for all stacks opens it');
+  }));

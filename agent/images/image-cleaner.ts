@@ -1,4 +1,4 @@
-// Finds images that the agent may remove, and remembers which ones it has pulled.
+// Finds images that the agent may remove, and remembers which ones it has pulled, and for which stacks.
 // Guarantees: an image is offered only if the engine and a controller have just answered. Without a state file, no image is the agent's own.
 // A problem here never delays a pass or a start.
 import { asPhotonError } from '#model/errors.ts';
@@ -52,10 +52,21 @@ export class ImageCleaner implements Part {
     return this.#pulled.some((image) => image.id === id);
   }
 
-  /** Call after each pull and each push. `id`: of the image. */
-  async notePulled(name: string, id: string): Promise<void> {
-    const names = this.#pulled.find((image) => image.id === id)?.names ?? [];
-    const image = { id, names: [...new Set([...names, name])], usedAtMs: this.#options.interfaces.clock.now() };
+  /** Whether the services of a stack may run an image without a pull of their own; undefined if the agent does not know the image. */
+  isOpenTo(stack: string | undefined, id: string): boolean | undefined {
+    const known = this.#pulled.find((image) => image.id === id);
+    return known && (known.stacks?.some((one) => one === stack) ?? true);
+  }
+
+  /** Call after each pull and each push. `id`: of the image. `stack`: the pull used the login of this stack. */
+  async notePulled(name: string, id: string, stack?: string): Promise<void> {
+    const { names = [], stacks } = this.#pulled.find((image) => image.id === id) ?? { stacks: [] };
+    const image: PulledImage = {
+      id,
+      names: [...new Set([...names, name])],
+      usedAtMs: this.#options.interfaces.clock.now(),
+      ...(stacks && stack !== undefined && { stacks: [...new Set([...stacks, stack])] }),
+    };
     await this.#save([...this.#pulled.filter((other) => other.id !== id), image]);
   }
 
@@ -115,7 +126,7 @@ export class ImageCleaner implements Part {
     return unusedImages({ ...facts, needed })[0];
   }
 
-  /** Without the file, the agent only removes fewer images after a restart. */
+  /** Without the file, the agent removes fewer images after a restart, and every stack may run those that it has. */
   async #save(pulled: readonly PulledImage[]): Promise<void> {
     const { files, log } = this.#options.interfaces;
     this.#pulled = pulled;
@@ -139,6 +150,7 @@ function pulledIn(value: unknown): PulledImage[] | undefined {
 }
 
 function isPulledImage(value: unknown): value is PulledImage {
-  const { id, names, usedAtMs } = (value ?? {}) as Partial<Record<keyof PulledImage, unknown>>;
-  return typeof id === 'string' && Array.isArray(names) && names.every((name) => typeof name === 'string') && typeof usedAtMs === 'number';
+  const { id, names, stacks = [], usedAtMs } = (value ?? {}) as Partial<Record<keyof PulledImage, unknown>>;
+  const areTexts = (list: unknown): boolean => Array.isArray(list) && list.every((one) => typeof one === 'string');
+  return typeof id === 'string' && areTexts(names) && areTexts(stacks) && typeof usedAtMs === 'number';
 }

@@ -3,6 +3,7 @@
 // Unchanged reports are not written. In a new session, the node's report is written last, as it confirms those of all instances.
 // The caller must: offer views only while the store is trusted, and call `forget` at the beginning of each session.
 import type { LocalInstance } from '#plan/node/local-instances.ts';
+import { imageKey } from '#plan/node/images/view.ts';
 import { secretVersionsOf } from '#plan/node/secrets.ts';
 import { hasMeshPorts } from '#plan/node/mesh.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
@@ -295,7 +296,7 @@ export class Reporter {
     const { images, restarts } = this.#options;
     const before = this.#restartsBefore.get(name) ?? record.restarts ?? 0;
     this.#restartsBefore.set(name, before);
-    const image = images.get(assignment.image_digest ?? assignment.run?.image ?? '');
+    const image = images.get(imageKey(assignment.image_digest ?? assignment.run?.image ?? '', assignment.stack));
     return {
       restarts: before + (restarts.get(name) ?? 0),
       // Callers use these ports also before the instance is ready.

@@ -88,6 +88,8 @@ export class Bed {
   engineDisk: DiskSpace | undefined;
   /** The policy's answer about an image. */
   admitImage: LocalPolicy['admitImage'] = () => Promise.resolve();
+  /** The controller's answer about the login of an image. */
+  askLogin: NonNullable<AgentInterfaces['askLogin']> = () => Promise.resolve({});
   openHandlers: NonNullable<AgentInterfaces['openHandlers']> = () => ({});
   /** The boot in which an agent has asked for each reboot. */
   readonly reboots: string[] = [];
@@ -178,6 +180,7 @@ export class Bed {
           admitImage: (digest) => this.admitImage(digest),
         },
         signer: this.authority.signer(this.host, ports.life, nodeId),
+        askLogin: (request) => this.askLogin(request),
         engineDisk: () => Promise.resolve(this.engineDisk),
         openHandlers: this.openHandlers,
         reboot: async () => void this.reboots.push(this.host.bootId),

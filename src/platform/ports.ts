@@ -158,13 +158,16 @@ export interface Engine {
 /** An engine with images, networks and volumes. */
 export type ContainerEngine = Engine & Required<Pick<Engine, 'images' | 'networks' | 'volumes'>>;
 
+/** Whether the caller may use the local image with this id; undefined if the agent has not pulled it. */
+export type MayUseImage = (id: string) => boolean | undefined;
+
 /** The images of an engine, which other programs may use too. */
 export interface ImageStore {
   /**
    * Pulls the image if it is missing, and calls `askLogin` only then. Resolves to its repository digest, or to its id if it has none.
-   * `pulled`: its id, if it was missing.
+   * `pulled`: its id, if it was missing. An image that `mayUse` refuses counts as missing, so the registry decides.
    */
-  ensure(image: string, signal: AbortSignal, askLogin?: AskLogin): Promise<{ digest: string; pulled?: string }>;
+  ensure(image: string, signal: AbortSignal, askLogin?: AskLogin, mayUse?: MayUseImage): Promise<{ digest: string; pulled?: string }>;
   /** All images. A failure means unknown, never empty. */
   list(): Promise<StoredImage[]>;
   /** Removes these names of an image, and thereby the image if it has no others. Fails if it is in use. */

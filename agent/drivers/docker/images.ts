@@ -1,18 +1,18 @@
-// Finds, pulls, loads and removes images. A local image is used as it is; a missing one is pulled once for all callers with the same login.
+// Finds, pulls, loads and removes images. A local image is used if its caller may; any other is pulled once for all with the same login.
 // Guarantees: removes nothing that is in use, and only the given names of an image. No error quotes the answer of a registry. A login of
 // the cluster is only in memory, until its pull ends.
 import { Readable } from 'node:stream';
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/errors.ts';
 import { nextStep } from '#model/reasons/advice.ts';
-import type { AskLogin, Clock, ClusterLogin, ImageStore } from '#platform/ports.ts';
+import type { AskLogin, Clock, ClusterLogin, ImageStore, MayUseImage } from '#platform/ports.ts';
 import { RegistryClient } from '#registry/client.ts';
 import { loginAdvice, type RegistryLogin, wantsLogin } from '#registry/login-for-image.ts';
 import type { StoredImage } from '#plan/node/images/view.ts';
 import { isLoopbackRegistry, loopbackPortOf } from '#plan/access/registry-addresses.ts';
 import type { PullGuard } from '#agent/packet-filter/pull-guard.ts';
 import type { PushStore } from '#agent/drivers/driver.ts';
-import { fullReference, isImageId, referenceOf, registryHostOf } from '#plan/shared/image.ts';
+import { fullReference, isImageId, referenceOf, registryHostOf, repositoryOf } from '#plan/shared/image.ts';
 import { labelNames } from './container-spec.ts';
 import { engineError, pullAdvice, pullProblem, statusOf, wordsOf } from './errors.ts';
 import { findLogin } from '#registry/logins.ts';
@@ -34,6 +34,8 @@ interface Pull {
   done: Promise<Found>;
   abort: AbortController;
   waiting: number;
+  /** Its repository, if it uses the login of a stack. */
+  privateRepository: string | undefined;
 }
 
 /** The servers that the operator has configured for Docker's pulls. */
@@ -68,10 +70,12 @@ export class DockerImages implements ImageStore, PushStore {
     this.#options = options;
   }
 
-  async ensure(image: string, signal: AbortSignal, askLogin?: AskLogin): Promise<Found> {
+  async ensure(image: string, signal: AbortSignal, askLogin?: AskLogin, mayUse?: MayUseImage): Promise<Found> {
     if (this.#removal?.names.includes(fullReference(image))) await this.#removal.done.catch(() => undefined);
     const local = await this.#local(image);
-    if (local) return { digest: local.digest };
+    // The engine has an image before its pull has ended, and so before the agent knows whose it is.
+    const isBeingPulled = [...this.#pulls.values()].some((pull) => pull.privateRepository === repositoryOf(image));
+    if (local && (local.isLoaded || (mayUse?.(local.id) ?? !isBeingPulled))) return { digest: local.digest };
     if (image.startsWith('sha256:')) {
       throw new PhotonError('image_missing', `image ${image} is not on this node, and an image id can't be pulled`, {
         facts: { image },
@@ -106,7 +110,7 @@ export class DockerImages implements ImageStore, PushStore {
     const done = this.#pull(image, ofCluster, abort).finally(() => this.#pulls.delete(key));
     // If all callers have left, no caller handles this error.
     done.catch(() => undefined);
-    const pull = { done, abort, waiting: 0 };
+    const pull = { done, abort, waiting: 0, privateRepository: ofCluster.login && ofCluster.stack ? repositoryOf(image) : undefined };
     this.#pulls.set(key, pull);
     return pull;
   }
@@ -196,16 +200,21 @@ export class DockerImages implements ImageStore, PushStore {
     return (await this.#inspect(image))?.Config ?? {};
   }
 
-  async #local(image: string): Promise<{ digest: string; id: string } | undefined> {
+  /** `isLoaded`: the name is a tag that no pull has set. */
+  async #local(image: string): Promise<{ digest: string; id: string; isLoaded?: boolean } | undefined> {
     const found = await this.#inspect(image);
     if (!found) return undefined;
     const { digest, name } = referenceOf(image);
     if (this.#pushedIds(found.RepoTags).includes(image)) return { digest: image, id: found.Id };
+    const hasTag = (found.RepoTags ?? []).some((tag) => fullReference(tag) === fullReference(image));
+    // The engine also finds an image by the first digits of its id, which any deployer can guess.
+    if (/^(sha256:)?[0-9a-f]+$/.test(image) && !isImageId(image) && !hasTag) return undefined;
     // With containerd's image store, images that no registry has get such digests too.
     const digests = (found.RepoDigests ?? []).filter((one) => digest !== undefined || !one.startsWith('localhost/'));
     // One image may have several digests: one for each manifest that contains it.
     const own = digests.find((one) => one === `${name}@${digest}`) ?? digests.find((one) => one.startsWith(`${name}@`));
-    return { digest: own ?? digests[0] ?? found.Id, id: found.Id };
+    const isLoaded = hasTag && !digests.some((one) => repositoryOf(one) === repositoryOf(image));
+    return { digest: own ?? digests[0] ?? found.Id, id: found.Id, isLoaded };
   }
 
   async #inspect(image: string): Promise<Docker.ImageInspectInfo | undefined> {

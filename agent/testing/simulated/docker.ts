@@ -2,8 +2,9 @@
 import { createHash } from 'node:crypto';
 import { addressOfNumber } from '#model/address.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { ContainerEngine, EngineVolume, Timer, Unit, UnitNetwork, UnitSpec } from '#platform/ports.ts';
+import type { AskLogin, ContainerEngine, EngineVolume, MayUseImage, Timer, Unit, UnitNetwork, UnitSpec } from '#platform/ports.ts';
 import type { StoredImage } from '#plan/node/images/view.ts';
+import { registryHostOf } from '#plan/shared/image.ts';
 import type { PublishedPort } from '#plan/shared/unit.ts';
 import { networkName } from '#agent/drivers/docker/container-spec.ts';
 import { inUse, notOwn } from '#agent/drivers/docker/volumes.ts';
@@ -58,6 +59,8 @@ export class SimulatedDocker {
   readonly foreignAddresses = new Set<string>();
   /** Images that no registry has. */
   readonly missingImages = new Set<string>();
+  /** Images whose pull needs a login. */
+  readonly privateImages = new Set<string>();
   /** Images with a HEALTHCHECK. */
   readonly checkedImages = new Set<string>();
   /** Images on the machine. */
@@ -92,7 +95,7 @@ export class SimulatedDocker {
       list: () => pass('list', () => this.#list(identity)),
       alive: () => Promise.resolve(new Set(this.#list(identity).flatMap(({ id, state }) => (state === 'running' ? id : [])))),
       images: {
-        ensure: (image, signal) => pass('ensureImage', () => this.#ensureImage(image, signal)),
+        ensure: (...asked) => pass('ensureImage', () => this.#ensureImage(...asked)),
         list: () => pass('images.list', () => this.#listImages(clusterId)),
         remove: (names) => pass('images.remove', () => this.#removeImage(names)),
       },
@@ -203,9 +206,16 @@ export class SimulatedDocker {
     for (const name of names) this.images.delete(name);
   }
 
-  async #ensureImage(image: string, signal: AbortSignal): Promise<{ digest: string; pulled?: string }> {
-    const isLocal = this.images.has(image);
+  async #ensureImage(
+    image: string,
+    signal: AbortSignal,
+    askLogin?: AskLogin,
+    mayUse?: MayUseImage,
+  ): Promise<{ digest: string; pulled?: string }> {
+    const isLocal = this.images.has(image) && mayUse?.(idOf(image)) !== false;
     if (!isLocal) {
+      if (this.privateImages.has(image) && !(await askLogin?.(registryHostOf(image)))?.login)
+        throw new PhotonError('image_missing', `could not pull ${image}: it requires a login`);
       if (this.pullMs > 0) await this.#host.clock.sleep(this.pullMs, signal);
       if (this.diskFull) throw new PhotonError('disk_full', `could not pull ${image}: no space left on device`);
       if (this.missingImages.has(image)) throw new PhotonError('image_missing', `could not pull ${image}: manifest unknown`);

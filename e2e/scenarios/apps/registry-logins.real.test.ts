@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { dockerClient } from '#agent/drivers/docker/client.ts';
 import { type Cluster, type Output, run } from '#e2e/harness/cluster.ts';
 import { ensureBenchImage } from '#e2e/harness/images.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
@@ -88,6 +89,19 @@ test('a deployment names the new image of a private tag, and stack pull runs it'
   assertSays(await cluster.ctl(deploy), 0, `is now ${digest.slice(0, 19)}. To update it: photoncloud-ctl stack pull shop shop-web`);
   assertSays(await cluster.ctl(['stack', 'pull', 'shop', 'shop-web', '--wait=300s']), 0, '1/1 ready');
   assert.equal((await readyInstances(cluster, 'shop-web', 1))[0]?.image_digest, `${repository}@${digest}`);
+});
+
+test('after the logout of a stack, no other stack runs its image by its digest or by the start of its id', async () => {
+  const { image_digest: digest = '' } = await cluster.ctlJson<ServiceStatus>(['get', 'service-status', 'shop-web']);
+  const { Id: id } = await dockerClient({ socketPath: engine.socketPath }).getImage(digest).inspect();
+  assertSays(await cluster.ctl(['registry', 'logout', passwords, '--stack', 'shop']), 0, 'deleted');
+  for (const [name, image] of Object.entries({ 'blog-later': digest, 'blog-id': id.slice(0, 19) })) {
+    await apply(cluster, appOf(name, image, { stack: 'blog' }));
+    await failedPull(name);
+    assert.equal((await cluster.ctl(['delete', 'service', name, '--force'])).code, 0);
+  }
+  assertSays(await cluster.ctl(['stack', 'stop', 'shop', '--wait=300s']), 0, 'stopping');
+  assertSays(await cluster.ctl(['stack', 'start', 'shop', '--wait=300s']), 0, '1/1 ready');
 });
 
 test('with a token service, a job waits for the login of all stacks, and a node that joins later pulls with it', async () => {

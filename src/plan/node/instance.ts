@@ -2,6 +2,7 @@
 // Guarantees: units are created or removed only if the store is trusted. They are stopped only then, or if the service asks for it
 // (`stop_after_s`, `health.restart_after_s`, `run.join`), or for a shutdown. An unreachable engine causes no step. A leaving unit is drained before it is
 // stopped. Without `run.join`, no instance waits for another one.
+import { imageKey } from './images/view.ts';
 import {
   areNamesUnproven,
   confinementGate,
@@ -281,7 +282,9 @@ function stepsTowardsUnit(at: Position): Steps {
   const image = assignment.image_digest ?? run.image;
   if (hasImage) {
     if (!image) return blocked(reasonOf('invalid_record', { problem: 'the assignment names no image' }));
-    if (!snapshot.images.has(image)) actions.push({ ...about(at), kind: 'ensure_image', image, reason: `runs ${image}` });
+    const { stack } = assignment;
+    if (!snapshot.images.has(imageKey(image, stack)))
+      actions.push({ ...about(at), kind: 'ensure_image', image, ...(stack !== undefined && { stack }), reason: `runs ${image}` });
   }
   if ((hasOwnNetwork && !network) || (isContainer && (areNamesUnproven(snapshot) || isResolvConfPending(snapshot)))) {
     const waits = blocked(reasonOf('network_pending', { service: assignment.service }));

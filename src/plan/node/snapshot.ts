@@ -370,7 +370,7 @@ export interface NodeSnapshot {
   processUsers?: ReadonlyMap<string, string>;
   /** Present if the agent chooses these users itself. Their processes are confined. */
   confinedUids?: { from: number; to: number };
-  /** Images that this agent has pulled or found. */
+  /** Images that this agent has pulled or found, each as `imageKey`. */
   images: ReadonlySet<string>;
   /** An image that this node may remove now. */
   unusedImage?: UnusedImage;
@@ -427,7 +427,7 @@ export interface SecretsWrite {
 export type NodeAction =
   | (Act<'ensure_network'> & { hasIpv6: boolean })
   | (Act<'remove_network'> & { network: string })
-  | (InstanceAct<'ensure_image'> & { image: string })
+  | (InstanceAct<'ensure_image'> & { image: string; stack?: string })
   | (InstanceAct<'fetch_secrets'> & { secrets: SecretVersionId[] })
   | (InstanceAct<'write_secrets'> & SecretsWrite)
   | (InstanceAct<'signal_unit'> & { unit: string; signals: string[] })

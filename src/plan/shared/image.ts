@@ -60,3 +60,8 @@ export function fullReference(image: string): string {
   const { digest, path, tag } = referenceOf(image);
   return `${registryHostOf(image)}/${path}${digest === undefined ? `:${tag}` : `@${digest}`}`;
 }
+
+/** One text for all tags and digests of a repository. */
+export function repositoryOf(image: string): string {
+  return fullReference(referenceOf(image).name);
+}

@@ -5,7 +5,7 @@ import type { Assignment } from '#model/generated.ts';
 import { timestamp } from '#model/time.ts';
 import type { Steps } from '#plan/node/local-instances.ts';
 import type { NodeAction, NodeSnapshot } from '#plan/node/snapshot.ts';
-import { fullReference, referenceOf } from '#plan/shared/image.ts';
+import { fullReference, repositoryOf } from '#plan/shared/image.ts';
 import type { DiskSpace } from '#plan/usage/usage.ts';
 import { mostPushedImages } from './pushes.ts';
 import type { PulledImage, StoredImage, UnusedImage } from './view.ts';
@@ -39,10 +39,6 @@ function isOwn({ names }: StoredImage, pulled: PulledImage): boolean {
   const repositories = new Set(pulled.names.map(repositoryOf));
   const isPulled = (name: string): boolean => own.has(fullReference(name)) || (name.includes('@') && repositories.has(repositoryOf(name)));
   return names.some((name) => name.includes('@')) && names.every(isPulled);
-}
-
-function repositoryOf(image: string): string {
-  return fullReference(referenceOf(image).name);
 }
 
 /** The input of `unusedImages`. */

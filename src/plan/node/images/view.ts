@@ -19,6 +19,13 @@ export interface PulledImage {
   names: readonly string[];
   /** When it was pulled, or last seen in use, ms since 1970. */
   usedAtMs: number;
+  /** Only logins of these stacks have pulled it, so it may be private to them. Absent: every service may run it. */
+  stacks?: readonly string[];
+}
+
+/** The entry of `NodeSnapshot.images`. One stack's use of an image allows nothing to another stack. */
+export function imageKey(image: string, stack: string | undefined): string {
+  return stack === undefined ? image : `${image} ${stack}`;
 }
 
 export type UnusedImage = StoredImage & Pick<PulledImage, 'usedAtMs'>;

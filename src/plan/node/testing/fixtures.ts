@@ -1,4 +1,5 @@
 // For tests: short ways to create a node's snapshot, and to apply a plan to it.
+import { imageKey } from '#plan/node/images/view.ts';
 import { localInstancesOf } from '#plan/node/local-instances.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { knownUnits } from '#plan/node/engines.ts';
@@ -149,7 +150,7 @@ function afterUnitAction(snapshot: NodeSnapshot, action: NodeAction): NodeSnapsh
     case 'remove_network':
       return { ...snapshot, networks: { known: true, value: networks.filter((one) => one.name !== action.network) } };
     case 'ensure_image':
-      return { ...snapshot, images: new Set([...snapshot.images, action.image]) };
+      return { ...snapshot, images: new Set([...snapshot.images, imageKey(action.image, action.stack)]) };
     case 'create_unit': {
       const { instance, service, spec } = action;
       return withUnits(snapshot, action.driver, (units) => [

@@ -4078,13 +4078,9 @@ export interface OidcSettings {
    */
   issuer: string;
   /**
-   * The cluster's id at the provider.
+   * The cluster's id at the provider. Its client secret, if it has one, is the secret `_cluster/oidc`.
    */
   client_id: string;
-  /**
-   * Name of the secret, outside of stacks, that has the client secret; absent for a public client.
-   */
-  client_secret_name?: string;
   /**
    * Scopes to request besides `openid`.
    *

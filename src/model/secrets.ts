@@ -18,10 +18,12 @@ export interface SecretContent extends SecretId {
 /** As in Docker. */
 export const largestSecretBytes = 500 * 1024;
 
-/** The scope of the cluster's own keys, which no person reads or writes. */
+/** The scope of the cluster's own keys and credentials, which no service can use. */
 export const clusterScope = '_cluster';
 /** The CA for routes with `tls: internal`. */
 export const internalCa: SecretId = { scope: clusterScope, name: 'tls-ca' };
+/** The client secret for the OIDC provider. No service can name its scope. */
+export const oidcSecret: SecretId = { scope: clusterScope, name: 'oidc' };
 const withoutStack = '_';
 
 /** The scope whose secrets the services of a stack, or those without one, can use. */
@@ -49,7 +51,7 @@ export interface SecretName {
 /** Throws `invalid_argument`, without the text: it may be a value. */
 export function parseSecretId({ name: text, stack }: SecretName): SecretId {
   const [, scope = scopeOf(stack), name = text] = (stack === undefined && /^(?:secret\/)?(?:([^/]+)\/)?([^/]+)$/.exec(text)) || [];
-  if (isUsable({ scope, name })) return { scope, name };
+  if (isUsable({ scope, name }) || isOidcSecret({ scope, name })) return { scope, name };
   throw new PhotonError('invalid_argument', 'the name of the secret or of its stack is invalid', {
     expected: 'letters, digits, dots, dashes and underscores; for a stack lower-case letters, digits and dashes',
   });
@@ -159,6 +161,10 @@ export function listedVariables({ name, variables }: SecretUse, value: Buffer): 
     if (text !== undefined) return [variable, text];
     throw new PhotonError('process_failed', `the secret ${name} has no variable ${variable}`, { next: 'Deploy the stack again' });
   });
+}
+
+export function isOidcSecret(id: SecretId): boolean {
+  return secretKey(id) === secretKey(oidcSecret);
 }
 
 const ofAlert = 'alert:';

@@ -27,12 +27,12 @@ describe('logins at an OIDC provider', () => {
   let api: TestApi;
   let provider: OidcProvider;
   const configure = (fields: object = {}) =>
-    api.put(keyOf('demo', 'oidc'), { issuer: provider.issuer, client_id: 'cluster', client_secret_name: 'oidc', roles, ...fields });
+    api.put(keyOf('demo', 'oidc'), { issuer: provider.issuer, client_id: 'cluster', roles, ...fields });
   before(async () => {
     api = await startTestApi(2);
     provider = await startOidcProvider(accounts, api.url() + loginPaths.oidcCallback);
-    const secret = { name: 'oidc', value: Buffer.from(provider.clientSecret).toString('base64') };
-    const { body, status } = await api.call('setSecret', secret, { certificate: await api.certificate('operator') });
+    const secret = { name: '_cluster/oidc', value: Buffer.from(provider.clientSecret).toString('base64') };
+    const { body, status } = await api.call('setSecret', secret, { certificate: await api.certificate('admin') });
     assert.equal(status, 200, JSON.stringify(body));
     await configure();
   });
@@ -52,6 +52,28 @@ describe('logins at an OIDC provider', () => {
     const error = new URL(response.headers.location ?? '', api.url()).searchParams.get('error');
     return { error, headers: { cookie: cookieOf(response).cookie } };
   }
+
+  test('only an admin reads, replaces or deletes the client secret, and no service can use it', async () => {
+    const name = '_cluster/oidc';
+    for (const role of ['deployer', 'operator'] as const) {
+      const own = { certificate: await api.certificate(role) };
+      const answers = [
+        await api.call('showSecret', { name }, own),
+        await api.call('setSecret', { name, value: btoa('other') }, own),
+        await api.call('deleteSecret', { name }, own),
+      ];
+      for (const { body } of answers) assert.match(JSON.stringify(body), /needs the role admin/);
+    }
+    const run = { image: 'app', secrets: [{ name: 'oidc' }] };
+    for (const [stack, problem] of [
+      [undefined, /does not exist/],
+      ['_cluster', /\$\.stack/],
+    ] as const) {
+      const sources = [{ file: 'thief', text: JSON.stringify({ kind: 'Service', name: 'thief', stack, run }) }];
+      const { body } = await api.call('applyDocuments', { sources }, { certificate: await api.certificate('deployer') });
+      assert.match(JSON.stringify(body), problem);
+    }
+  });
 
   test('a browser begins at one controller, ends at another, and gets the roles of its groups', async () => {
     const begun = await begin('anna');

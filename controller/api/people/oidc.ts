@@ -5,7 +5,7 @@ import type * as Library from 'openid-client';
 import { type DeviceLogin, type DeviceSession, loginPaths } from '#api/people-protocol.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { OidcSettings } from '#model/generated.ts';
-import { scopeOf } from '#model/secrets.ts';
+import { oidcSecret } from '#model/secrets.ts';
 import type { Holder } from '#plan/access/credentials.ts';
 import { admitClaims, groupsClaimOf } from '#plan/access/oidc.ts';
 import { Cookie, originOf } from './browser.ts';
@@ -137,13 +137,9 @@ class OidcLogins {
     const settings = await credentials.oidc();
     if (!settings)
       throw new PhotonError('not_found', 'this cluster has no OIDC provider', { next: 'Log in with an API token, or with a link' });
-    const id = settings.client_secret_name === undefined ? undefined : { scope: scopeOf(undefined), name: settings.client_secret_name };
-    const version = id && (await vault.current(id));
-    if (id && version === undefined)
-      throw new PhotonError('not_found', 'the client secret for the OIDC provider does not exist', {
-        next: `An operator creates it: photoncloud-ctl secret create ${id.name}`,
-      });
-    const secret = id && version ? (await vault.value({ ...id, version })).toString().trim() : undefined;
+    const version = await vault.current(oidcSecret);
+    // A public client has none.
+    const secret = version === undefined ? undefined : (await vault.value({ ...oidcSecret, version })).toString().trim();
     const of = JSON.stringify([settings, version]);
     if (this.#known?.of === of && clock.monotonic() < this.#known.untilMs) return this.#known.provider;
     const provider = discover(settings, secret);

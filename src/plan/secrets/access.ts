@@ -1,12 +1,14 @@
 // Decides what a person may do with a secret, and which secrets a record uses. Pure.
 import { isTargetSecret, repositoryPathIn } from '#model/backups.ts';
 import type { Assignment, Service } from '#model/generated.ts';
-import { clusterScope, isAlertSecret, scopeOf, type SecretId } from '#model/secrets.ts';
+import { clusterScope, isAlertSecret, isOidcSecret, scopeOf, type SecretId } from '#model/secrets.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
 import { loginIn } from './logins.ts';
 
 /** Why the person may not read, compare or change a secret; undefined if that is allowed. */
 export function secretRefusal(role: PersonRole, { name, scope }: SecretId, isChange: boolean): string | undefined {
+  if (isOidcSecret({ name, scope }))
+    return role === 'admin' ? undefined : `the client secret for OIDC needs the role admin, and you have ${role}`;
   if (isAlertSecret({ name, scope })) {
     if (!isChange) return 'the URL of an alert channel is only for controllers';
     return role === 'viewer' || role === 'deployer' ? `an alert channel needs the role operator, and you have ${role}` : undefined;

@@ -3,7 +3,7 @@
 // the cluster is only in memory, until its pull ends.
 import { Readable } from 'node:stream';
 import type Docker from 'dockerode';
-import { PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { nextStep } from '#model/reasons/advice.ts';
 import type { AskLogin, Clock, ClusterLogin, ImageStore, MayUseImage } from '#platform/ports.ts';
 import { RegistryClient } from '#registry/client.ts';
@@ -12,7 +12,7 @@ import type { StoredImage } from '#plan/node/images/view.ts';
 import { isLoopbackRegistry, loopbackPortOf } from '#plan/access/registry-addresses.ts';
 import type { PullGuard } from '#agent/packet-filter/pull-guard.ts';
 import type { PushStore } from '#agent/drivers/driver.ts';
-import { fullReference, isImageId, referenceOf, registryHostOf, repositoryOf } from '#plan/shared/image.ts';
+import { fullReference, isImageId, isTagged, referenceOf, registryHostOf, repositoryOf } from '#plan/shared/image.ts';
 import { labelNames } from './container-spec.ts';
 import { engineError, pullAdvice, pullProblem, statusOf, wordsOf } from './errors.ts';
 import { findLogin } from '#registry/logins.ts';
@@ -60,7 +60,7 @@ export interface DockerImagesOptions {
 
 export class DockerImages implements ImageStore, PushStore {
   readonly #options: DockerImagesOptions;
-  readonly #registries = new RegistryClient();
+  readonly #registries: RegistryClient;
   /** By image and login. */
   readonly #pulls = new Map<string, Pull>();
   /** The removal that is running, by the full references of its image. */
@@ -68,6 +68,7 @@ export class DockerImages implements ImageStore, PushStore {
 
   constructor(options: DockerImagesOptions) {
     this.#options = options;
+    this.#registries = new RegistryClient({ configDirectory: options.configDirectory });
   }
 
   async ensure(image: string, signal: AbortSignal, askLogin?: AskLogin, mayUse?: MayUseImage): Promise<Found> {
@@ -94,6 +95,7 @@ export class DockerImages implements ImageStore, PushStore {
       );
     }
     const ofCluster = askLogin ? await untilAborted(askLogin(registry), signal) : {};
+    if ((local !== undefined || isBeingPulled) && !isTagged(image)) await untilAborted(this.#checkAccess(image, ofCluster), signal);
     const key = JSON.stringify([image, ofCluster]);
     const running = this.#pulls.get(key) ?? this.#begin(key, image, ofCluster);
     running.waiting++;
@@ -103,6 +105,14 @@ export class DockerImages implements ImageStore, PushStore {
       // The pull stops when its last caller has stopped waiting.
       if (--running.waiting === 0) running.abort.abort();
     }
+  }
+
+  /** Docker does not ask the registry for a digest that it has pulled before, so such a pull proves no access. */
+  async #checkAccess(image: string, ofCluster: ClusterLogin): Promise<void> {
+    await this.#registries.digestOf(image, ofCluster).catch((thrown: unknown) => {
+      const { facts, message, next = 'Check the registry; the agent retries the pull' } = asPhotonError(thrown);
+      throw new PhotonError('image_missing', `could not pull ${image}: ${message}`, { cause: thrown, facts: { ...facts, image }, next });
+    });
   }
 
   #begin(key: string, image: string, ofCluster: ClusterLogin): Pull {

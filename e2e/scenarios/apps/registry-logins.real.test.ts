@@ -88,7 +88,7 @@ test('a deployment names the new image of a private tag, and stack pull runs it'
   const digest = await pushPrivate(engine, repository, 'second');
   assertSays(await cluster.ctl(deploy), 0, `is now ${digest.slice(0, 19)}. To update it: photoncloud-ctl stack pull shop shop-web`);
   assertSays(await cluster.ctl(['stack', 'pull', 'shop', 'shop-web', '--wait=300s']), 0, '1/1 ready');
-  assert.equal((await readyInstances(cluster, 'shop-web', 1))[0]?.image_digest, `${repository}@${digest}`);
+  assert.partialDeepStrictEqual(await readyInstances(cluster, 'shop-web', 1), [{ image_digest: `${repository}@${digest}` }]);
 });
 
 test('after the logout of a stack, no other stack runs its image by its digest or by the start of its id', async () => {

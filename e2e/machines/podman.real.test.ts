@@ -8,6 +8,7 @@ import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { call, instances, type Manifest, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import type { Finding } from '#plan/doctor/finding.ts';
+import { serveMetadata } from './cloud.ts';
 import { type Person, personOf } from './cluster.ts';
 import { busyboxImage, importBusybox } from './images.ts';
 import { bootMachines, type Machine, onAll, type Site } from './machine.ts';
@@ -108,6 +109,12 @@ test('install chooses Podman, and a record and a compose file run on it', async 
   await waitFor('the route', async () => (await route()) === 'ok\n');
   assert.equal(await two.must(`curl -s -m 10 http://${one.ip}:8081/healthz`), 'ok\n');
   assert.match(await ctl('why', 'node/one'), /podman runs its containers/);
+});
+
+test("a container reaches the DNS server at the address of a cloud's metadata, and nothing else there", async () => {
+  await serveMetadata(one, ['169.254.169.254']);
+  await reaches('web', 'http://169.254.169.254:53/healthz');
+  assert.equal(await inside('web', get('http://169.254.169.254/healthz')), 'failed');
 });
 
 test('a name leads to an allowed service, and neither a name nor an address to any other', async () => {

@@ -52,6 +52,7 @@ const files = { 'app.conf': 'x=1', 'run.sh': '#!/bin/sh', 'a.env': 'A=1\nB=2', p
 
 /** Keys, `run` of the record without its image, and other fields if they are not the usual ones. */
 const rules: readonly [keys: string, run: object, others?: object][] = [
+  ['init: true\nx-photoncloud: { run: { cloud_metadata: true } }', { init: true, cloud_metadata: true }],
   ['depends_on: []\nx-photoncloud: { drain_s: 5, run: { init: true } }', { init: true }, { drain_s: 5 }],
   ['command: [a, "b c"]', { args: ['a', 'b c'] }],
   [`command: sh -c "a && b 'c'"`, { args: ['sh', '-c', "a && b 'c'"] }],

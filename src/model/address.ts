@@ -138,3 +138,12 @@ export function parseCalledName(name: string): CalledPort {
 export function isNumericHost(host: string): boolean {
   return /(^|\.)[0-9]+$/.test(host);
 }
+
+/**
+ * The addresses outside the link-local networks at which clouds serve a machine's credentials: Alibaba, Azure and Oracle; with IPv6, AWS,
+ * Google, Oracle, Akamai and Scaleway.
+ */
+export const metadataAddresses = {
+  ipv4: ['100.100.100.200', '168.63.129.16', '192.0.0.192'],
+  ipv6: ['fd00:ec2::254', 'fd00:ec2::23', 'fd20:ce::254', 'fd00:c1::a9fe:a9fe', 'fd00:a9fe:a9fe::1', 'fd00:42::42'],
+};

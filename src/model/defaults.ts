@@ -197,6 +197,7 @@ export interface ResolvedRun extends t.Run {
 /** Fields without a default that only containers have. */
 export type ContainerOptions = Pick<
   t.Run,
+  | 'cloud_metadata'
   | 'extra_hosts'
   | 'gpus'
   | 'group_add'
@@ -222,9 +223,10 @@ export type ContainerOptions = Pick<
 /** These fields of a run spec. Empty ones are absent and lists are sorted, because neither may change a revision. */
 export function containerOptionsOf(run: t.Run): ContainerOptions {
   const { devices = [], extra_hosts, files = [], gpus = [], group_add = [], init, internal, ipv6, labels, shm_bytes, sysctls } = run;
-  const { join, network, pid, privileged, tmpfs = [], ulimits = [], working_dir } = run;
+  const { cloud_metadata, join, network, pid, privileged, tmpfs = [], ulimits = [], working_dir } = run;
   const sorted = <T>(list: readonly T[], key: (entry: T) => string): T[] => [...list].sort((a, b) => (key(a) < key(b) ? -1 : 1));
   const options = {
+    cloud_metadata,
     devices: sorted(devices, ({ source, target = source }) => target).map(({ permissions = 'rwm', source, target = source }) => ({
       source,
       target,

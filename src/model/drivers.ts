@@ -34,6 +34,7 @@ export const driverFields = [
   'tmpfs',
   'ipv6',
   'internal',
+  'cloud_metadata',
   'publish',
   'shm_bytes',
   'ulimits',

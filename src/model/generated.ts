@@ -189,6 +189,92 @@ export type RouteStripPrefix = boolean;
  */
 export type AddressRanges1 = string[];
 /**
+ * A program and its arguments. It runs in a container of its own, with the image, network and secrets of the app.
+ *
+ * @maxItems 64
+ */
+export type BackupCommand1 = string[];
+/**
+ * A program and its arguments. It runs in a container of its own, with the image, network and secrets of the app.
+ *
+ * @maxItems 64
+ */
+export type BackupCommand2 = string[];
+/**
+ * A program and its arguments. It runs in a container of its own, with the image, network and secrets of the app.
+ *
+ * @maxItems 64
+ */
+export type BackupCommand3 = string[];
+/**
+ * A program and its arguments. It runs in a container of its own, with the image, network and secrets of the app.
+ *
+ * @maxItems 64
+ */
+export type BackupCommand4 = string[];
+/**
+ * Id of a master key: a hash of it.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "master_key_id".
+ */
+export type MasterKeyId = string;
+/**
+ * Access to a machine: `read:PATH`, `write:PATH`, `volume:NAME`, `device:PATH`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid`, `ipc` or `metadata`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`.
+ *
+ * @maxItems 512
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "host_access".
+ *
+ * Items: One kind of access, with its value
+ */
+export type HostAccess = string[];
+/**
+ * A host name, lower case.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "hostname".
+ */
+export type Hostname = string;
+/**
+ * The stack of a secret; `_` for services without a stack, `_cluster` for the cluster's own keys.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "secret_scope".
+ */
+export type SecretScope = string;
+/**
+ * A secret of the service's stack; without a stack, a secret without one.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "route_secret".
+ */
+export type RouteSecret = string;
+/**
+ * Version of a secret: a keyed hash of its scope, name and value.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "secret_version".
+ */
+export type SecretVersion = string;
+/**
+ * Remove `path` from the path of the request, and send it in X-Forwarded-Prefix.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "route_strip_prefix".
+ */
+export type RouteStripPrefix = boolean;
+/**
+ * Addresses or networks of the clients; all others get the status 403.
+ *
+ * @minItems 1
+ * @maxItems 256
+ *
+ * Items: An IPv4 or IPv6 address or network.
+ */
+export type AddressRanges2 = string[];
+/**
  * Larger bodies of requests get the status 413.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -1041,6 +1127,10 @@ export interface Run {
    * Whether the container reaches only services and its own machine, and resolves no other names. It starts only on a node with a packet filter. Default: false.
    */
   internal?: boolean;
+  /**
+   * Whether the container reaches a cloud's metadata service, such as 169.254.169.254, and other link-local addresses. Needs a grant. Default: false.
+   */
+  cloud_metadata?: boolean;
   /**
    * Size of /dev/shm in bytes. Default: that of the engine, usually 67108864.
    */

@@ -213,7 +213,7 @@ function checkJoin(run: Run, { mesh_mode: mode, name, ports, stack }: Service, r
       'network',
       `leaves all calls to ${service}; set mesh_mode to none, and leave out ports and protocol`,
     );
-  const ofNetwork = ['network', 'publish', 'hostname', 'dns', 'extra_hosts', 'ipv6', 'internal'] as const;
+  const ofNetwork = ['network', 'publish', 'hostname', 'dns', 'extra_hosts', 'ipv6', 'internal', 'cloud_metadata'] as const;
   for (const field of [...(network ? ofNetwork : []), ...(pid ? (['pid'] as const) : [])])
     if (field in containerOptionsOf(run) || (field === 'publish' && run.publish?.length))
       refuse(`$.run.${field}`, run[field], 'network', `conflicts with run.join; set it in ${service}`);

@@ -111,6 +111,8 @@ function partsOf(access: string): [string, string] {
       return ["the machine's processes", 'sees and ends them all, and reads the files and keys of other services'];
     case 'ipc':
       return ["the machine's shared memory", `reads and changes /dev/shm and the memory that programs share; may give ${fullControl}`];
+    case 'metadata':
+      return ["the cloud's metadata service", `reads the machine's cloud credentials and user data; may give ${fullControl}`];
     case 'unconfined':
       if (value === 'mounts') return ['mounts that the agent may be unable to check', `with an old runc, may give ${fullControl}`];
       return [`a container without ${value}`, `the kernel restricts it less; may give ${fullControl}`];

@@ -42,6 +42,7 @@ export function hostAccessOf(run: Run): string[] {
     ...(network === 'host' ? ['network'] : []),
     ...(pid === 'host' ? ['pid'] : []),
     ...(run.ipc === 'host' ? ['ipc'] : []),
+    ...(run.cloud_metadata ? ['metadata'] : []),
     ...(sandbox?.unconfined ?? []).map((profile) => `unconfined:${profile}`),
   ];
   return [...new Set(access)].sort();
@@ -80,7 +81,7 @@ export function accessBeyond(granted: readonly string[], needed: readonly string
   return needed.filter((one) => !granted.includes(one) && !granted.includes(one.replace(/^read:/, 'write:')));
 }
 
-/** The kind of an access, and its value; that is empty for `privileged`, `network`, `pid` and `ipc`. */
+/** The kind of an access, and its value; that is empty for `privileged`, `network`, `pid`, `ipc` and `metadata`. */
 export function parseAccess(access: string): { kind: string; value: string } {
   const [kind = '', ...rest] = access.split(':');
   return { kind, value: rest.join(':') };

@@ -28,6 +28,8 @@ test('a registry leads to a local address only at the port that it names on loop
     ['localhost:5000', '::1', 5000, true],
     ['localhost:5000', '127.0.0.1', 5001, false],
     ['localhost:5000', '169.254.169.254', 5000, false],
+    ['100.100.100.200:80', '100.100.100.200', 80, false],
+    ['registry.example', 'fd00:ec2:0::254', 80, false],
     ['localhost', '127.0.0.1', 443, false],
     ['node-1:5000', '127.0.1.1', 5000, false],
   ] as const)

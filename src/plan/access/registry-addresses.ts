@@ -1,7 +1,7 @@
 // Which local addresses the name of an image may lead to. Pure.
 // Guarantees: only the name itself opens a local port, never what DNS or a registry answers. Loopback without a port, as in
 // `localhost/hello:1`, opens none.
-import { addressKindOf, normalizedIp } from '#model/address.ts';
+import { addressKindOf, metadataAddresses, normalizedIp } from '#model/address.ts';
 
 /** A TCP port of this machine, or of its link. */
 export interface LocalPort {
@@ -12,9 +12,10 @@ export interface LocalPort {
 
 const isOwn = (ip: string): boolean => ['loopback', 'unspecified'].includes(addressKindOf(ip));
 
-/** Whether an IP address is loopback, unspecified or link-local, as that of a cloud's metadata is. An invalid one counts too. */
+/** Whether an IP address is loopback, unspecified, link-local, or that of a cloud's metadata. An invalid one counts too. */
 export function isLocalAddress(ip: string): boolean {
-  return !['unicast', 'reserved'].includes(addressKindOf(ip));
+  const isMetadata = [...metadataAddresses.ipv4, ...metadataAddresses.ipv6].includes(normalizedIp(ip) ?? '');
+  return isMetadata || !['unicast', 'reserved'].includes(addressKindOf(ip));
 }
 
 /** The host of a URL, without the brackets around IPv6. */

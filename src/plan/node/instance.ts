@@ -8,6 +8,7 @@ import {
   confinementGate,
   internalGate,
   isFilterPending,
+  metadataGate,
   isHostFilterPending,
   isSidecarPending,
   isSidecarStarting,
@@ -202,7 +203,7 @@ function stepsTowardsRunning(at: Position): Steps {
       const why = crash && sentenceOf(crash.reason);
       if (why !== undefined && remainingMs > 0)
         return blocked(reasonOf('crashed', { problem: why, failures: crash?.failures }), remainingMs);
-      const unconfined = confinementGate(snapshot, work.assignment) ?? internalGate(snapshot, work.assignment);
+      const unconfined = filterGate(at);
       if (unconfined) return blocked(unconfined);
       const reason =
         work.memory.halted === undefined ? (why ?? 'it has exited') : 'the store is reachable again and still has its assignment';
@@ -244,6 +245,11 @@ function isBroken({ snapshot, work }: Position): boolean {
   return wait?.code === 'unit_broken' && wait.failures >= brokenAfter;
 }
 
+/** Every start waits for the rules that confine the app. */
+function filterGate({ snapshot, work: { assignment } }: Position): Reason | undefined {
+  return confinementGate(snapshot, assignment) ?? internalGate(snapshot, assignment) ?? metadataGate(snapshot, assignment);
+}
+
 /**
  * The first start, also that after a boot, waits for the rules of its bridge, for a certificate, without which the sidecar can't identify
  * the app to other services, and for a sidecar that answers its first DNS query.
@@ -254,7 +260,7 @@ function startGate(at: Position): Reason | undefined {
   const network = abilitiesOf(run).hasOwnNetwork ? containerNetworkOf(snapshot, work.assignment) : undefined;
   if (network && isFilterPending(snapshot, network)) return reasonOf('network_pending', { service: network.service });
   if (isHostFilterPending(snapshot, work.assignment)) return reasonOf('network_pending', { service: work.assignment.service });
-  const unconfined = confinementGate(snapshot, work.assignment) ?? internalGate(snapshot, work.assignment);
+  const unconfined = filterGate(at);
   if (unconfined) return unconfined;
   if (!needsMesh(snapshot, work.assignment)) return taskGate(snapshot, work.assignment);
   const { service } = work.assignment;

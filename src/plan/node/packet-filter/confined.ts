@@ -10,6 +10,7 @@ import { isConfined } from '#plan/node/process-users.ts';
 import type { NodeSnapshot } from '#plan/node/snapshot.ts';
 import { askerRules, misledAnswerRule, ownAnswerRule, queryRules, zoneRules } from './dns-answers.ts';
 import { cgroupPrefixOf, inCgroup } from './host-network.ts';
+import { metadataRefusals } from './metadata.ts';
 import { toLocalBridge } from './rules.ts';
 import type { Cgroup, PacketFilterSnapshot } from './view.ts';
 import { hostPort, localAddress, needsMesh } from '#plan/node/service-addresses.ts';
@@ -125,6 +126,7 @@ function sendRules({ range, view }: PacketFilterSnapshot, services: readonly Con
     'meta nfproto ipv6 fib saddr type != local reject',
     // A datagram that was refused on its arrival still counts as a connection.
     'meta l4proto tcp ct direction reply accept',
+    ...metadataRefusals,
     // Listeners of this machine get these too.
     'fib daddr type { broadcast, multicast } reject',
     // Containers there publish their ports on loopback only, or not at all. A new bridge is closed at once, whatever its name.

@@ -8,7 +8,7 @@ import type { NodeSnapshot } from '#plan/node/snapshot.ts';
 import { newPortsOf } from '#plan/node/new-ports.ts';
 import { planNode } from '#plan/node/node.ts';
 import { cgroupNameOf } from './host-network.ts';
-import { filterProblem, tableOf, namesOf, packetFilterKey, planPacketFilter } from './packet-filter.ts';
+import { filterProblem, metadataGate, tableOf, namesOf, packetFilterKey, planPacketFilter } from './packet-filter.ts';
 import type { FilterView, PacketFilterSnapshot } from './view.ts';
 
 const range = '10.211.0.0/16';
@@ -480,4 +480,22 @@ test('an internal container starts only while the kernel has its rule', () => {
   assert.equal(outcome(withRules(rulesIn(node({}, {}, change)))), 'starts');
   const { packetFilter: _none, ...off } = node({}, {}, change);
   assert.equal(outcome(off), 'internal_open');
+});
+
+test("a bridge reaches a cloud's metadata only while all its containers ask for that, and no other container starts on it", () => {
+  const asking = (id: string, asks: boolean): Assignment =>
+    assignment(id, { mesh: { mode: 'none' }, run: { image: 'app:1', cloud_metadata: asks } });
+  const rulesFor = (assignments: Assignment[], ...units: ReturnType<typeof unit>[]): string =>
+    rulesIn(node({}, {}, { assignments, engines: { docker: { known: true, value: units }, process: undefined } })) ?? '';
+  const isOpen = (rules: string): boolean => rules.includes(`iifname "${bridge}" accept comment "metadata"`);
+  const [closed, open] = [rulesFor([asking('web-0', false)]), rulesFor([asking('web-0', true)], unit('web-0'))];
+  assert.match(closed, /169\.254\.0\.0\/16.* reject\n.*fd00:ec2::254.* reject/);
+  assert.deepEqual([closed, open].map(isOpen), [false, true]);
+  assert.ok(!isOpen(rulesFor([asking('web-0', true), asking('web-1', false)])));
+  assert.ok(!isOpen(rulesFor([asking('web-0', true)], unit('web-1'))), 'a container without a record');
+  const starts = (asks: boolean, rules: string): boolean => {
+    const snapshot = node({ table: 'current', written: { rules } }, {}, { assignments: [asking('web-0', asks)] });
+    return metadataGate(snapshot, asking('web-0', asks)) === undefined;
+  };
+  assert.deepEqual([starts(false, closed), starts(false, open), starts(true, closed), starts(true, open)], [true, false, false, true]);
 });

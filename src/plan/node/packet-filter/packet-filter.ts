@@ -33,6 +33,7 @@ import { hostsAfter } from './hosts-file.ts';
 import { internalRule } from './internal.ts';
 import { localCallsText, planDockerRule } from './local-calls.ts';
 import { localHeading } from './local-rules.ts';
+import { metadataRule, reachesMetadata } from './metadata.ts';
 import {
   type FixedPort,
   type LocalCaller,
@@ -172,6 +173,16 @@ export function internalGate(snapshot: NodeSnapshot, assignment: Assignment): Re
   return failed ? reasonOf('internal_open', { problem: failed.message }) : reasonOf('network_pending', { service: assignment.service });
 }
 
+/** Why a container must not start: its bridge is still open to the metadata service for other instances, or not yet for this one. */
+export function metadataGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
+  const { run, service } = assignment;
+  const [view, bridge] = [snapshot.packetFilter?.view, containerNetworkOf(snapshot, assignment)?.bridge];
+  if (!view?.known || bridge === undefined) return undefined;
+  const isOpen = view.value.written?.rules.includes(metadataRule(bridge)) === true;
+  const willOpen = (): boolean => snapshot.trustLevel === 'trusted' && !!workingFilter(snapshot) && reachesMetadata(snapshot, service);
+  return (run?.cloud_metadata ? !isOpen && willOpen() : isOpen) ? reasonOf('network_pending', { service }) : undefined;
+}
+
 /** Whether an agent that should be able to load its rules can't. An agent without root never could. */
 export function isFilterBroken({ packetFilter, waits }: NodeSnapshot): boolean {
   return packetFilter?.agentUid === 0 && (!packetFilter.view.known || waits.has(packetFilterKey));
@@ -265,6 +276,7 @@ function rulesOf(observed: NodeSnapshot, packetFilter: PacketFilterSnapshot): st
         gateway,
         subnet,
         isInternal,
+        hasMetadata: reachesMetadata(snapshot, service),
         ...(ipv6 && { ipv6 }),
         ...(sidecar && { sidecar }),
         ...(namesPort !== undefined && { namesPort }),

@@ -1,6 +1,7 @@
 // The rules that keep Docker from local addresses while it pulls. Pure.
 // Guarantees: they refuse only new TCP connections of Docker's own cgroup, so containers and open connections continue.
 import type { LocalPort } from '#plan/access/registry-addresses.ts';
+import { toMetadata } from './metadata.ts';
 import { tablePrefix } from './packet-filter.ts';
 
 const dnsPort = 53;
@@ -25,8 +26,7 @@ export function pullRules(table: string, cgroup: string, open: readonly LocalPor
     `tcp dport ${dnsPort} accept`,
     ...new Set(open.flatMap(acceptRules)),
     // The kernel has turned an unspecified address into loopback by now.
-    'ip daddr { 127.0.0.0/8, 169.254.0.0/16 } meta l4proto tcp reject with tcp reset',
-    'ip6 daddr { ::1, fe80::/10 } meta l4proto tcp reject with tcp reset',
+    ...['ip daddr 127.0.0.0/8', 'ip6 daddr { ::1, fe80::/10 }', ...toMetadata].map((to) => `${to} meta l4proto tcp reject with tcp reset`),
     '}',
     'chain output {',
     // Before NAT, which leads a port that is published on loopback to its container.

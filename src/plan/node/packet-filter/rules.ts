@@ -9,6 +9,7 @@ import { chosenPortRules, notTheAppRule, strangerRules, translatedRule } from '.
 import { misledAnswerRule } from './dns-answers.ts';
 import { hostInputRules, hostMarkRules, hostOutputRules, type HostService, hostSourceRules, inCgroup } from './host-network.ts';
 import { internalRules } from './internal.ts';
+import { metadataRules } from './metadata.ts';
 
 /** The bridge of a service. */
 export interface FilteredBridge {
@@ -23,6 +24,8 @@ export interface FilteredBridge {
   namesPort?: number;
   /** Whether its containers reach no other network. */
   isInternal?: boolean;
+  /** Whether they reach a cloud's metadata service. */
+  hasMetadata?: boolean;
 }
 
 /** A port where a sidecar accepts calls of apps. */
@@ -413,8 +416,10 @@ function isolationChains(facts: FilterFacts): string[] {
   const { agentUid, bridges, hostServices = [], range, sidecarUid = agentUid } = facts;
   const open = 'ct state established,related accept';
   const internal = bridges.flatMap(({ bridge, isInternal }) => (isInternal ? [bridge] : []));
+  const metadata = metadataRules(bridges.flatMap(({ bridge, hasMetadata }) => (hasMetadata ? [bridge] : [])));
   return [
     ...(internal.length === 0 ? [] : [chain('internal', 'filter hook forward priority -2', internalRules(internal, range))]),
+    ...['forward', 'input'].map((hook) => chain(`metadata_${hook}`, `filter hook ${hook} priority -3`, metadata)),
     framesChain(),
     sourcesChain(bridges, range),
     chain('input', 'filter hook input priority -1', [

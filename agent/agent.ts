@@ -163,6 +163,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     named.identity,
     // Before the parts that need the store, which is in the mesh.
     interfaces.wireguard,
+    interfaces.ufw,
     // Before `actions`: they follow without a wait, and their timers end before the grace time begins.
     new PassEvents(interfaces, named.events),
     named.probes,

@@ -87,6 +87,8 @@ export interface AgentInterfaces {
   prober: Prober;
   /** Reboots the machine, or rejects with the reason. Absent if the agent has no machine of its own. */
   reboot?: () => Promise<void>;
+  /** Absent unless the agent runs as the unit of an installation. */
+  ufw?: (Part & { conditions(): ConditionView[] }) | undefined;
   /** Absent if the node is in no WireGuard mesh. */
   wireguard?: (Part & { conditions(): ConditionView[] }) | undefined;
   /** Absent if no controller is configured. */

@@ -65,6 +65,7 @@ import { localNetwork } from './local-names/network.ts';
 import { createUsageMetrics } from './usage/metrics.ts';
 import { NodeVolumes } from './usage/volumes.ts';
 import { restoreWireguard, Wireguard } from './wireguard/wireguard.ts';
+import { Ufw } from './machine/ufw.ts';
 import { findCutOff, readWireguardState } from '#platform/system/wireguard.ts';
 import { wireguardUnit } from '#model/installation.ts';
 import { defaultDataDir } from '#model/node-files.ts';
@@ -137,6 +138,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     reboot: rebootMachine,
     localNetwork,
     wireguard: isInMesh(config) ? new Wireguard({ ...own, clock: systemClock, config, log, random: systemRandom, controllers }) : undefined,
+    ufw: isAgentUnit() ? new Ufw({ ...own, clock: systemClock, config, log, random: systemRandom, apiPort: api?.apiPort }) : undefined,
     ...(asking && { signer: createSigner(asking), controllers }),
     ...(asking && { askLogin: (request) => askLogin(asking, request) }),
     ...(process.getuid?.() === 0 && { prepareCaddyUser: () => prepareCaddyUser(config, log) }),

@@ -90,7 +90,7 @@ export function createNamedParts(wiring: Wiring) {
     storeEndpoints: common.storeEndpoints,
     session: () => session.current,
     localNames: (before) => localNames.report(before),
-    conditions: () => [...saved.conditions(), ...reboots.conditions(), ...(common.wireguard?.conditions() ?? [])],
+    conditions: () => [saved, reboots, common.wireguard, common.ufw].flatMap((part) => part?.conditions() ?? []),
     onDue: () => mark('report'),
   });
   const session = new NodeSession({

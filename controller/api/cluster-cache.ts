@@ -1,4 +1,4 @@
-// The API's copy of cluster records: the states of the authorities, revoked certificates, live controllers.
+// The API's copy of cluster records: the states of the authorities, revoked certificates, live controllers, nodes.
 // Guarantees: a record that becomes invalid keeps its previous content; while the store is unreachable, the last known records stay in
 // effect.
 // Callers must: call `close`.
@@ -6,8 +6,9 @@ import type { ChangeSet } from '#store/follow.ts';
 import { retryOnce } from '#platform/exceptions.ts';
 import type { Clock, Guard, KeyValue, Log, Random, Store } from '#platform/ports.ts';
 import { type Entry, parseEntry, type ParsedEntry } from '#model/entry.ts';
-import type { ClusterMeta, Controller, MasterKeys, RevokedCertificate } from '#model/generated.ts';
+import type { ClusterMeta, Controller, MasterKeys, Node, RevokedCertificate } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
+import { sourcesOf } from '#plan/install/ufw.ts';
 import { isRefused } from '#plan/security/revocation.ts';
 import { openMirror } from '#store/mirror.ts';
 
@@ -21,6 +22,11 @@ export interface ClusterCache {
   masterKeys(): Entry<MasterKeys> | undefined;
   /** Calls the handler after each change of these two. */
   onKeysChange(handler: () => void): void;
+  node(nodeId: string): Entry<Node> | undefined;
+  /** The addresses from which the nodes connect, sorted. */
+  nodeAddresses(): string[];
+  /** Calls the handler after each change of these addresses. */
+  onAddressesChange(handler: () => void): void;
   /** Certificates that are refused now. */
   readonly revoked: { has(fingerprint: string): boolean };
   /** The record that revokes a certificate, now or later. */
@@ -49,26 +55,33 @@ export function openClusterCache(options: ClusterCacheOptions): ClusterCache {
   const metaKey = keyOf(clusterId, 'cluster');
   const revoked = new Map<string, RevokedCertificate>();
   const controllers = new Map<string, Controller>();
+  const nodes = new Map<string, Entry<Node>>();
+  const sourcesAt = (key: string): string[] => [nodes.get(key)?.record ?? []].flat().flatMap(sourcesOf);
+  let onAddresses: (() => void) | undefined;
   let meta: ClusterMeta | undefined;
   let masterKeys: Entry<MasterKeys> | undefined;
-  const mirror = openMirror(store, [metaKey, caKey, prefixOf(clusterId, 'revoked-certificate'), ...ofKeys], options);
+  const prefixes = [metaKey, caKey, prefixOf(clusterId, 'revoked-certificate'), prefixOf(clusterId, 'node'), ...ofKeys];
+  const mirror = openMirror(store, prefixes, options);
   const take = (parsed: ParsedEntry): void => {
     if (!parsed.ok) return;
     const { key, record } = parsed.entry;
     if (parsed.kind === 'cluster') meta = parsed.entry.record;
     else if (parsed.kind === 'master-keys') masterKeys = parsed.entry;
+    else if (parsed.kind === 'node') nodes.set(key, parsed.entry);
     else if (parsed.kind === 'controller') controllers.set(key, record as Controller);
     else if (parsed.kind === 'revoked-certificate') revoked.set(key, record as RevokedCertificate);
   };
   const takeAll = ({ changes, relisted }: ChangeSet): void => {
     for (const { key, after } of changes) {
-      const parsed = after && parseEntry(clusterId, after);
+      const [parsed, sources] = [after && parseEntry(clusterId, after), sourcesAt(key).join()];
       if (parsed) take(parsed);
       else {
         if (key === masterKeys?.key) masterKeys = undefined;
         controllers.delete(key);
         revoked.delete(key);
+        nodes.delete(key);
       }
+      if (sourcesAt(key).join() !== sources) onAddresses?.();
     }
     if (!relisted && !changes.some(({ key }) => key === caKey || key === metaKey)) return;
     const authorities = mirror.get(caKey);
@@ -89,6 +102,9 @@ export function openClusterCache(options: ClusterCacheOptions): ClusterCache {
       void mirror.onChange(({ changes }) => {
         if (changes.some(({ key }) => ofKeys.some((prefix) => key.startsWith(prefix)))) handler();
       }),
+    node: (nodeId) => nodes.get(keyOf(clusterId, 'node', nodeId)),
+    nodeAddresses: () => [...new Set([...nodes.keys()].flatMap(sourcesAt))].sort(),
+    onAddressesChange: (handler) => void (onAddresses = handler),
     revoked: {
       has: (fingerprint) => {
         const record = revoked.get(keyOf(clusterId, 'revoked-certificate', fingerprint));

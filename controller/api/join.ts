@@ -37,6 +37,7 @@ import { denied, isDone, refuseForeignNames, revocationWrite, type Signed, type 
 import { KeyedMutex } from '#platform/keyed-mutex.ts';
 import { wireguardRangeOf } from '#model/wireguard.ts';
 import { type Place, placeInMesh } from './join-wireguard.ts';
+import { withSource } from './node-addresses.ts';
 import { atAddress } from '#plan/recovery/restore.ts';
 
 const maxAttempts = 16;
@@ -265,6 +266,7 @@ export class Joining {
         node.kv,
         nodeOfMachine(nodeId, { ...request, ip: facts.ip, remote_ip: facts.remote }, record.admission, 'provisioning'),
         place,
+        facts.remote,
       ),
       ...this.#signing.recordsOf(identity, { nodeId }, signed.leaf, certificate.kv),
       ...revoked,
@@ -303,7 +305,7 @@ function waitingRefusal(reason: 'other_key_waits' | 'rejected', machineId: strin
 }
 
 /** Keeps the record of a node that an operator has declared, and only changes its state to `provisioning`, and its address in a mesh. */
-function nodeWrites(clusterId: string, kv: KeyValue | undefined, node: Node, place: Place | undefined): Write[] {
+function nodeWrites(clusterId: string, kv: KeyValue | undefined, node: Node, place: Place | undefined, remote: string): Write[] {
   const ofPeer = place ? [place.write] : [];
   const parsed = kv && parseEntry(clusterId, kv);
   const declared = parsed?.ok && parsed.kind === 'node' ? parsed.entry.record : undefined;
@@ -311,7 +313,7 @@ function nodeWrites(clusterId: string, kv: KeyValue | undefined, node: Node, pla
   if (kv && (!declared || (!isPending && !place))) return ofPeer;
   const record: Node = { ...(declared ?? node), ...(isPending && { state: 'provisioning' }) };
   const { joined_from: _caller, ...verified } = record;
-  const value = encodeRecord(place ? atAddress(verified, place.answer.address) : record);
+  const value = encodeRecord(place ? atAddress(verified, place.answer.address) : (withSource(record, remote) ?? record));
   return [...ofPeer, { key: keyOf(clusterId, 'node', node.node_id), value, expect: kv?.modRevision ?? 0 }];
 }
 

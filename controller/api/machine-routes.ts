@@ -25,7 +25,7 @@ import {
   remoteOf,
   Unauthenticated,
 } from './machine-callers.ts';
-import { readAddresses } from './node-addresses.ts';
+import { readAddresses, withSource, writeSource } from './node-addresses.ts';
 import { fromFastify } from './people/errors.ts';
 import * as bodies from './request-body.ts';
 import type { SecretsApi } from './secrets.ts';
@@ -66,6 +66,8 @@ export class MachineRoutes {
   readonly #asked: FailureLimit;
   /** By node: requests for secrets and addresses, which write nothing. */
   readonly #fetched: FailureLimit;
+  /** By node: each change of its address changes the firewall of all nodes. */
+  readonly #moved: FailureLimit;
   readonly #certificates = new PQueue({ concurrency: atOnce });
   /** Separate, as anyone may ask to join: nodes must not wait behind them. */
   readonly #joins = new PQueue({ concurrency: atOnce });
@@ -76,6 +78,7 @@ export class MachineRoutes {
     this.#options = options;
     this.callers = new MachineCallers(options);
     this.#asked = new FailureLimit({ clock: options.clock, burst: 1000, refillMs: 10_000, maxAddresses: 4096 });
+    this.#moved = new FailureLimit({ clock: options.clock, burst: 10, refillMs: 60_000, maxAddresses: 4096 });
     this.#fetched = new FailureLimit({ clock: options.clock, burst: 1000, refillMs: 200, maxAddresses: 4096 });
   }
 
@@ -117,7 +120,10 @@ export class MachineRoutes {
       );
     const forSecrets = <R extends object>(path: string, read: (body: unknown) => R, give: (node: string, asked: R) => Promise<object>) =>
       forNodes(path, (caller, body, log) => this.#secrets(caller, read(body), log, give));
-    app.get(paths.cluster, { onRequest }, async () => this.#facts());
+    app.get(paths.cluster, { onRequest }, async (request) => {
+      this.#noteSource((admitted.get(request) as NodeCaller).nodeId, request);
+      return this.#facts();
+    });
     app.get(paths.repository, { onRequest }, (request, reply) => this.#repository(admitted.get(request) as NodeCaller, request, reply));
     forNodes(paths.certificates, (caller, body, log) => this.#certificate(caller, body, log));
     forNodes(paths.refusals, (caller, body) => this.#refused(caller, body));
@@ -163,6 +169,17 @@ export class MachineRoutes {
     log.info({ node_id: nodeId, machine_id: asked.machine_id, fingerprint_sha256: leaf.fingerprintSha256 }, 'a machine joined');
     const identity = { node_id: nodeId, cert_pem: leaf.certPem, chain_pem: chainPem, bundle_pem: authorities.bundlePem() };
     return { status: 200, body: { ...identity, ...this.#facts(), ...(wireguard && { wireguard }) } };
+  }
+
+  /** A node asks for the store if it can't reach it, as when a firewall does not know its address. The answer must not wait for the store. */
+  #noteSource(nodeId: string, request: FastifyRequest): void {
+    const { known, store } = this.#options;
+    const node = known.node(nodeId);
+    const record = node && withSource(node.record, remoteOf(request));
+    if (!record || this.#moved.fail(nodeId) === 'limited') return;
+    writeSource(store, node, record).catch((err: unknown) =>
+      this.callers.logOf(request).warn({ node_id: nodeId, err }, 'could not record the address from which a node connects'),
+    );
   }
 
   async #certificate(caller: NodeCaller, body: unknown, log: Log): Promise<Answer> {

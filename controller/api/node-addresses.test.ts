@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { parseNetworkPath } from '#api/agent-protocol.ts';
 import { keyOf } from '#model/keys.ts';
 import { opContext, putAs } from '#ops/testing/context.ts';
-import { readAddresses } from './node-addresses.ts';
+import { readAddresses, withSource } from './node-addresses.ts';
 
 test('an agent gets only verified addresses of nodes, and only the ports of their own programs', async () => {
   const context = opContext();
@@ -18,4 +18,12 @@ test('an agent gets only verified addresses of nodes, and only the ports of thei
   ]);
   for (const peers of ['a:22', 'a/web', '../x/y', Array.from({ length: 32 }, () => 'a').join()])
     assert.equal(parseNetworkPath(`/v1/network?peers=${peers}`), undefined);
+});
+
+test("a node's record has the address from which it connects only while that is another one than its own", () => {
+  const node = { node_id: 'a', ip: '10.0.0.1' };
+  const moved = { ...node, source_ip: '10.0.0.9' };
+  assert.deepEqual([withSource(node, '10.0.0.9'), withSource(moved, '10.0.0.1')], [moved, node]);
+  for (const remote of ['10.0.0.1', '127.0.0.1', 'unknown']) assert.equal(withSource(node, remote), undefined);
+  assert.equal(withSource(moved, '10.0.0.9'), undefined);
 });

@@ -1,7 +1,9 @@
-// Gives an agent the addresses of other nodes, whose records it may not read.
+// Gives an agent the addresses of other nodes, whose records it may not read, and records where a node connects from.
 // Guarantees: only verified addresses, and only ports of the cluster's own programs there.
 import type { NodeAddress } from '#api/protocol.ts';
-import { parseEntry } from '#model/entry.ts';
+import { addressKindOf, normalizedIp } from '#model/address.ts';
+import { encodeRecord, type Entry, parseEntry } from '#model/entry.ts';
+import type { Node } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import type { Store } from '#platform/ports.ts';
 
@@ -22,4 +24,16 @@ export async function readAddresses(store: Store, clusterId: string, peers: read
     addresses.push({ node_id: id, ip, ports: [apiPort, meshPort].filter((port) => port !== undefined) });
   }
   return addresses;
+}
+
+/** The node's record after a request from this address; undefined if it stays as it is. */
+export function withSource({ source_ip: before, ...node }: Node, remote: string): Node | undefined {
+  const ip = normalizedIp(remote);
+  const source = addressKindOf(remote) === 'unicast' && ip !== normalizedIp(node.ip) ? ip : undefined;
+  return source === before ? undefined : { ...node, ...(source !== undefined && { source_ip: source }) };
+}
+
+/** Writes that record, unless the node has changed meanwhile: a node that reaches no store asks again. Throws store_*. */
+export async function writeSource(store: Store, { key, modRevision }: Entry<Node>, record: Node): Promise<void> {
+  await store.transact([{ key, modRevision }], [{ type: 'put', key, value: encodeRecord(record) }]);
 }

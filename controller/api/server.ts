@@ -90,6 +90,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     ...options,
     ofOurStore: () => known.ofOurStore(),
     api: () => advertised(options.listen, names, listener.address.port),
+    nodeAddresses: () => known.nodeAddresses(),
     caIds: () => authorities.caIds(),
     masterKeyIds: () => keyring.reported(),
     storeTrust: () => etcdTlsCheck.current(),
@@ -98,6 +99,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   });
   const watch = authorities.onChange(() => presence.tell());
   keyring.start(() => presence.tell());
+  known.onAddressesChange(() => presence.tell());
   const sweep = startSweeping(options);
   return {
     address: listener.address,

@@ -18,6 +18,7 @@ export interface PresenceOptions {
   ofOurStore: () => Guard | undefined;
   api: () => string[];
   endpoints: () => readonly string[];
+  nodeAddresses: () => string[];
   caIds: () => string[];
   masterKeyIds: () => string[];
   /** Which CAs the store accepts and uses. */
@@ -56,6 +57,7 @@ export function announce(options: PresenceOptions): Presence {
       ca_ids: options.caIds(),
       master_key_ids: options.masterKeyIds(),
       endpoints: [...options.endpoints()],
+      node_addresses: options.nodeAddresses(),
       ...(trust && { store: trust }),
       ...(distrust && { distrust }),
       ...(backup && { backup }),

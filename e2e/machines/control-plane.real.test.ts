@@ -1,4 +1,4 @@
-// `control-plane` on four machines, under load: the service runs on the second and the third, and the third is the ingress.
+// `control-plane` on four machines with ufw, under load: the service runs on the second and the third, and the third is the ingress.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -6,7 +6,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { call, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster, type Person } from './cluster.ts';
 import { busyboxImage } from './images.ts';
-import type { Machine } from './machine.ts';
+import { type Machine, onAll } from './machine.ts';
 import { trustSsh } from './packages.ts';
 import { etcdProgram } from './systems.ts';
 
@@ -62,6 +62,11 @@ before(async () => {
   const machines = [{}, { labels: 'app=web' }, { labels: 'app=web', roles: 'ingress' }, { labels: 'app=other' }] as const;
   cluster = await installCluster({ name: 'control-plane', machines });
   [one, two, three, four] = [cluster.machine(1), cluster.machine(2), cluster.machine(3), cluster.machine(4)];
+  await onAll(cluster.machines, (machine) =>
+    machine.must(`ufw allow ssh; ufw allow from ${cluster.net.gateway}; ufw allow from 10.210.0.0/16`),
+  );
+  await one.must('ufw allow 8443/tcp');
+  await onAll(cluster.machines, (machine) => machine.must('ufw --force enable'));
   await trustSsh(one, [two, three, four]);
   await trustSsh(two, [one, three, four]);
   anna = (await cluster.addPerson('operator')).user;

@@ -35,6 +35,8 @@ export interface InitOptions extends CaOptions {
   serviceRange?: string;
   /** Network of the WireGuard mesh; absent: the cluster has none. */
   wireguardRange?: string;
+  /** Networks that ufw admits besides the nodes. */
+  allowFrom?: string[];
   /** Path of a new configuration file for ctl. */
   writeConfig?: string;
   /** Directory for a new embedded store on this machine. */
@@ -53,6 +55,7 @@ export function addInitCommand(program: Command, action: DirectAction, env: Envi
     .requiredOption('--environment <name>', 'dev, stg, prod or test; determines the defaults of the mesh')
     .option('--service-range <cidr>', `IPv4 network of the services' virtual addresses (default: ${defaultServiceRange})`)
     .addOption(new Option('--wireguard-range <cidr>', 'for install, which has created the interface').hideHelp())
+    .addOption(new Option('--allow-from <cidr...>', 'for install, whose agent keeps the rules of ufw').hideHelp())
     .option('--write-config <file>', 'new configuration file for photoncloud-ctl')
     .option('--store-dir <dir>', 'also create an embedded store in this directory, for the address in --endpoints')
     .option('--out <dir>', 'directory for the files of etcd members, if they lack certificates', './etcd-tls')
@@ -96,7 +99,7 @@ const isSecure = (endpoints: readonly string[]): boolean => endpoints.every((end
 
 function newCluster(
   { clusterId, clock, endpoints }: DirectContext,
-  { environment, serviceRange, wireguardRange }: InitOptions,
+  { allowFrom, environment, serviceRange, wireguardRange }: InitOptions,
 ): ClusterMeta {
   const meta = {
     cluster_id: clusterId,
@@ -108,6 +111,7 @@ function newCluster(
     // Without TLS, anyone can change this record and all policies.
     ...(isSecure(endpoints) && { mesh_access: 'deny' }),
     ...(serviceRange !== undefined && { service_range: serviceRange }),
+    ...(allowFrom && { operator_networks: allowFrom }),
     ...(wireguardRange !== undefined && { network: 'wireguard', wireguard_range: wireguardRange }),
   };
   const checked = validateRecord('cluster', meta, { unknownFields: 'refuse' });

@@ -256,6 +256,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   pool_unmounted: 'mount its disk on the node, or remove the pool from [pools] in node-agent.toml',
   disk_low:
     'free disk space on the node: docker system df shows what Docker uses. The agent removes unused images by itself, but only those that it has pulled',
+  firewall_failed: 'check ufw on the machine: ufw status. Until it works, new nodes may not reach this one',
   wireguard_failed: 'check on the machine that wireguard-tools and nftables are installed, and that its agent runs as root',
   address_gone: ({ edit }) =>
     `give the machine its address again, or set ip to the new one: ${edit}. With node.follow_address = true the agent does that itself`,

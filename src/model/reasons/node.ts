@@ -48,6 +48,7 @@ export const nodeReasons = {
     const text = Object.hasOwn(addressRefusals, cause) ? addressRefusals[cause as AddressRefusal] : cause;
     return `the controller refuses the address ${address} that the node states: ${text}`;
   }),
+  firewall_failed: row({ problem: 'text' }, ({ problem }) => `the agent can't keep its rules in ufw up to date: ${problem}`),
   wireguard_failed: row({ problem: 'text' }, ({ problem }) => `the agent can't keep its WireGuard interface up to date: ${problem}`),
   liveness_absent: row({ node: 'text' }, ({ node }) => `the agent of node ${node} lost its lease`),
   suspended: row(

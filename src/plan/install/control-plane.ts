@@ -99,7 +99,12 @@ export function planMember(facts: MachineFacts, hasEtcdUnit: boolean): Planned<M
       failure(`etcd.service uses the ports ${store} and ${storePeers}`, 'if it has no data of yours: systemctl disable --now etcd'),
     );
   if (facts.firewall && facts.firewall.name !== 'ufw')
-    troubles.push(warning(`${facts.firewall.name} is active`, `let it accept the TCP ports ${store}, ${storePeers} and ${controller}`));
+    troubles.push(
+      warning(
+        `${facts.firewall.name} is active`,
+        `let it accept the TCP port ${controller}, and ${store} and ${storePeers} from the cluster's nodes`,
+      ),
+    );
   return { troubles, changes: planned.changes.filter(({ change }) => change === 'open_firewall') };
 }
 

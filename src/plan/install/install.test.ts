@@ -134,17 +134,16 @@ test('live restore joins the settings of Docker, unless the owner or a swarm exc
   assert.match(plan({ docker: { version: '26.1.5', settings: '{"a": 1,}' } }).text, /^fail: .*daemon\.json is not a JSON object/);
 });
 
-test('ufw gets the rules that it lacks, and another firewall gets none', () => {
+test('ufw gets the rules for public ports that it lacks, and another firewall gets none', () => {
   const rules = 'ufw allow 22/tcp\nufw allow 80/tcp\nufw allow from 192.168.1.0/24 to any port 2379';
   assert.deepEqual(plan({ firewall: { name: 'ufw', rules } }).find('open_firewall')?.['rules'], [
     'allow 8443/tcp',
-    'allow 9102/tcp',
-    'allow 20000:29999/tcp',
     'allow 443/tcp',
     'allow from 10.210.0.0/16',
   ]);
   const proxmox = plan({ firewall: { name: 'pve-firewall' } });
   assert.match(proxmox.text, /^warn: pve-firewall is active, and keeps its rules/);
+  assert.match(proxmox.troubles[0]?.advice ?? '', /2379, 9102, 20000-29999 only from the cluster's nodes.*; 8443, 80, 443 from everywhere/);
   assert.equal(proxmox.find('open_firewall'), undefined);
 });
 

@@ -1,5 +1,6 @@
 // Decides whether a machine can become a node, and what must change on it first.
-// Guarantees: keeps every setting of the machine's owner. Only ufw gets rules; for other firewalls the operator gets the list of ports.
+// Guarantees: keeps every setting of the machine's owner. Only ufw gets rules, and only for public ports: the agent opens the others
+// (ufw.ts). For other firewalls the operator gets the list of ports.
 import { portRangeOf } from '#model/defaults.ts';
 import { installPaths, installPorts, routePorts, type UnitProgram } from '#model/installation.ts';
 import { isObject } from '#model/json.ts';
@@ -32,8 +33,6 @@ export interface MachineRole {
 }
 
 export const daemonJson = '/etc/docker/daemon.json';
-/** Marks our rules in ufw. */
-export const ufwComment = 'photoncloud';
 const withoutRoutes = 'or serve no routes here: install --no-ingress, or node add without the role ingress';
 const [leastBytes, fewBytes] = [2 ** 29, 5 * 2 ** 30];
 
@@ -179,11 +178,18 @@ function planFirewall(
   if (!firewall) return {};
   const { from, to } = portRangeOf({});
   const own = programs.flatMap((program) => portsOf[program] ?? []).filter((port) => port !== installPorts.agentHealth);
-  const ports = [...own, `${from}:${to}`, ...(isIngress ? routePorts : [])];
+  // A machine must reach a controller before it is a node.
+  const ports = [...own.filter((port) => port === installPorts.controller), ...(isIngress ? routePorts : [])];
   const pool = node?.networkPool ?? freeRange(networkPools, networks) ?? networkPools[0];
   if (firewall.name !== 'ufw') {
     if (configured.includes('photoncloud-agent')) return {};
-    const advice = `let it accept the TCP ports ${ports.join(', ')}, ${isInMesh ? `the UDP port ${wireguardPort}, packets that ${wireguardInterface} forwards, ` : ''}and everything from ${pool}`;
+    const closed = [...own.filter((port) => !ports.includes(port)), `${from}-${to}`];
+    const advice = `let it accept ${[
+      `the TCP ports ${closed.join(', ')} only from the cluster's nodes and your own networks`,
+      ...(ports.length > 0 ? [`${ports.join(', ')} from everywhere`] : []),
+      ...(isInMesh ? [`the UDP port ${wireguardPort}`, `packets that ${wireguardInterface} forwards`] : []),
+      `and everything from ${pool}`,
+    ].join('; ')}`;
     return { troubles: [warning(`${firewall.name} is active, and keeps its rules: it may refuse other nodes and containers`, advice)] };
   }
   // The owner may have allowed a port only for some sources, or denied it.

@@ -115,11 +115,11 @@ export function scenarioOn(system: SystemName): void {
     await hasRow('first');
   });
 
-  test('after a reset of ufw, install adds the same rules again', async () => {
+  test('after a reset of ufw, install and the agent add the same rules again', async () => {
     const rules = (): Promise<string> => one.must('ufw show added | sort');
     const before = await rules();
     await one.must('ufw --force reset; ufw allow ssh; ufw --force enable; photoncloud-ctl install');
-    assert.equal(await rules(), before);
+    await waitFor('the same rules', async () => (await rules()) === before);
     await serves(2);
   });
 

@@ -36,6 +36,7 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
       ] as const),
     )
     .option('--wireguard-range <cidr>', `IPv4 network of the WireGuard mesh (default: ${defaultWireguardRange})`)
+    .option('--allow-from <cidr...>', 'networks that ufw admits to the store and the agents, besides the nodes')
     .option('--no-ingress', 'serve no routes on this machine')
     .addOption(
       new Option('--environment <name>', 'determines the defaults of the mesh').choices(['dev', 'stg', 'prod', 'test']).default('prod'),

@@ -55,6 +55,7 @@ export interface InstallOptions extends RestoreOptions {
   ingress: boolean;
   environment: string;
   serviceRange?: string;
+  allowFrom?: string[];
   dryRun: boolean;
 }
 
@@ -63,7 +64,8 @@ interface Installation extends InstallRequest {
   host: InstallHost;
   release: Release;
   facts: MachineFacts;
-  environment: string;
+  environment?: string;
+  allowFrom?: string[];
   endpoints: string[];
   user: SudoUser | undefined;
   backup: FoundBackup | undefined;
@@ -156,12 +158,13 @@ async function clusterOf(options: InstallOptions, restored: BackupHead | undefin
     created_at: timestamp(0),
     environment: options.environment,
     ...(options.serviceRange !== undefined && { service_range: options.serviceRange }),
+    ...(options.allowFrom && { operator_networks: options.allowFrom }),
     ...(place && { network: 'wireguard', wireguard_range: place.range }),
   };
   const checked = validateRecord('cluster', meta, { unknownFields: 'refuse' });
   if (!checked.ok)
     throw new PhotonError('invalid_argument', checked.problems.map(describeProblem).join('; '), {
-      where: '--cluster, --service-range and --wireguard-range',
+      where: '--cluster, --allow-from, --service-range and --wireguard-range',
     });
   return { clusterId, endpoints: [`https://${ip}:${installPorts.store}`], ip, mesh: await meshAt(place) };
 }
@@ -303,7 +306,10 @@ async function apply(run: Installation, change: InstallChange): Promise<void> {
   }
 }
 
-async function createCluster({ clusterId, endpoints, environment, host, mesh }: Installation, serviceRange: string): Promise<void> {
+async function createCluster(
+  { allowFrom, clusterId, endpoints, environment, host, mesh }: Installation,
+  serviceRange: string,
+): Promise<void> {
   // No program has used the files of an interrupted run.
   if (existsSync(unfinishedStore)) {
     await endNewStore(unfinishedStore, host.signal);
@@ -324,6 +330,7 @@ async function createCluster({ clusterId, endpoints, environment, host, mesh }: 
     '--service-range',
     serviceRange,
     ...(mesh ? ['--wireguard-range', mesh.place.range] : []),
+    ...(allowFrom ? ['--allow-from', ...allowFrom] : []),
     '--store-dir',
     unfinishedStore,
     '--write-config',

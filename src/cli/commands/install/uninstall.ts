@@ -17,7 +17,7 @@ import {
 import { defaultConfigFile } from '#model/node-files.ts';
 import { removeWireguard } from '#platform/system/wireguard.ts';
 import { isPurged } from '#plan/install/files.ts';
-import { ufwComment } from '#plan/install/machine.ts';
+import { ownUfwRules } from '#plan/install/ufw.ts';
 import { readTable } from '#platform/config.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
@@ -52,8 +52,7 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
   // Also after an installation that failed before the machine joined.
   if (existsSync(unitFileOf(wireguardUnit))) await removeWireguard();
   await removeUnit(wireguardUnit);
-  const rules = ((await outputOf('ufw', 'show', 'added')) ?? '').matchAll(new RegExp(`^ufw (.+) comment '${ufwComment}'$`, 'gm'));
-  for (const [, rule = ''] of rules) await runProgram('ufw', ['delete', ...rule.split(' ')]);
+  for (const rule of ownUfwRules((await outputOf('ufw', 'show', 'added')) ?? '')) await runProgram('ufw', ['delete', ...rule.split(' ')]);
   if (purge) await deleteData(data);
   terminal.out(`PhotonCloud no longer runs on this machine.\n`);
   if (purge && typeof dataDir === 'string' && existsSync(dataDir))

@@ -1,0 +1,89 @@
+// Decides which machines ufw admits to the ports that are not public: those of the store, the agent and the sidecars. Pure.
+// Guarantees: never changes a rule of the machine's owner. Deletes a rule only if the addresses of all nodes are known, and after the rules
+// that replace it.
+import { addressKindOf, normalizedIp } from '#model/address.ts';
+import { portRangeOf } from '#model/defaults.ts';
+import type { ClusterMeta, Controller, Node } from '#model/generated.ts';
+import { installPorts } from '#model/installation.ts';
+import { wireguardRangeOf } from '#model/wireguard.ts';
+import { parseSubnet, subnetText } from '#plan/shared/subnet.ts';
+
+/** Marks our rules in ufw. */
+export const ufwComment = 'photoncloud';
+
+/** Our rules in the output of `ufw show added`, without their comment. */
+export function ownUfwRules(added: string): string[] {
+  return [...added.matchAll(new RegExp(`^ufw (.+) comment '${ufwComment}'$`, 'gm'))].map(([, rule = '']) => rule);
+}
+
+/** The addresses from which a node connects. Until a controller has verified `ip`, it may be that of any machine. */
+export function sourcesOf({ ip, joined_from: caller = ip, source_ip: source = caller }: Node): string[] {
+  return [...new Set([caller, source])];
+}
+
+/** What a node knows of the machines that connect to it. */
+export interface UfwFacts {
+  meta: Pick<ClusterMeta, 'network' | 'operator_networks' | 'wireguard_range'>;
+  node: Pick<Node, 'port_range'>;
+  controllers: readonly Pick<Controller, 'api' | 'endpoints' | 'node_addresses'>[];
+  /** Absent if the agent serves no API. */
+  apiPort: number | undefined;
+  /** Whether this machine runs the store, or a member of it. */
+  hasStore: boolean;
+  isTrusted: boolean;
+}
+
+/** The arguments of each call of `ufw`, in order. `added`: the output of `ufw show added`. */
+export function planUfw(facts: UfwFacts, added: string): string[][] {
+  const desired = desiredRules(facts);
+  // ufw would replace a rule of the owner that differs only in its action or its comment.
+  const present = new Set([...added.matchAll(/^ufw \w+ (?:log\S* )?(.+?)(?: comment '.*')?$/gm)].map(([, rest]) => `allow ${rest}`));
+  const isKnown = facts.isTrusted && facts.controllers.some(({ node_addresses: addresses }) => addresses !== undefined);
+  const stale = isKnown ? ownUfwRules(added).filter((rule) => namesClosedPort(rule) && !desired.includes(rule)) : [];
+  return [
+    ...desired.filter((rule) => !present.has(rule)).map((rule) => [...rule.split(' '), 'comment', ufwComment]),
+    ...stale.map((rule) => ['delete', ...rule.split(' ')]),
+  ];
+}
+
+/** The other rules are those of `install`. */
+function namesClosedPort(rule: string): boolean {
+  const { from, to } = portRangeOf({});
+  const closed = [installPorts.store, installPorts.storePeers, installPorts.agent, `${from}:${to}`];
+  return rule.includes(' to any port ') || closed.some((port) => rule === `allow ${port}/tcp`);
+}
+
+/** As `ufw show added` prints them. The controllers come first: each rule takes ufw a moment. */
+function desiredRules({ apiPort, controllers, hasStore, meta, node }: UfwFacts): string[] {
+  const { from, to } = portRangeOf(node);
+  const ports = [...(hasStore ? [installPorts.store] : []), ...(apiPort ? [apiPort] : []), from === to ? from : `${from}:${to}`];
+  const rule = (source: string, open: readonly (number | string)[]): string =>
+    `allow from ${source} to any port ${open.map(String).sort(byFirstPort).join()} proto tcp`;
+  const hosts = controllers.flatMap(({ api, endpoints = [] }) => [...api, ...endpoints]).map((url) => URL.parse(url)?.hostname ?? '');
+  const addresses = [...hosts, ...controllers.flatMap((one) => one.node_addresses ?? [])]
+    .flatMap((host) => normalizedIp(host.replace(/^\[|\]$/g, '')) ?? [])
+    .filter((ip) => addressKindOf(ip) === 'unicast');
+  // The table of the mesh keeps devices from these ports, and other networks from its addresses.
+  const mesh = wireguardRangeOf(meta);
+  const nodes = mesh === undefined ? addresses : spellingsOf(mesh);
+  const networks = (meta.operator_networks ?? []).flatMap(spellingsOf);
+  return [
+    ...new Set([
+      ...nodes.map((source) => rule(source, hasStore ? [...ports, installPorts.storePeers] : ports)),
+      ...networks.map((source) => rule(source, ports)),
+    ]),
+  ];
+}
+
+const byFirstPort = (a: string, b: string): number => Number.parseInt(a) - Number.parseInt(b);
+
+/** A network as ufw prints it. It prints a rule for all addresses without its source, so that one becomes two halves. */
+function spellingsOf(network: string): string[] {
+  const [address = '', bits] = network.split('/');
+  const isIpv6 = address.includes(':');
+  if (bits === '0') return isIpv6 ? ['::/1', '8000::/1'] : ['0.0.0.0/1', '128.0.0.0/1'];
+  const ip = normalizedIp(address) ?? address;
+  if (bits === undefined || bits === (isIpv6 ? '128' : '32')) return [ip];
+  const subnet = parseSubnet(network);
+  return [subnet ? subnetText(subnet) : `${ip}/${bits}`];
+}

@@ -269,10 +269,11 @@ async function checkMesh({ data_dir: dataDir }: AgentConfig): Promise<void> {
   if (cut) throw new PhotonError('store_timeout', cut.message, { next: `The agent retries by itself: ${cut.advice}` });
 }
 
-/** If a machine that joined before can't join again, its agent still starts, because its apps need it, as after a reboot. */
+/** If a machine that joined before can't join again, its agent still starts, because its apps need it, as after a reboot. Wrong flags stay an error. */
 async function goOn(thrown: unknown, { configFile, start }: NonNullable<Flags['join']>): Promise<AgentConfig> {
   const error = asPhotonError(thrown);
-  const config = start && error.code !== 'aborted' ? await readAgentConfig(configFile).catch(() => undefined) : undefined;
+  const config =
+    start && !['aborted', 'invalid_argument'].includes(error.code) ? await readAgentConfig(configFile).catch(() => undefined) : undefined;
   // A damaged state file may be why it could not join.
   const files = createStateFiles(diskFiles, { warn: (_fields, message) => say(message) }, () => systemClock.now());
   if (!config || !(await hasJoined(config, files, systemClock)) || (await runsAlready(config))) throw thrown;

@@ -16,7 +16,7 @@ import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { readCsr } from '#pki/x509/csr.ts';
 import { issueLeaf, issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey, publicKeyInfo } from '#pki/x509/keys.ts';
-import type { JoinRequest } from '#api/protocol.ts';
+import { type JoinRequest, paths } from '#api/protocol.ts';
 import { outwardAddress } from './machine-info.ts';
 import { findParts, type FoundParts } from './initial-config.ts';
 import { joinCluster, type JoinOptions } from './join.ts';
@@ -55,7 +55,8 @@ const server = createServer({ key: key.privateKeyPem, cert: chain }, (request, r
     return (answers.length > 1 ? answers.shift() : answers[0])?.(one) ?? 'lost';
   };
   request.on('end', () => {
-    const answer = request.method === 'GET' ? known : answerJoin();
+    const recorded: Answer = [200, { addresses: [{ node_id: 'host-1', ip: '10.0.0.7', ports: [] }] }];
+    const answer = request.method === 'GET' ? known : request.url === paths.addresses ? recorded : answerJoin();
     if (answer === 'lost') response.destroy();
     else response.writeHead(answer[0]).end(JSON.stringify(answer[1]));
   });
@@ -240,6 +241,12 @@ test('options that contradict the existing configuration are refused before anyt
   assert.equal(asked.length, 0);
   await run('previous');
   assert.equal(asked[0]?.node_id, 'node-3', 'a machine that lost only its configuration requests its previous id');
+});
+
+test('on a node, another address is refused, and the same address is not', async () => {
+  assert.match((await run('same', { ip: '10.0.0.8' })).said, /--ip had no effect: .* 10\.0\.0\.7.*edit node host-1/);
+  assert.match((await run('same', { ip: '10.0.0.7' })).said, /has joined already.*\nthe token was not used/);
+  await assert.rejects(run('same', { ip: '10.0.0.8' }), { code: 'invalid_argument', next: /edit node host-1/ });
 });
 
 test("join finds the installed programs and the machine's address for other machines", async () => {

@@ -3,13 +3,14 @@
 // flags before it sends or writes anything. The key never leaves this machine. After an interruption the same command continues; on a
 // machine that has joined, it does nothing. If the controllers refuse the machine's certificate, it joins again with a new token.
 import type { Clock, Files, Random } from '#platform/ports.ts';
+import { normalizedIp } from '#model/address.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { defaultDataDir } from '#model/node-files.ts';
 import { createCsr } from '#pki/x509/csr.ts';
 import { findRoot, type FoundRoot } from '#api/find-root.ts';
 import { askToJoin, type JoinOutcome } from '#api/join-client.ts';
 import { generateKey, type KeyPair, readPrivateKey } from '#pki/x509/keys.ts';
-import { askStoreEndpoints } from '#api/signer-client.ts';
+import { askAddresses, askStoreEndpoints } from '#api/signer-client.ts';
 import { type BackoffRule, pauseMs } from '#plan/shared/backoff.ts';
 import { type AgentConfig, parseAgentConfig, pathsOf } from '#agent/config.ts';
 import { type FoundParts, firstConfig } from './initial-config.ts';
@@ -69,7 +70,9 @@ export async function joinCluster(interfaces: JoinInterfaces, options: JoinOptio
   const config = text === undefined ? undefined : parseAgentConfig(text, configFile);
   if (config) refuseFlags(config, options);
   if (config && (await hasJoined(config, files, clock)) === true && !(await isRefused(config, interfaces, options))) {
+    await refuseIgnoredFlags(config, interfaces, options);
     say(`this machine has joined already, as ${nameOf(config)}`);
+    if (options.token !== undefined) say('the token was not used: the node keeps its roles and labels');
     return config;
   }
   const root = await insist(interfaces, apis, signal, (api) => findRoot(api, [options.fingerprint]));
@@ -87,6 +90,10 @@ export async function joinCluster(interfaces: JoinInterfaces, options: JoinOptio
   await certificates.place(key, joined.certificate);
   await files.remove(joiningKeyFile(dataDir));
   say(`this machine has joined, as ${nameOf(made)}`);
+  // A node that replaces another one keeps its record.
+  const kept = options.ip === undefined || joined.wireguard ? undefined : await recordedIp(made, interfaces, apis);
+  if (kept !== undefined && normalizedIp(kept) !== normalizedIp(options.ip ?? ''))
+    say(`--ip had no effect: the record of the node has the address ${kept}. To change it: photoncloud-ctl edit node ${joined.nodeId}`);
   return made;
 }
 
@@ -130,6 +137,35 @@ async function isRefused(
   return false;
 }
 
+/**
+ * Throws `invalid_argument` if the flags name another cluster or address than those of this node. A controller that does not answer is no
+ * error: some machines run this command at each boot.
+ */
+async function refuseIgnoredFlags(config: AgentConfig, interfaces: JoinInterfaces, { apis, fingerprint, ip }: JoinOptions): Promise<void> {
+  const [clusterId, nodeId] = [config.cluster.cluster_id, config.node.node_id];
+  const found = await Promise.any(apis.map((api) => findRoot(api, [fingerprint], askMs))).catch(() => undefined);
+  if ((found?.clusterId ?? clusterId) !== clusterId)
+    throw new PhotonError('invalid_argument', `this machine is ${nameOf(config)}, and can't also join the cluster ${found?.clusterId}`, {
+      next: 'First remove it from its cluster: docs/drain.md#remove-a-machine-for-good',
+    });
+  if (ip === undefined) return;
+  const mesh = await readWireguardState(interfaces.files, pathsOf(config.data_dir));
+  const actual = mesh ? mesh.peers.find(({ address }) => address === mesh.address)?.endpoint : await recordedIp(config, interfaces, apis);
+  const change = `photoncloud-ctl edit ${mesh ? `peer ${mesh.address}` : `node ${nodeId}`}`;
+  if (actual === undefined) interfaces.say(`--ip has no effect on a node, and its address is not known here. To change it: ${change}`);
+  else if (normalizedIp(actual) !== normalizedIp(ip))
+    throw new PhotonError('invalid_argument', `--ip ${ip} would have no effect: this machine is node/${nodeId} already, at ${actual}`, {
+      next: `Omit the flag. To change the address: ${change}`,
+    });
+}
+
+/** Undefined if no controller answers, or none has verified the address yet. */
+async function recordedIp(config: AgentConfig, { clock, files }: JoinInterfaces, api: readonly string[]): Promise<string | undefined> {
+  const [clusterId, nodeId] = [config.cluster.cluster_id, config.node.node_id];
+  const asking = { clusterId, nodeId, api, credentials: () => readCredentials(config, files, clock), clock, timeoutMs: askMs };
+  return (await askAddresses(asking, { peers: [nodeId] }).catch(() => []))[0]?.ip;
+}
+
 /** Flags must match an existing configuration. */
 function refuseFlags(config: AgentConfig, { configFile, nodeId, dataDir }: JoinOptions): void {
   const pairs = [
@@ -159,7 +195,7 @@ async function requestedNodeId(
   { config, dataDir, clusterId }: Place,
 ): Promise<string | undefined> {
   if (config && config.cluster.cluster_id !== clusterId) {
-    throw new PhotonError('invalid_config', `$.cluster.cluster_id is ${config.cluster.cluster_id}, but the root CA is of ${clusterId}`, {
+    throw new PhotonError('invalid_argument', `$.cluster.cluster_id is ${config.cluster.cluster_id}, but the root CA is of ${clusterId}`, {
       where: options.configFile,
       next: `Use a controller and the CA fingerprint of cluster ${config.cluster.cluster_id}, or another --config`,
     });

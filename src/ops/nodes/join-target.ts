@@ -1,7 +1,16 @@
 // Shared by the operations that let machines join: options for the new node, the state of its id, and the controllers to join.
 import { PhotonError } from '#model/errors.ts';
-import type { CertificateAuthorities, CertificateBinding, Controller, JoinToken, Labels, RevokedCertificate } from '#model/generated.ts';
+import type {
+  CertificateAuthorities,
+  CertificateBinding,
+  Controller,
+  JoinToken,
+  Labels,
+  Node,
+  RevokedCertificate,
+} from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
+import { refuseNodeFlags } from '#plan/install/flags.ts';
 import { signingCa, trustedRoots } from '#plan/security/ca-record.ts';
 import { isCertified, type ClaimedNode } from '#plan/security/node-admission.ts';
 import { isRefused } from '#plan/security/revocation.ts';
@@ -22,6 +31,13 @@ export interface NewNodeOptions {
 /** The fields of a token or an approval that give the new node its roles and labels. */
 export function grantFields({ roles = [], labels = {}, replace }: NewNodeOptions): Pick<JoinToken, 'roles' | 'labels' | 'replace'> {
   return { ...(roles.length > 0 && { roles }), ...(Object.keys(labels).length > 0 && { labels }), ...(replace && { replace }) };
+}
+
+/** Throws `invalid_argument` if the node exists with other roles or labels: a join keeps its record. */
+export async function refuseIgnoredOptions(context: OpContext, nodeId: string, options: NewNodeOptions): Promise<void> {
+  const found = await readOne(context, 'node', [nodeId]);
+  const node = found && (entryOf(found)?.record as Node | undefined);
+  if (node) refuseNodeFlags(options, node);
 }
 
 /** The state of a node id in the store. */

@@ -8,7 +8,7 @@ import { timestamp } from '#model/time.ts';
 import { commitAudited, retryOnConflict } from '#ops/audit/commit.ts';
 import { type Changed, readValid, validated } from '#ops/records/change.ts';
 import type { OpContext } from '#ops/context.ts';
-import { findJoinTarget, grantFields, type NewNodeOptions, readClaimedNode } from './join-target.ts';
+import { findJoinTarget, grantFields, type NewNodeOptions, readClaimedNode, refuseIgnoredOptions } from './join-target.ts';
 import { idOf } from '#ops/records/kinds.ts';
 import { longestDurationMs } from '#model/duration.ts';
 
@@ -59,6 +59,7 @@ export async function createToken(context: OpContext, options: TokenOptions): Pr
     ...(node !== undefined && { node_id: node }),
     ...grantFields(options),
   });
+  if (node !== undefined) await refuseIgnoredOptions(context, node, options);
   const warnings = node === undefined ? [] : await warningsAbout(context, node, replace);
   const write = { key: keyOf(clusterId, 'join-token', id), value: encodeRecord(record), expect: 0 };
   await commitAudited(context, { writes: [write] }, [{ action: 'token_created', subject: `token/${id}` }]);

@@ -10,7 +10,7 @@ import type { Write } from '#store/commit.ts';
 import { commitAudited, retryOnConflict } from '#ops/audit/commit.ts';
 import { type Changed, readValid, validated } from '#ops/records/change.ts';
 import type { OpContext } from '#ops/context.ts';
-import { grantFields, type NewNodeOptions, readClaimedNode } from './join-target.ts';
+import { grantFields, type NewNodeOptions, readClaimedNode, refuseIgnoredOptions } from './join-target.ts';
 import { entryOf, listKind, printable } from '#ops/records/read.ts';
 import { idOf } from '#ops/records/kinds.ts';
 
@@ -50,6 +50,7 @@ export async function approveMachine(
     const claimed = await readClaimedNode(context, nodeId);
     const refusal = checkNodeId({ nodeId: named ? nodeId : undefined, replace }, nodeId, claimed);
     if (refusal) throw refusalOf(refusal, nodeId, machineId);
+    await refuseIgnoredOptions(context, nodeId, input);
     const approved = validated('waiting-machine', {
       ...record,
       decision: 'approved',

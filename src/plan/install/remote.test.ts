@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { nodeOfRemote, packagesScript, readRemote } from './remote.ts';
+import { nodeOfRemote, packagesScript, readRemote, refuseOtherInstallation } from './remote.ts';
 
 const debian = {
   arch: 'aarch64',
@@ -56,4 +56,12 @@ test("a machine's own words never make it another node", () => {
   assert.throws(() => nodeOfRemote(read(), elsewhere, {}), /claims to be node\/web-1/);
   assert.deepEqual(nodeOfRemote(read(), elsewhere, { node: 'web-1' }), { nodeId: 'web-1', isNew: false });
   assert.deepEqual(nodeOfRemote(read({ id: 'other' }), nodes, { node: 'web-1', replace: true }), { nodeId: 'web-1', isNew: true });
+});
+
+test('a node is not added under another id, or with another named release', () => {
+  const machine = read({ node: 'web-1', release: '2.0.0-a' });
+  for (const named of [undefined, '2.0.0-a']) refuseOtherInstallation(machine, 'web-1', named);
+  refuseOtherInstallation(read(), 'web-2', '2.1.0-b');
+  assert.throws(() => refuseOtherInstallation(machine, 'web-2', undefined), { code: 'invalid_argument', next: /--node web-1/ });
+  assert.throws(() => refuseOtherInstallation(machine, 'web-1', '2.1.0-b'), { code: 'invalid_argument', next: /upgrade/ });
 });

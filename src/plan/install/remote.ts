@@ -2,7 +2,8 @@
 import { dockerSnapUnit } from '#model/container-engines.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Node } from '#model/generated.ts';
-import { type Architecture, architectures } from '#model/installation.ts';
+import { type Architecture, architectures, installPaths } from '#model/installation.ts';
+import { defaultConfigFile } from '#model/node-files.ts';
 import { nodeIdOf } from '#plan/security/node-admission.ts';
 
 /** The Debian packages that a node needs, by a command of each. */
@@ -15,6 +16,7 @@ const largestSkewS = 30;
 export const describeScript = `echo "arch=$(uname -m)"; echo "name=$(uname -n)"; echo "id=$(cat /etc/machine-id)"; echo "now=$(date +%s)"
   echo "glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null)"; (. /etc/os-release; echo "system=$PRETTY_NAME")
   [ ! -d /run/systemd/system ] || echo systemd=yes; [ ! -d /etc/pve ] || echo proxmox=yes; [ ! -e ${dockerSnapUnit} ] || echo snap=yes
+  [ ! -e ${defaultConfigFile} ] || { sed -n 's/^node_id *= *"\\([^"]*\\)".*/node=\\1/p' ${defaultConfigFile}; echo "release=$(basename "$(readlink ${installPaths.current})")"; }
   for tool in apt-get podman ${[...Object.keys(packageOf), ...forBackups].join(' ')}; do ! command -v $tool >/dev/null || echo $tool=yes; done
   command -v rclone >/dev/null || ! apt-cache madison restic 2>/dev/null | grep -q . || apt-cache madison rclone | grep -q . || echo rclone=unpackaged`;
 
@@ -24,6 +26,8 @@ export interface RemoteMachine {
   hostname: string;
   machineId: string;
   isProxmox: boolean;
+  /** Absent unless its agent has settings. `releaseId`: empty without a current release. */
+  installed?: { nodeId: string; releaseId: string };
   /** Debian's names. */
   missing: string[];
 }
@@ -53,7 +57,33 @@ export function readRemote(
       'Install them with its package manager, then run the command again',
     );
   if (said.has('apt-get')) missing.push(...forBackups.filter((name) => !said.has(name)));
-  return { system: text('system'), arch, hostname: text('name'), machineId: text('id'), isProxmox: said.has('proxmox'), missing };
+  const installed = said.has('node') && { installed: { nodeId: text('node'), releaseId: text('release') } };
+  return {
+    system: text('system'),
+    arch,
+    hostname: text('name'),
+    machineId: text('id'),
+    isProxmox: said.has('proxmox'),
+    missing,
+    ...installed,
+  };
+}
+
+/** Throws `invalid_argument` if the machine would keep another node id, or another release than the one that the operator has `named`. */
+export function refuseOtherInstallation({ installed }: RemoteMachine, nodeId: string, named: string | undefined): void {
+  if (!installed) return;
+  if (installed.nodeId !== nodeId)
+    throw new PhotonError('invalid_argument', `it is node/${installed.nodeId} already, and would not become node/${nodeId}`, {
+      next: `Use --node ${installed.nodeId}. For another id, first remove the node: docs/drain.md#remove-a-machine-for-good`,
+    });
+  if (named !== undefined && ![named, ''].includes(installed.releaseId))
+    throw new PhotonError(
+      'invalid_argument',
+      `--release would have no effect: it is a node already, with the release ${installed.releaseId}`,
+      {
+        next: 'Name the package of that release. To change the release: photoncloud-ctl upgrade',
+      },
+    );
 }
 
 const unsupported = (message: string, next: string): PhotonError => new PhotonError('unsupported', message, { next });

@@ -1,5 +1,6 @@
 // Command line definitions of `install` and `uninstall`, and of the hidden `machine`, which packages and SSH call. All load on demand.
 import { type Command, Option } from '@commander-js/extra-typings';
+import { PhotonError } from '#model/errors.ts';
 import { installPaths } from '#model/installation.ts';
 import { parseBackupKeys } from '#pki/ca/recovery-file.ts';
 import type { DirectAction } from '#cli/command.ts';
@@ -39,10 +40,14 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
     .option('--allow-from <cidr...>', 'networks that ufw admits to the store and the agents, besides the nodes')
     .option('--no-ingress', 'serve no routes on this machine')
     .addOption(
-      new Option('--environment <name>', 'determines the defaults of the mesh').choices(['dev', 'stg', 'prod', 'test']).default('prod'),
+      new Option('--environment <name>', 'determines the defaults of the mesh (default: prod)').choices(['dev', 'stg', 'prod', 'test']),
     )
     .option('--service-range <cidr>', "IPv4 network of the services' virtual addresses (default: a free one)")
-    .option('--restore <source>', 'restore the cluster from a file, or from the location of a target, instead of creating one')
+    .addOption(
+      new Option('--restore <source>', 'restore the cluster from a file, or from the location of a target, instead of creating one')
+        // The backup has these settings.
+        .conflicts(['allowFrom', 'environment', 'network', 'serviceRange', 'wireguardRange']),
+    )
     .option('--machines-are-off', 'with --restore: confirm that all previous machines are off, and restore their services and volumes here')
     .addOption(
       new Option(
@@ -54,7 +59,10 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
     .option('--host-key <key>', 'with --restore: public key of the SFTP server')
     .option('--recovery-key-file <file>', 'file with the key for --restore (default: ask, or read standard input)')
     .option('--dry-run', 'check the machine and show the changes, write nothing', false)
-    .action(async (options) => ran(await (await import('./install.ts')).install(host, { ...options, cluster: program.opts().cluster })));
+    .action(async (options) => {
+      refuseConnectionFlags(program);
+      ran(await (await import('./install.ts')).install(host, { ...options, cluster: program.opts().cluster }));
+    });
   program
     .command('uninstall')
     .description('stop PhotonCloud on this machine, and remove its units, rules and containers')
@@ -62,6 +70,16 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
     .option('-y, --yes', 'do not ask', false)
     .action(async (options) => ran(await (await import('./uninstall.ts')).uninstall(host, options)));
   addMachineCommands(program, host, action);
+}
+
+/** `install` always uses the cluster of this machine. */
+function refuseConnectionFlags(program: Command<[], GlobalFlags>): void {
+  const { cluster: _cluster, output: _output, timeout: _timeout, ...others } = program.opts();
+  const flag = program.options.find((option) => option.attributeName() in others)?.long;
+  if (flag !== undefined)
+    throw new PhotonError('invalid_argument', `${flag} would have no effect: install uses only the cluster of this machine`, {
+      next: 'Omit the flag. To add this machine to another cluster, run there: photoncloud-ctl node token create',
+    });
 }
 
 function addMachineCommands(program: Command<[], GlobalFlags>, host: InstallHost, action: DirectAction): void {

@@ -1,5 +1,6 @@
 // install: makes this machine a cluster under systemd, or repairs its installation.
-// Guarantees: changes nothing before all checks have passed. After an interruption, the same command continues.
+// Guarantees: changes nothing before all checks have passed. After an interruption, the same command continues. A flag takes
+// effect or is refused; if only the stopped store knows its setting, after the repair.
 import { existsSync } from 'node:fs';
 import { chmod, rename, rm, stat } from 'node:fs/promises';
 import { isIPv4 } from 'node:net';
@@ -21,6 +22,7 @@ import { readAgentSettings } from '#cli/commands/doctor/agent.ts';
 import type { Finding, Trouble } from '#plan/doctor/finding.ts';
 import { isKeyFile } from '#plan/install/files.ts';
 import type { ClusterFiles, MachineFacts } from '#plan/install/facts.ts';
+import { type CreationFlags, hasCreationFlags, refuseInstallFlags } from '#plan/install/flags.ts';
 import { describeChange, type InstallChange, type InstallRequest, planInstall } from '#plan/install/install.ts';
 import { type ClusterSection, readTable } from '#platform/config.ts';
 import { addressTowards, anywhere, isOwnAddress } from '#platform/net/host-subnets.ts';
@@ -36,6 +38,7 @@ import type { InstallHost } from './command.ts';
 import { linkToPrint } from '#cli/commands/credentials.ts';
 import { outputOf, readMachine } from './facts.ts';
 import { changeMachine, printTroubles, requireRelease, requireRoot, requireSystemd } from './machine.ts';
+import { type KnownSettings, knownSettings } from './readiness.ts';
 import { type FoundBackup, openBackup, readUnfinished, restoreCluster, type RestoreOptions, saveUnfinished } from './restore.ts';
 import { checkRerun, restoreServices } from './restore-services.ts';
 import { readOwnPlace, startWireguard } from './wireguard.ts';
@@ -53,7 +56,7 @@ export interface InstallOptions extends RestoreOptions {
   network?: ClusterMeta['network'];
   wireguardRange?: string;
   ingress: boolean;
-  environment: string;
+  environment?: string;
   serviceRange?: string;
   allowFrom?: string[];
   dryRun: boolean;
@@ -73,6 +76,8 @@ interface Installation extends InstallRequest {
   drill?: boolean;
 }
 
+const defaultEnvironment = 'prod';
+
 /** Becomes the store's directory once the cluster in it is complete. */
 const unfinishedStore = `${installPaths.store}.new`;
 
@@ -91,6 +96,8 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
   if (run.drill && (continues ?? files).hasJoined)
     throw new PhotonError('invalid_argument', 'this machine is a node of a cluster', { next: 'Use a new machine for a drill' });
   const { changes, troubles } = planInstall(facts, files, run);
+  const isNew = !files.hasJoined && (backup !== undefined || changes.some(({ change }) => change === 'create_cluster'));
+  const areFlagsChecked = isNew || (await checkFlags(host, options));
   if (printTroubles(terminal, troubles)) {
     terminal.err('Nothing was changed.\n');
     return exitCodes.failed;
@@ -107,11 +114,26 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
     terminal.err(`[${at + 1}/${changes.length}] ${describeChange(change, run).split(/[,;:] /)[0]}\n`);
     await apply(run, change);
   }
+  if (!areFlagsChecked)
+    await insist(host.signal, 'the settings of the cluster', async () => (await checkFlags(host, options)) || undefined);
   const restored = backup ? await restoreRest(run, backup, !!continues) : exitCodes.done;
   if (restored !== exitCodes.done) return restored;
   const code = await finish(run);
   if (backup && code === exitCodes.done && !(await isFrozen(host))) await saveUnfinished(undefined);
   return code;
+}
+
+/** Throws as `refuseInstallFlags`. Returns false if neither the store nor the agent's files have the settings. */
+async function checkFlags(host: InstallHost, flags: CreationFlags): Promise<boolean> {
+  if (!hasCreationFlags(flags)) return true;
+  const ask = async (): Promise<KnownSettings> => {
+    const [meta, node] = await Promise.all([readMeta(host), ownNode(host)]);
+    return { meta, ingressId: node?.roles?.includes('ingress') ? node.node_id : undefined };
+  };
+  const asked = existsSync(installPaths.config) ? await ask().catch(() => undefined) : undefined;
+  const { ingressId, meta } = asked ?? (await knownSettings());
+  if (meta) refuseInstallFlags(flags, meta, ingressId);
+  return meta !== undefined;
 }
 
 /** Restores the services and their volumes if the operator asks for that, or did in an earlier run. Returns the exit code. */
@@ -156,7 +178,7 @@ async function clusterOf(options: InstallOptions, restored: BackupHead | undefin
   const meta = {
     cluster_id: clusterId,
     created_at: timestamp(0),
-    environment: options.environment,
+    environment: options.environment ?? defaultEnvironment,
     ...(options.serviceRange !== undefined && { service_range: options.serviceRange }),
     ...(options.allowFrom && { operator_networks: options.allowFrom }),
     ...(place && { network: 'wireguard', wireguard_range: place.range }),
@@ -177,12 +199,14 @@ async function keptCluster(
   const [ip, saved] = [new URL(endpoints[0] ?? '').hostname, await readOwnPlace()];
   const place = saved ?? (network === 'wireguard' ? await lostPlace(ip, wireguardRange ?? defaultWireguardRange, named) : undefined);
   const outside = place?.endpoint ?? ip;
-  if ((cluster ?? clusterId) !== clusterId || (named ?? outside) !== outside)
+  // On other machines than the first one, `ip` is not their own address.
+  const isOtherAddress = named !== undefined && (named !== outside || (!place && !(await isOwnAddress(named))));
+  if ((cluster ?? clusterId) !== clusterId || isOtherAddress)
     throw new PhotonError(
       'invalid_argument',
       `this machine belongs to the cluster ${clusterId} at ${outside}, and install keeps its settings`,
       {
-        next: 'Omit --cluster and --ip. For a new address: photoncloud-ctl cluster reconnect --ip ADDRESS',
+        next: 'Omit --cluster, --ip and --interface. For a new address of the first machine: photoncloud-ctl cluster reconnect --ip ADDRESS. Of another one: photoncloud-ctl edit node ID',
       },
     );
   const actual = place ? 'wireguard' : 'direct';
@@ -326,7 +350,7 @@ async function createCluster(
   makeDirectory(unfinishedStore);
   const flags = [
     '--environment',
-    environment,
+    environment ?? defaultEnvironment,
     '--service-range',
     serviceRange,
     ...(mesh ? ['--wireguard-range', mesh.place.range] : []),
@@ -385,10 +409,11 @@ async function joinOwnCluster({ host, ip, isIngress, mesh }: Installation): Prom
 
 /** Whether a restore waits for its confirmation. */
 function isFrozen(host: InstallHost): Promise<boolean> {
-  return insist(host.signal, 'the store', async () => {
-    const [meta] = [await runAsAdmin<ClusterMeta | ClusterMeta[]>(host, ['get', 'cluster'])].flat();
-    return meta?.restore?.confirmed === false;
-  });
+  return insist(host.signal, 'the store', async () => (await readMeta(host))?.restore?.confirmed === false);
+}
+
+async function readMeta(host: InstallHost): Promise<ClusterMeta | undefined> {
+  return [await runAsAdmin<ClusterMeta | ClusterMeta[]>(host, ['get', 'cluster'])].flat()[0];
 }
 
 /** Waits until the node is active, and until `doctor` passes. */

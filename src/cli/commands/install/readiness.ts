@@ -1,8 +1,10 @@
 // Observes which release the programs of this machine run, and whether they are ready. Changes nothing.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import type { ClusterMeta } from '#model/generated.ts';
 import { installPorts, type UnitProgram, unitPrograms } from '#model/installation.ts';
 import { defaultConfigFile, pathsOf } from '#model/node-files.ts';
+import type { DesiredState } from '#plan/node/memory.ts';
 import { type HealthSection, readTable } from '#platform/config.ts';
 import { parseListen } from '#platform/net/health-server.ts';
 import { exchange } from '#platform/net/http-request.ts';
@@ -92,4 +94,19 @@ export async function knownFormat(): Promise<number | undefined> {
   const paths = await agentPaths();
   const known = paths && (await readState<{ format?: number; meta?: { format?: number } }>(paths.store));
   return known?.format ?? (known?.meta && (known.meta.format ?? 1));
+}
+
+/** What the flags of `install` have decided. `ingressId`: the id of this node, if it has the role ingress. */
+export interface KnownSettings {
+  meta?: ClusterMeta | undefined;
+  ingressId?: string | undefined;
+}
+
+/** The settings as the agent has last seen them; empty if it has saved none. */
+export async function knownSettings(): Promise<KnownSettings> {
+  const paths = await agentPaths();
+  const saved = paths && (await readState<{ desired: DesiredState }>(paths.desired));
+  if (!saved) return {};
+  const { node_id: nodeId } = (await readTable(defaultConfigFile))['node'] as { node_id: string };
+  return { meta: (await readState<KnownSettings>(paths.store))?.meta, ingressId: saved.desired.table && nodeId };
 }

@@ -4,12 +4,19 @@ import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
 import type { Node } from '#model/generated.ts';
 import { installPaths } from '#model/installation.ts';
 import { keyOf } from '#model/keys.ts';
-import { findJoinTarget, type NewNodeOptions } from '#ops/nodes/join-target.ts';
+import { findJoinTarget, type NewNodeOptions, refuseIgnoredOptions } from '#ops/nodes/join-target.ts';
 import { createToken, revokeToken } from '#ops/nodes/tokens.ts';
 import { readMeta } from '#ops/policies/meta.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 import type { Trouble } from '#plan/doctor/finding.ts';
-import { describeScript, nodeOfRemote, packagesScript, readRemote, type RemoteMachine } from '#plan/install/remote.ts';
+import {
+  describeScript,
+  nodeOfRemote,
+  packagesScript,
+  readRemote,
+  refuseOtherInstallation,
+  type RemoteMachine,
+} from '#plan/install/remote.ts';
 import { checkFit, checkMeshFit } from '#plan/upgrade/upgrade.ts';
 import { ownRelease, type Release } from '#platform/system/release.ts';
 import { insist } from '#cli/commands/install/admin.ts';
@@ -55,7 +62,7 @@ export async function addNodes(context: DirectContext, hosts: readonly string[],
       for (const host of new Set(hosts)) {
         const shell = await openShell(context, host);
         shells.push(shell);
-        targets.push(await examine(context, shell, { ...options, releases: [...given, ...(own ? [own] : [])], others: targets }));
+        targets.push(await examine(context, shell, { ...options, given, own, others: targets }));
       }
       await confirmPackages(context, targets, options.yes);
       return addAll(context, targets, options);
@@ -74,14 +81,14 @@ const isIngress = ({ roles }: NewNodeOptions): boolean => roles?.includes('ingre
 async function examine(
   context: DirectContext,
   shell: RootShell,
-  { others, releases, ...options }: AddOptions & { releases: Release[]; others: readonly Target[] },
+  { given, others, own, ...options }: AddOptions & { given: Release[]; own: Release | undefined; others: readonly Target[] },
 ): Promise<Target> {
   const output = await shell.run(describeScript);
   const meta = await readMeta(context);
   const isInMesh = meta.network === 'wireguard';
   try {
     const machine = readRemote(output, { isIngress: isIngress(options), isInMesh, nowMs: context.clock.now() });
-    const release = releases.find(({ arch }) => arch === machine.arch);
+    const release = [...given, own].find((one) => one?.arch === machine.arch);
     if (!release)
       throw new PhotonError('invalid_argument', `this machine has no release for ${machine.arch}`, {
         next: `Name a package: --release photoncloud_VERSION_${machine.arch}.tar.gz`,
@@ -93,6 +100,8 @@ async function examine(
       wasAddedThere: (await rememberedDestination({ ...context, env: options.env }, one)) === shell.name,
     }));
     const node = nodeOfRemote(machine, await Promise.all(nodes), options);
+    refuseOtherInstallation(machine, node.nodeId, release === own ? undefined : release.id);
+    await refuseIgnoredOptions(context, node.nodeId, options);
     const other = others.find(({ nodeId }) => nodeId === node.nodeId);
     if (other)
       throw new PhotonError('invalid_argument', `${other.shell.name} has the same host name`, {

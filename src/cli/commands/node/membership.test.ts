@@ -97,6 +97,27 @@ const machine = (id: string, change: object = {}) => ({
   ...change,
 });
 
+test('roles and labels that an existing node would not get are refused, and nothing is written', async () => {
+  const context = await cluster();
+  await putAs(context, keyOf('demo', 'node', 'old'), {
+    node_id: 'old',
+    ip: '10.0.0.7',
+    roles: ['edge'],
+    labels: { zone: 'a', disk: 'ssd' },
+  });
+  await putAs(context, keyOf('demo', 'waiting-machine', 'm1'), machine('m1'));
+  for (const command of [
+    ['token', 'create'],
+    ['approve', 'm1'],
+  ]) {
+    const run = (...flags: string[]) => ctl(context, 'node', ...command, '--node', 'old', ...flags);
+    await assert.rejects(run('--roles', 'ingress'), refused('invalid_argument', /with the roles: edge.*edit node old/s));
+    await assert.rejects(run('--labels', 'zone=b,disk=ssd'), refused('invalid_argument', /node label old zone=b$/));
+  }
+  assert.deepEqual(await acts(context), []);
+  assert.equal(await ctl(context, 'node', 'token', 'create', '--node', 'old', '--roles', 'edge', '--labels', 'zone=a'), 0);
+});
+
 test('a waiting machine is admitted as a declared node, or rejected', async () => {
   const context = await cluster();
   const { length } = context.printed.out;

@@ -1,0 +1,60 @@
+// Compares the flags of a command that is run again with what its first run has set. Pure.
+// Guarantees: a flag that would have no effect is refused, with the way to change that setting. The same command can be repeated.
+import { PhotonError } from '#model/errors.ts';
+import type { ClusterMeta, Labels, Node } from '#model/generated.ts';
+import { defaultServiceRange } from '#model/service-range.ts';
+
+/** The flags of `install` that only decide about a new cluster or node; absent: not given. */
+export interface CreationFlags {
+  environment?: string | undefined;
+  serviceRange?: string | undefined;
+  allowFrom?: readonly string[] | undefined;
+  /** False for `--no-ingress`. */
+  ingress: boolean;
+}
+
+const listed = (values: readonly string[] = []): string => [...new Set(values)].sort().join(' ');
+
+function refusal(flag: string, actual: string, change: string): PhotonError {
+  return new PhotonError('invalid_argument', `${flag} would have no effect: ${actual}`, {
+    next: `Omit the flag. To change that, ${change}`,
+  });
+}
+
+const changeRoles = (nodeId: string): string => `set roles with: photoncloud-ctl edit node ${nodeId}`;
+
+/** Whether `refuseInstallFlags` has anything to compare. */
+export function hasCreationFlags({ allowFrom, environment, ingress, serviceRange }: CreationFlags): boolean {
+  return (allowFrom ?? environment ?? serviceRange) !== undefined || !ingress;
+}
+
+/** Throws `invalid_argument` if a flag differs from the installed cluster. `ingressId`: the id of this node, if it has the role ingress. */
+export function refuseInstallFlags(flags: CreationFlags, meta: ClusterMeta, ingressId: string | undefined): void {
+  const settings = [
+    ['--environment', flags.environment, 'environment', meta.environment],
+    ['--service-range', flags.serviceRange, 'service_range', meta.service_range ?? defaultServiceRange],
+    ['--allow-from', flags.allowFrom && listed(flags.allowFrom), 'operator_networks', listed(meta.operator_networks)],
+  ] as const;
+  for (const [flag, given, field, actual] of settings) {
+    if (given === undefined || given === actual) continue;
+    const elsewhere = field === 'environment' ? 'in node-agent.toml of each node, and ' : '';
+    const change = `set ${field} ${elsewhere}with: photoncloud-ctl edit cluster`;
+    throw refusal(`${flag} ${given}`, `the cluster ${meta.cluster_id} exists, and its ${field} is ${actual || 'empty'}`, change);
+  }
+  if (!flags.ingress && ingressId !== undefined)
+    throw refusal('--no-ingress', `this machine is node/${ingressId} already, with the role ingress`, changeRoles(ingressId));
+}
+
+/** Throws `invalid_argument` if the flags for a new node differ from its record, which a join keeps. */
+export function refuseNodeFlags({ labels = {}, roles }: { labels?: Labels | undefined; roles?: string[] | undefined }, node: Node): void {
+  const exists = `node/${node.node_id} exists`;
+  if (roles && listed(roles) !== listed(node.roles))
+    throw refusal(`--roles ${roles.join()}`, `${exists}, with the roles: ${listed(node.roles) || 'none'}`, changeRoles(node.node_id));
+  const other = Object.entries(labels).flatMap(([name, value]) => (node.labels?.[name] === value ? [] : [`${name}=${value}`]));
+  if (other.length > 0)
+    throw refusal(
+      `--labels ${other.join()}`,
+      `${exists} without them`,
+      `run: photoncloud-ctl node label ${node.node_id} ${other.join(' ')}`,
+    );
+}

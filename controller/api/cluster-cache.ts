@@ -50,9 +50,8 @@ export interface ClusterCacheOptions {
 
 export function openClusterCache(options: ClusterCacheOptions): ClusterCache {
   const { store, clusterId, clock, onAuthorities } = options;
-  const caKey = keyOf(clusterId, 'ca');
+  const [caKey, metaKey] = [keyOf(clusterId, 'ca'), keyOf(clusterId, 'cluster')];
   const ofKeys = [keyOf(clusterId, 'master-keys'), prefixOf(clusterId, 'controller')];
-  const metaKey = keyOf(clusterId, 'cluster');
   const revoked = new Map<string, RevokedCertificate>();
   const controllers = new Map<string, Controller>();
   const nodes = new Map<string, Entry<Node>>();

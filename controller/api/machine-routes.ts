@@ -120,7 +120,7 @@ export class MachineRoutes {
       );
     const forSecrets = <R extends object>(path: string, read: (body: unknown) => R, give: (node: string, asked: R) => Promise<object>) =>
       forNodes(path, (caller, body, log) => this.#secrets(caller, read(body), log, give));
-    app.get(paths.cluster, { onRequest }, async (request) => {
+    app.get(paths.cluster, { onRequest }, (request) => {
       this.#noteSource((admitted.get(request) as NodeCaller).nodeId, request);
       return this.#facts();
     });

@@ -97,10 +97,9 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     distrust: () => distrust,
     missingPrograms,
   });
-  const watch = authorities.onChange(() => presence.tell());
   keyring.start(() => presence.tell());
   known.onAddressesChange(() => presence.tell());
-  const sweep = startSweeping(options);
+  const tasks = [authorities.onChange(() => presence.tell()), startSweeping(options)];
   return {
     address: listener.address,
     vault,
@@ -112,7 +111,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     },
     noteBackup: (status) => presence.noteBackup(status),
     close: async () => {
-      for (const task of [watch, sweep]) task.cancel();
+      for (const task of tasks) task.cancel();
       for (const part of [keyring, etcdTlsCheck, presence]) await part.close();
       people.close();
       await listener.close();

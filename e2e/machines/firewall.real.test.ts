@@ -52,7 +52,7 @@ const reaches = async (from: Machine, host: string, port: number): Promise<boole
 function admits(machine: Machine, ...sources: string[]): Promise<boolean> {
   return waitFor(`the rules of ${machine.name}`, async () => {
     const found = (await machine.must('ufw show added')).matchAll(/from (\S+) to any port .*'photoncloud'/g);
-    assert.deepEqual([...found].map(([, source]) => source).sort(), sources.toSorted());
+    assert.deepEqual([...found].map(([, source = '']) => source).sort(), sources.toSorted());
     return true;
   });
 }

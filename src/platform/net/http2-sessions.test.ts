@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:http2';
+import { connect as connectTcp } from 'node:net';
+import { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
@@ -125,6 +127,24 @@ test('a slow body ends its stream, a long response does not, and pings keep no i
   await waitFor('the idle connection to end', () => pinging.destroyed || void pinging.write(frame(6, 0, 0, [0, 0, 0, 0, 0, 0, 0, 0])));
   response.end('late');
   assert.equal(await text(long), 'late');
+});
+
+test('a handshake that ends after its time gets no session, and its connection is closed', async (t) => {
+  const timedOut = Promise.withResolvers<string>();
+  const { listener } = await start(t, { timeoutMs: 200, onDropped: (_, reason) => timedOut.resolve(reason) });
+  const line = connectTcp(listener.address).on('error', ignore);
+  let writes = 0;
+  // Passes the ClientHello at once, and holds the rest of the handshake back.
+  const slow = new Duplex({
+    read: ignore,
+    write: (chunk: Buffer, _, done) => void Promise.resolve(writes++ > 0 && timedOut.promise).then(() => line.write(chunk, () => done())),
+  });
+  line.on('data', (chunk: Buffer) => slow.push(chunk));
+  let received = '';
+  const client = connectTls({ socket: slow, rejectUnauthorized: false, ALPNProtocols: ['h2'] }).on('error', ignore);
+  client.on('data', (chunk: Buffer) => (received += chunk.toString()));
+  await new Promise((resolve) => line.once('close', resolve));
+  assert.deepEqual([await timedOut.promise, received], ['ERR_TLS_HANDSHAKE_TIMEOUT', '']);
 });
 
 test('streams take room as connections do, and those of strangers do not displace those of a known client', async (t) => {

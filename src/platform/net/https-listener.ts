@@ -82,7 +82,12 @@ export async function openHttpsListener(options: HttpsOptions): Promise<HttpsLis
     onDropped: (socket, reason) => onDropped(remoteOf(socket), reason),
   });
   const [serveHttp1] = server.listeners('secureConnection');
-  const serve = (socket: TLSSocket): unknown => (socket.alpnProtocol === 'h2' ? sessions.serve(socket) : serveHttp1?.call(server, socket));
+  const speaksHttp1 = new WeakSet<Duplex>();
+  const serve = (socket: TLSSocket): unknown => {
+    if (socket.alpnProtocol === 'h2') return sessions.serve(socket);
+    speaksHttp1.add(socket);
+    return serveHttp1?.call(server, socket);
+  };
   server.removeAllListeners('secureConnection').on('secureConnection', containEach('api_connection', serve));
   const { countStream, know } = limitConnections(server, options);
   // Also called for failed handshakes.
@@ -90,8 +95,9 @@ export async function openHttpsListener(options: HttpsOptions): Promise<HttpsLis
     const late = error.code === 'ERR_HTTP_REQUEST_TIMEOUT';
     onDropped(remoteOf(socket), late ? 'request_timeout' : (error.code ?? 'not_http'));
     const status = late ? '408 Request Timeout' : '400 Bad Request';
-    if (socket.writable) socket.end(`HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`, () => socket.destroy());
-    else socket.destroy();
+    // A write would wait for the handshake and keep the connection open. If a session of HTTP/2 then wrote too, Node.js would abort.
+    if (!speaksHttp1.has(socket) || !socket.writable) socket.destroy();
+    else socket.end(`HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`, () => socket.destroy());
   };
   server.on('clientError', (error, socket) => contain('api_connection', { destroy: () => socket.destroy() }, refuse)(error, socket));
   // The kernel resets connections beyond its queue, and all clients may connect at once after an outage.

@@ -1,14 +1,14 @@
 // Forwards one HTTP/1 request and its response.
 // Guarantees: passes 1xx responses, trailers, upgrades, HEAD and `Expect: 100-continue`; a truncated response reaches the client truncated,
 // in any framing; buffers no more than the streams do; a disconnected client or an exception ends the request. The result `unsent` means
-// that no byte of the request was sent, `unanswered` that no byte of a response arrived: the caller decides about a retry.
+// that the app has not received the request, `unanswered` that it may have, and has not responded: the caller decides about a retry.
 import { errorHeader } from '#client/failures.ts';
 import { endOwner } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';
 import { ownInRequests } from './reserved-headers.ts';
 import { type IdleLimits, resetStream, splice } from '#mesh-agent/io/splice.ts';
 import { BadMessage, type Dropped, type Fields, passedTrailers } from './headers.ts';
-import { type AnswerHead, type Framing, readAnswerHead, type RequestHead, writeAnswerHead } from './message-head.ts';
+import { type AnswerHead, type Framing, isRepeatable, readAnswerHead, type RequestHead, writeAnswerHead } from './message-head.ts';
 import type { Downstream, RequestUser } from './downstream.ts';
 import type { AnswerUser, Upstream } from './upstream.ts';
 import type { Pool } from './pool.ts';
@@ -36,8 +36,11 @@ export interface ExchangeOptions {
   headTimeoutMs: number;
   /** For calls to another mesh agent. */
   silence?: Silence;
-  /** Whether another endpoint would get the request if this one is silent. Otherwise it waits: the network may recover. */
-  mayMove?: () => boolean;
+  /**
+   * Whether another endpoint would get the request. Otherwise it waits for a silent one, as the network may recover, and the client gets the
+   * response in which a mesh agent reports that its app has failed.
+   */
+  mayMove?: (isSilent: boolean) => boolean;
   splice: IdleLimits;
   clock: Clock;
 }
@@ -45,15 +48,12 @@ export interface ExchangeOptions {
 export type ExchangeResult =
   | { end: 'answered'; status: number; headMs: number; code: string | undefined; isGrpcFault?: boolean }
   | { end: 'unsent'; error: Error }
-  | { end: 'unanswered'; error: Error; reused: boolean; timedOut: boolean }
+  | { end: 'unanswered'; error: Error; reused: boolean; timedOut: boolean; isSilent?: boolean }
   /** The response had begun, and the client has seen it break. */
   | { end: 'cut'; by: 'client' | 'upstream'; headMs: number | undefined };
 
 export function exchange(options: ExchangeOptions): Promise<ExchangeResult> {
-  return new Promise((resolve) => {
-    const one = new Exchange(options, resolve);
-    one.start().catch((thrown: unknown) => endOwner('http1_request', one, thrown));
-  });
+  return new Promise((resolve) => new Exchange(options, resolve).start());
 }
 
 const switching = 101;
@@ -77,7 +77,11 @@ class Exchange implements RequestUser, AnswerUser {
     this.#resolve = resolve;
   }
 
-  async start(): Promise<void> {
+  start(): void {
+    this.#begin().catch((thrown: unknown) => endOwner('http1_request', this, thrown));
+  }
+
+  async #begin(): Promise<void> {
     const { downstream, pool } = this.#options;
     // The client may have disconnected while the target was looked up, and will not report it again.
     if (downstream.isGone) return this.#finish({ end: 'cut', by: 'client', headMs: undefined });
@@ -128,17 +132,17 @@ class Exchange implements RequestUser, AnswerUser {
   }
 
   answerHead(text: string): Framing | Followed {
-    const { downstream, request, addToAnswer = '', dropFromAnswer, unsentBy, closeAfter } = this.#options;
+    const { downstream, request, addToAnswer = '', dropFromAnswer, closeAfter } = this.#options;
     const answer = readAnswerHead(text, request.method);
     const { status, fields } = answer;
     if (status === switching) return this.#switch(answer);
     if (status < 200) return this.#inform(answer);
     this.#gotHead();
     this.#code = fields.get(errorHeader);
-    const unsent = this.#code === undefined ? undefined : unsentBy?.(this.#code);
-    if (unsent) {
+    const withheld = this.#code === undefined ? undefined : this.#withheld(this.#code);
+    if (withheld) {
       this.#upstream?.reset();
-      this.#finish({ end: 'unsent', error: unsent });
+      this.#finish(withheld);
       return 'over';
     }
     this.#answer = answer;
@@ -150,6 +154,15 @@ class Exchange implements RequestUser, AnswerUser {
     const dropped = unchunk ? new Set([...dropFromAnswer, 'trailer']) : dropFromAnswer;
     downstream.outbox.text(writeAnswerHead(sent, dropped, addToAnswer + this.#connectionField()));
     return this.#answerFraming;
+  }
+
+  /** The result if a response with this failure code leads to a retry, so that the client must not see it. */
+  #withheld(code: string): ExchangeResult | undefined {
+    const { mayMove, unsentBy } = this.#options;
+    if (code === 'upstream_failed' && mayMove?.(false))
+      return { end: 'unanswered', error: new Error('its app sent no valid response'), reused: false, timedOut: false };
+    const error = unsentBy?.(code);
+    return error && { end: 'unsent', error };
   }
 
   answerBody(bytes: Buffer): void {
@@ -193,21 +206,31 @@ class Exchange implements RequestUser, AnswerUser {
   }
 
   endpointSilent(): void {
-    if (!this.#options.mayMove?.()) return;
+    if (!this.#options.mayMove?.(true)) return;
     this.#upstream?.reset();
     this.#options.downstream.use(undefined);
-    this.#finish({ end: 'unanswered', error: new Error('its machine does not answer'), reused: false, timedOut: true });
+    this.#finish({ end: 'unanswered', error: new Error('its machine does not answer'), reused: false, timedOut: true, isSilent: true });
   }
 
   answerLost(error: Error): void {
     if (this.#done) return;
+    const { downstream, pool, request } = this.#options;
     if (this.#headMs !== undefined) {
-      resetStream(this.#options.downstream.stream);
+      // Caddy repeats a request whose connection ends before the first byte of a response.
+      if (error instanceof BadMessage) downstream.outbox.flush();
+      resetStream(downstream.stream);
       this.#finish({ end: 'cut', by: 'upstream', headMs: this.#headMs });
       return;
     }
-    this.#options.downstream.use(undefined);
-    this.#finish({ end: 'unanswered', error, reused: (this.#upstream?.uses ?? 0) > 1, timedOut: this.#timedOut });
+    const reused = (this.#upstream?.uses ?? 0) > 1;
+    if (reused && (error as NodeJS.ErrnoException).code === 'EPIPE' && isRepeatable(request)) {
+      // The app had closed the connection before the request, so this attempt does not count.
+      this.#upstream = undefined;
+      pool.dropIdle();
+      return this.start();
+    }
+    downstream.use(undefined);
+    this.#finish({ end: 'unanswered', error, reused, timedOut: this.#timedOut });
   }
 
   async #connect(): Promise<Upstream | undefined> {

@@ -3,6 +3,7 @@
 // response ends the connection, and the response's user is notified.
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import { TLSSocket } from 'node:tls';
 import { contain, noteException } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';
 import { beginsWithSettings } from '#http2/frames.ts';
@@ -24,7 +25,7 @@ export interface AnswerUser {
   answerFlush(): void;
   /** The deadline of `alarm` has passed without a response. */
   answerLate(): void;
-  /** The connection ended or failed before the response was complete. */
+  /** The connection ended or failed before the response was complete. The code EPIPE means that it had ended before the request. */
   answerLost(error: Error): void;
   /** The upstream accepts more data again. */
   upstreamDrained(): void;
@@ -153,7 +154,7 @@ export class Upstream implements MessageSink {
   #onEnd = contain(what, this, (): void => {
     const user = this.#user;
     if (!user) return void this.stream.destroy();
-    if (!this.#reader.endsWithConnection) return this.#lost(new Error('the connection closed before the response was complete'));
+    if (!this.#reader.endsWithConnection) return this.#endedEarly();
     try {
       user.answerEnd(noFields);
       user.answerFlush();
@@ -161,6 +162,17 @@ export class Upstream implements MessageSink {
       this.#failed(user, thrown);
     }
   });
+
+  /**
+   * If the peer had closed a reused connection before the request arrived, its kernel has answered with a reset, which only a write shows.
+   * Node.js hides the error of an empty write over TLS.
+   */
+  #endedEarly(): void {
+    const { stream } = this;
+    const lost = (error?: Error | null): void => this.#lost(error ?? new Error('the connection closed before the response was complete'));
+    if (this.uses === 1 || this.#reader.begun || stream.writableLength > 0 || stream instanceof TLSSocket) lost();
+    else stream.write('', contain(what, this, lost));
+  }
 
   #onError = (error: Error): void => {
     this.#error = error;

@@ -154,7 +154,9 @@ export class InboundHttp {
     // An app may close an idle connection just as a request is sent on it.
     if (result.end === 'unanswered' && result.reused && isRepeatable(request)) {
       this.#pool.dropIdle();
-      result = await exchange({ ...options, pool: this.#pool });
+      const again = await exchange({ ...options, pool: this.#pool });
+      // The request may have made the app exit: its caller must not take it for unsent.
+      if (again.end !== 'unsent') result = again;
     }
     this.#logResult(call, result);
   }

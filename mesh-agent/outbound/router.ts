@@ -1,7 +1,7 @@
 // Calls from one service to others: chooses endpoints and retries.
 // Guarantees: uses the transport that policies require at the time of the call; an unsent request goes to another endpoint; a request that
-// may have arrived is repeated only if it is idempotent, within a retry budget; a call waits for an instance only for a limited time, in a
-// limited queue; a call ends by its deadline.
+// may have arrived is repeated only if it is idempotent, and reaches at most one more instance, never the last working one unless a machine
+// is silent; a call waits for an instance only for a limited time, in a limited queue; a call ends by its deadline.
 import type { Duplex } from 'node:stream';
 import { retryOnce } from '#platform/exceptions.ts';
 import type { Clock, Log, Random } from '#platform/ports.ts';
@@ -82,8 +82,10 @@ interface PendingCall {
 interface Carrier {
   repeatable: boolean;
   session?: Session | undefined;
-  run: (route: Route, headTimeoutMs: number, mayMove: () => boolean) => Promise<ExchangeResult>;
+  run: (route: Route, headTimeoutMs: number, mayMove: (isSilent: boolean) => boolean) => Promise<ExchangeResult>;
 }
+
+type Unanswered = Extract<ExchangeResult, { end: 'unanswered' }>;
 
 /** A call waits for a service that had an instance this recently. */
 const recentMs = 10_000;
@@ -250,35 +252,63 @@ export class Calls {
 
   #carry(target: string, { repeatable, run, session }: Carrier): Promise<Carried> {
     return this.#counted(target, async () => {
-      const { clock } = this.#options;
       const call = await this.#begin(target);
       call.session = session;
-      for (let repeats = 0; ; ) {
+      const { try_timeout_ms: tryTimeoutMs, retries } = call.traffic;
+      const mayRetry = repeatable && retries > 0;
+      for (;;) {
         const route = this.#choose(call) ?? (await this.#next(call));
-        const { try_timeout_ms: tryTimeoutMs, retries } = call.traffic;
         // The first attempt gets the whole timeout: node groups timers of the same length.
-        const leftMs = repeats === 0 && call.rounds === 0 ? call.traffic.timeout_ms : call.deadline - clock.monotonic();
-        const hasOther = (): boolean => this.#routing.table(target)?.routes.some(({ key }) => key !== route.key) === true;
-        const mayMove = (): boolean => repeatable && repeats < retries && hasOther();
+        const leftMs = call.rounds === 0 ? call.traffic.timeout_ms : call.deadline - this.#options.clock.monotonic();
+        const mayMove = (isSilent: boolean): boolean => mayRetry && this.#spareRoutes(call, route, isSilent).length > 0;
         const result = await this.#attempt(target, route, () => run(route, Math.max(1, Math.min(tryTimeoutMs, leftMs)), mayMove));
         if (result.end === 'answered' || result.end === 'cut') return { result, instanceId: route.instanceId, transport: route.transport };
-        if (result.end === 'unsent') {
-          await this.#tryAnother(call, route, asCallFailure(result.error));
-          continue;
-        }
-        const isLate = clock.monotonic() >= call.deadline;
-        if (!repeatable || repeats >= retries || isLate || !this.#takeRetry(target)) {
-          throw new CallFailure(
-            result.timedOut ? 'timeout' : 'upstream_failed',
-            `${target} did not answer: ${result.error.message}${this.#hint(target)}`,
-          );
-        }
-        repeats++;
-        // Other idle connections may be broken too: the next attempt opens a new one.
-        this.#connections.keptFor(target, route).pool.dropIdle();
-        if (!result.reused) call.tried.add(route.key);
+        if (result.end === 'unsent') await this.#tryAnother(call, route, asCallFailure(result.error));
+        else if (mayRetry) return this.#retry(call, route, result, run);
+        else throw this.#unanswered(target, result);
       }
     });
+  }
+
+  /**
+   * Sends a request that `first` may have received once more: to a spare endpoint, or else to the same one. Never waits for an endpoint, as
+   * that may be the restarted app. Throws CallFailure.
+   */
+  async #retry(call: PendingCall, first: Route, failed: Unanswered, run: Carrier['run']): Promise<Carried> {
+    const { deadline, target, traffic, tried } = call;
+    const isSilent = failed.isSilent === true;
+    // Other idle connections may be broken too: the next attempt opens a new one.
+    this.#connections.keptFor(target, first).pool.dropIdle();
+    tried.delete(first.key);
+    for (;;) {
+      const same = isSilent ? undefined : this.#untried(call).find(({ key }) => key === first.key);
+      const route = this.#balancer.choose(this.#spareRoutes(call, first, isSilent), traffic) ?? same;
+      const leftMs = deadline - this.#options.clock.monotonic();
+      if (!route || leftMs <= 0 || !this.#takeRetry(target)) throw this.#unanswered(target, failed);
+      const result = await this.#attempt(target, route, () => run(route, Math.min(traffic.try_timeout_ms, leftMs), () => false));
+      if (result.end === 'answered' || result.end === 'cut') return { result, instanceId: route.instanceId, transport: route.transport };
+      if (result.end === 'unanswered') throw this.#unanswered(target, result);
+      tried.add(route.key);
+    }
+  }
+
+  /**
+   * The other endpoints that may get a request which `first` may have received. The request may crash its app, so one whose last call has not
+   * failed must remain. That does not hold after a silent machine: the kernel of a crashed app still responds.
+   */
+  #spareRoutes(call: PendingCall, first: Route, isSilent: boolean): readonly Route[] {
+    const others = this.#untried(call).filter(({ key }) => key !== first.key);
+    if (isSilent) return others;
+    const working = others.filter(({ key }) => this.#balancer.load(key).failures === 0);
+    return others.filter((route) => working.some((one) => one !== route));
+  }
+
+  #untried({ target, tried }: PendingCall): readonly Route[] {
+    return this.#routing.table(target)?.routes.filter(({ key }) => !tried.has(key)) ?? [];
+  }
+
+  #unanswered(target: string, { error, timedOut }: Unanswered): CallFailure {
+    return new CallFailure(timedOut ? 'timeout' : 'upstream_failed', `${target} did not answer: ${error.message}${this.#hint(target)}`);
   }
 
   #hint(target: string): string {

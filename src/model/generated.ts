@@ -2008,7 +2008,7 @@ export interface Traffic {
    */
   try_timeout_ms?: number;
   /**
-   * Retries of a call that may have been sent, if it is idempotent.
+   * Retries of an idempotent request that an app may have received. It reaches at most one more instance.
    */
   retries?: number;
   /**

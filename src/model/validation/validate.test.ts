@@ -507,7 +507,7 @@ test('a service without ports has no field that needs a port; with a protocol or
     [{ ports: { http: 80 } }, '$.ports'],
     [{ run: undefined }, '$.ports'],
     [{ routes: [{ host: 'a.example' }] }, '$.routes'],
-    [{ traffic: { retries: 2 } }, '$.traffic'],
+    [{ traffic: { retries: 0 } }, '$.traffic'],
     [{ pre_stop: { path: '/stop' } }, '$.pre_stop'],
     [{ drain_s: 5 }, '$.drain_s'],
     [{ health: { type: 'http' } }, '$.health.type'],

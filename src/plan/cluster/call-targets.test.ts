@@ -17,14 +17,14 @@ const instance = { instance_id: 'web-a', service: 'web', node_id: 'a', ip: '10.0
 
 test('the record has nothing of run, metadata or unknown fields, and a change of these writes nothing', () => {
   const cluster = new ModelCluster();
-  cluster.put('service', serviceOf('web', { mtls_required: true, traffic: { retries: 2 } }));
+  cluster.put('service', serviceOf('web', { mtls_required: true, traffic: { retries: 0 } }));
   const first = derived(cluster);
-  assert.equal(first?.spec?.traffic?.retries, 2);
+  assert.equal(first?.spec?.traffic?.retries, 0);
   const run = { image: 'app:2', env: { PASSWORD: 'hunter2' }, args: ['hunter2'] };
   const changed = serviceOf('web', { mtls_required: true, run, metadata: { note: 'hunter2' }, replicas: 3 });
   cluster.putText(
     cluster.key('service', 'web'),
-    JSON.stringify({ ...changed, later: 'hunter2', traffic: { retries: 2, later: 'hunter2' } }),
+    JSON.stringify({ ...changed, later: 'hunter2', traffic: { retries: 0, later: 'hunter2' } }),
   );
   assert.ok(cluster.tables.services.has('web'));
   assert.deepEqual(planCallTargets(cluster.tables), []);

@@ -18,8 +18,12 @@ export function dashboardRoutes(
     handler: 'reverse_proxy',
     upstreams: [{ dial: hostPort(ip, port) }],
     transport: { protocol: 'http', tls: { root_ca_pool: roots, server_name: ip } },
-    // The controller takes its origin from this header, and refuses the paths of machines if a request has it.
-    headers: { request: { set: { 'X-Forwarded-Host': [host] } } },
+    headers: {
+      // The controller takes its origin from this header, and refuses the paths of machines if a request has it.
+      request: { set: { 'X-Forwarded-Host': [host] } },
+      // Not sent by the controller: at the name of a machine, it would also hold for the ports of apps.
+      response: { set: { 'Strict-Transport-Security': ['max-age=31536000'] } },
+    },
     ...streamSettings(features?.includes('stream_close_delay') === true),
   };
   // Without roots, Caddy would trust those of the system.

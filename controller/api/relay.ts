@@ -9,6 +9,7 @@ import { PhotonError } from '#model/errors.ts';
 import type { ClientCertificate } from '#model/generated.ts';
 import { requestUpgrade } from '#api/agent-client.ts';
 import { deletionMs, parseRelayPath } from '#api/agent-protocol.ts';
+import { sessionKeyProtocol } from '#api/people-protocol.ts';
 import { findAgent } from '#api/clients/find-agent.ts';
 import { type ClientIdentity, registerClient } from '#api/clients/register.ts';
 
@@ -100,11 +101,14 @@ export class AgentRelay {
   }
 }
 
-/** The headers with which a client requests another protocol, and a server grants it. */
+/** The headers with which a client requests another protocol, and a server grants it. No node gets the key of a session. */
 function upgradeOf(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
   if (headers.upgrade === undefined) return {};
   const ofWebSocket = Object.entries(headers).filter(([name]) => name.startsWith('sec-websocket-'));
-  return { connection: 'upgrade', upgrade: headers.upgrade, ...Object.fromEntries(ofWebSocket) };
+  const { 'sec-websocket-protocol': offered = '', ...others } = Object.fromEntries(ofWebSocket) as IncomingHttpHeaders;
+  const protocols = offered.split(/, */).filter((one) => one !== '' && !one.startsWith(sessionKeyProtocol));
+  const protocol = protocols.length > 0 && { 'sec-websocket-protocol': protocols.join(', ') };
+  return { connection: 'upgrade', upgrade: headers.upgrade, ...others, ...protocol };
 }
 
 /** Connects the person with the agent, which has granted the change of the protocol. */

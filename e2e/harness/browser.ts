@@ -24,7 +24,8 @@ export async function startBrowser(named?: { host: string; address: string }): P
   const browser = await chromium.launch({ executablePath: join(import.meta.dirname, 'chromium.pl'), args, timeout: patienceMs });
   const faults: string[] = [];
   const open = async (link?: string): Promise<Page> => {
-    const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, reducedMotion: 'reduce' });
+    const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, reducedMotion: 'reduce' });
+    const page = await context.newPage();
     page.setDefaultTimeout(patienceMs);
     page.on('pageerror', (error) => faults.push(error.stack ?? error.message));
     page.on('console', (message) => /Content Security Policy|Trusted/.test(message.text()) && faults.push(message.text()));

@@ -83,20 +83,41 @@ export interface ChangeNotice {
   id: string;
 }
 
-/** A browser gets its session as a cookie. Other clients send a session or an API token as `Authorization: Bearer`. */
+/**
+ * A browser gets one half of its session as a cookie, which all ports of the host receive. The page keeps the other half, the key, in the
+ * storage of its origin, and sends it in this header.
+ */
+export const sessionKeyHeader = 'photoncloud-session-key';
+/** A page can't set a header of a websocket: it offers this prefix and the key as a subprotocol, after one that the server can select. */
+export const sessionKeyProtocol = `${sessionKeyHeader}.`;
+
+export interface BrowserSession {
+  key: string;
+}
+
+/** The page keeps `flow`, and opens `url`. */
+export interface OidcLogin {
+  url: string;
+  flow: string;
+}
+
+/** Clients other than browsers send a session or an API token as `Authorization: Bearer`. */
 export const loginPaths = {
   /** GET → LoginMethods */
   methods: '/v1/login/methods',
-  /** POST `{token}`, the fragment of a link */
+  /** POST `{token}`, the fragment of a link → BrowserSession */
   link: '/v1/login/link',
-  /** GET: redirects to the provider, which redirects to the callback. That ends at `/`, or at `/login?error=TEXT`. */
+  /** POST → OidcLogin */
   oidc: '/v1/login/oidc',
+  /** GET, from the provider: redirects to `/login` with the same query */
   oidcCallback: '/v1/login/oidc/callback',
+  /** POST `{flow, query}` → BrowserSession */
+  oidcSession: '/v1/login/oidc/session',
   /** POST → DeviceLogin */
   device: '/v1/login/device',
   /** POST `{device_code}` → DeviceSession */
   deviceSession: '/v1/login/device/session',
-  /** POST → the options for the authenticator. Its response is the body for `passkey`. */
+  /** POST → the options for the authenticator. Its response is the body for `passkey` → BrowserSession */
   passkeyOptions: '/v1/login/passkey/options',
   passkey: '/v1/login/passkey',
   /** The same to add one, with `{response, name?}` as the second body. */

@@ -1,6 +1,6 @@
 // The OpenAPI document of the API for people, from schemas/ and the table of roles.
 // Guarantees: it refers to no other file, and holds nothing of the cluster.
-import { mediaTypes, nextCursorHeader, operationPath } from '#api/people-protocol.ts';
+import { mediaTypes, nextCursorHeader, operationPath, sessionKeyHeader } from '#api/people-protocol.ts';
 import { kinds } from '#model/kinds.ts';
 import { operationSchemas } from '#model/validation/operation-schemas.ts';
 import { openSchemas } from '#model/validation/schema.ts';
@@ -109,7 +109,13 @@ export function openApi() {
       type: 'apiKey',
       in: 'cookie',
       name: '__Host-session-CLUSTER',
-      description: 'The cookie of a session. CLUSTER in its name is the id of the cluster.',
+      description: 'The cookie of a session, which counts only with its key. CLUSTER in its name is the id of the cluster.',
+    },
+    sessionKey: {
+      type: 'apiKey',
+      in: 'header',
+      name: sessionKeyHeader,
+      description: `The key that the login has returned, in the header ${sessionKeyHeader}.`,
     },
     certificate: { type: 'mutualTLS', description: 'A client certificate that the store lists.' },
   };
@@ -117,7 +123,7 @@ export function openApi() {
     openapi: '3.1.0',
     info: { title: 'PhotonCloud API', version: packageJson.version, description },
     servers: [{ url: '/' }],
-    security: Object.keys(securitySchemes).map((name) => ({ [name]: [] })),
+    security: [{ token: [] }, { session: [], sessionKey: [] }, { certificate: [] }],
     tags: [...tags].map((name) => ({ name })),
     paths,
     components: { securitySchemes, schemas: components() },

@@ -62,7 +62,7 @@ const done = (description: string): Route['responses'] => ({ 204: { description 
 const redirect = (description: string): Route['responses'] => ({ 303: { description } });
 const socket = (description: string): Route['responses'] => ({ 101: { description: `A WebSocket, over HTTP/1.1. ${description}` } });
 const object = { type: 'object' };
-const session = done('The cookie of a new session is set.');
+const session = answer('The key of a new session, whose cookie is set.', objectOf({ key: text }));
 const webAuthn = answer('The options for the authenticator, as WebAuthn defines them.', object);
 const transfer = socket('The client sends the data as binary messages, and the agent answers with JSON.');
 
@@ -94,8 +94,20 @@ const changes: Row = [
 const logins: Row[] = [
   ['GET /v1/login/methods', 'readLoginMethods', 'What works at this address, besides links.', answer('The methods.', ref('LoginMethods'))],
   ['POST /v1/login/link', 'logInByLink', 'Logs in once with the fragment of a login link.', session, body(objectOf({ token: text }))],
-  ['GET /v1/login/oidc', 'beginOidcLogin', 'Begins the login of a browser at the OIDC provider.', redirect('To the provider.')],
-  ['GET /v1/login/oidc/callback', 'finishOidcLogin', 'The provider redirects here.', redirect('To `/`, or to `/login?error=TEXT`.')],
+  [
+    'POST /v1/login/oidc',
+    'beginOidcLogin',
+    'Begins the login of a browser at the OIDC provider.',
+    answer('The page keeps `flow`, and opens `url`.', objectOf({ url: text, flow: text })),
+  ],
+  ['GET /v1/login/oidc/callback', 'returnFromOidc', 'The provider redirects here.', redirect('To `/login`, with the same query.')],
+  [
+    'POST /v1/login/oidc/session',
+    'finishOidcLogin',
+    "Logs in with the query of the provider's redirect.",
+    session,
+    body(objectOf({ flow: text, query: text })),
+  ],
   ['POST /v1/login/device', 'beginDeviceLogin', "Begins the OIDC provider's device flow.", answer('The codes.', ref('DeviceLogin'))],
   [
     'POST /v1/login/device/session',

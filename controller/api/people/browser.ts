@@ -1,5 +1,6 @@
-// Where a request is from and where it was sent, and the cookies of a browser.
+// Where a request is from and where it was sent, and the session of a browser.
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import { type BrowserSession, sessionKeyHeader, sessionKeyProtocol } from '#api/people-protocol.ts';
 import { isLoopback } from '#model/address.ts';
 import { remoteOf } from '#platform/net/https-listener.ts';
 
@@ -20,28 +21,40 @@ export function originOf(request: FastifyRequest): string {
   return URL.parse(`https://${forwarded(request, 'x-forwarded-host') ?? request.host}`)?.origin ?? 'https://invalid';
 }
 
-/** A cookie that no script reads, and that no other host receives or sets. */
-export class Cookie {
+/** Hexadecimal digits at the end of a session's secret: half of its random part. */
+const keyLength = 32;
+
+/**
+ * The session of a browser, in two halves. No script reads the cookie, but an app on another port of the host receives it and can replace
+ * it. Only the dashboard's origin has the key.
+ */
+export class SessionHalves {
   readonly #name: string;
-  readonly #sameSite: 'strict' | 'lax';
 
   /** Cookies ignore ports, so the clusters of one machine need different names. */
-  constructor(clusterId: string, purpose: 'session' | 'oidc') {
-    this.#name = `__Host-${purpose}-${clusterId}`;
-    // The provider's redirect is a request from another site.
-    this.#sameSite = purpose === 'oidc' ? 'lax' : 'strict';
+  constructor(clusterId: string) {
+    this.#name = `__Host-session-${clusterId}`;
   }
 
-  read({ cookies }: FastifyRequest): string | undefined {
-    return cookies[this.#name] || undefined;
+  /** Returns the secret of the session; undefined unless the request has both halves. */
+  read({ cookies, headers }: FastifyRequest): string | undefined {
+    const offered = headers['sec-websocket-protocol']?.split(/, */).find((one) => one.startsWith(sessionKeyProtocol));
+    const [cookie, key] = [cookies[this.#name], headers[sessionKeyHeader]?.toString() ?? offered?.slice(sessionKeyProtocol.length)];
+    return cookie && key?.length === keyLength ? cookie + key : undefined;
   }
 
-  set(reply: FastifyReply, value: string, lifetimeMs: number): void {
-    const attributes = { httpOnly: true, secure: true, path: '/', sameSite: this.#sameSite, maxAge: Math.ceil(lifetimeMs / 1000) };
-    void reply.setCookie(this.#name, value, attributes);
+  /** Sets the cookie, and returns the key for the body of the response. */
+  give(reply: FastifyReply, secret: string, lifetimeMs: number): BrowserSession {
+    this.#setCookie(reply, secret.slice(0, -keyLength), lifetimeMs);
+    return { key: secret.slice(-keyLength) };
   }
 
   clear(reply: FastifyReply): void {
-    this.set(reply, '', 0);
+    this.#setCookie(reply, '', 0);
+  }
+
+  #setCookie(reply: FastifyReply, value: string, lifetimeMs: number): void {
+    const attributes = { httpOnly: true, secure: true, path: '/', sameSite: 'strict', maxAge: Math.ceil(lifetimeMs / 1000) } as const;
+    void reply.setCookie(this.#name, value, attributes);
   }
 }

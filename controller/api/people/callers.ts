@@ -19,7 +19,7 @@ import type { Log, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import type { Credentials } from '#store/credentials.ts';
 import type { Refusals } from '#controller/api/handshake-refusals.ts';
-import { addressOf, Cookie, originOf } from './browser.ts';
+import { addressOf, originOf, SessionHalves } from './browser.ts';
 import { HttpError } from './errors.ts';
 
 /** An authenticated request. */
@@ -118,9 +118,9 @@ export class Callers {
     return new HttpError(401, 'api_denied', message, { next });
   }
 
-  /** The bearer token, else the cookie of the session. */
+  /** The bearer token, else the session of a browser. */
   secretOf(request: FastifyRequest): string | undefined {
-    return bearerOf(request) ?? new Cookie(this.#options.clusterId, 'session').read(request);
+    return bearerOf(request) ?? new SessionHalves(this.#options.clusterId).read(request);
   }
 
   /** The caller of a request that has passed `admit`. */

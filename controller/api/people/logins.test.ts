@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { Agent } from 'node:https';
 import { finished } from 'node:stream/promises';
 import { after, before, describe, test } from 'node:test';
-import { changesPath, loginPaths, operationPath } from '#api/people-protocol.ts';
+import { changesPath, loginPaths, operationPath, sessionKeyHeader, sessionKeyProtocol } from '#api/people-protocol.ts';
 import { sweep } from '#controller/maintenance/expired-tokens.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import type { CredentialSummary } from '#ops/credentials.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { startTestApi, type TestApi, type TestRequest } from './testing/api.ts';
-import { audited, browserOf, cookieOf, linkOf, post, sessionOf } from './testing/logins.ts';
+import { audited, browserOf, halvesOf, linkOf, post, sessionOf } from './testing/logins.ts';
 
 describe('tokens, links and sessions', () => {
   let api: TestApi;
@@ -73,17 +73,34 @@ describe('tokens, links and sessions', () => {
     const token = await linkOf(api, { certificate: await api.certificate('viewer', 'anna') });
     assert.equal(await statusOf({ headers: { authorization: `Bearer ${token}` } }), 401);
     const answers = await Promise.all([0, 1].map((controller) => post(api, loginPaths.link, { token }, { controller })));
-    const [first, ...others] = answers.filter(({ status }) => status === 204);
+    const [first, ...others] = answers.filter(({ status }) => status === 200);
     assert.ok(first && others.length === 0);
     assert.match(first.headers['set-cookie']?.[0] ?? '', /^__Host-.*Path=\/; HttpOnly; Secure; SameSite=Strict$/);
     for (const controller of [0, 1]) {
-      const { roles, user } = (await sessionOf(api, { headers: cookieOf(first), controller })) as CredentialSummary;
+      const { roles, user } = (await sessionOf(api, { headers: halvesOf(first), controller })) as CredentialSummary;
       assert.deepEqual([user, roles], ['anna', [{ role: 'viewer' }]]);
     }
     assert.match((await post(api, loginPaths.link, { token })).body['detail'] ?? '', /used already/);
     await audited(api, { actor: 'anna', action: 'logged_in' });
-    assert.equal((await post(api, loginPaths.logout, {}, { headers: cookieOf(first) })).status, 204);
-    assert.equal(await statusOf({ headers: cookieOf(first) }), 401);
+    assert.equal((await post(api, loginPaths.logout, {}, { headers: halvesOf(first) })).status, 204);
+    assert.equal(await statusOf({ headers: halvesOf(first) }), 401);
+  });
+
+  test('the cookie of a session, which an app on another port receives, counts only with its own key', async () => {
+    const [{ headers }, other] = [await browserOf(api, admin), await browserOf(api, admin)];
+    const { cookie, [sessionKeyHeader]: key } = headers;
+    const forged = [
+      { cookie },
+      { authorization: `Bearer ${cookie.split('=')[1]}` },
+      { ...other.headers, cookie },
+      { [sessionKeyHeader]: key },
+      // An app can also set the cookie, to a whole session of its own.
+      { cookie: cookie + key, [sessionKeyHeader]: '' },
+    ];
+    for (const sent of forged) assert.equal(await statusOf(from('192.0.2.3', sent)), 401, JSON.stringify(sent));
+    await post(api, loginPaths.logout, {}, { headers: { cookie } });
+    assert.equal(await statusOf({ headers }), 200);
+    assert.equal(await statusOf({ headers: { cookie, 'sec-websocket-protocol': `a, ${sessionKeyProtocol}${key}` } }), 200);
   });
 
   test('a revoked token ends its streams, its links, and the sessions and streams that came from it', async () => {

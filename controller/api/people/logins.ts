@@ -2,7 +2,7 @@
 // Guarantees: a link gives at most one session, also if two controllers get it at the same time.
 import { isIP } from 'node:net';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { type LoginMethods, loginPaths } from '#api/people-protocol.ts';
+import { type BrowserSession, type LoginMethods, loginPaths } from '#api/people-protocol.ts';
 import { PhotonError } from '#model/errors.ts';
 import { isObject } from '#model/json.ts';
 import { credentialRules, type Holder, holderOf } from '#plan/access/credentials.ts';
@@ -10,7 +10,7 @@ import type { Write } from '#store/commit.ts';
 import { type Credentials, deletionOf } from '#store/credentials.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import type { Clock } from '#platform/ports.ts';
-import { Cookie, originOf } from './browser.ts';
+import { originOf, SessionHalves } from './browser.ts';
 import type { Callers } from './callers.ts';
 
 export interface LoginOptions {
@@ -32,26 +32,25 @@ export function addLoginRoutes(app: FastifyInstance, options: LoginOptions): voi
     const link = await credentials.verify(textIn(request, 'token'), ['link']);
     if (!link)
       throw callers.refusal(request, 'link', 'this link was used already, or has expired', 'Print a new one: photoncloud-ctl dashboard');
-    await startSession(options, reply, { ...holderOf(link.record), name: 'link' }, deletionOf(link));
-    await reply.code(204).send();
+    await reply.send(await startSession(options, reply, { ...holderOf(link.record), name: 'link' }, deletionOf(link)));
   });
   app.post(loginPaths.logout, open, async (request, reply) => {
     const session = await credentials.verify(callers.secretOf(request) ?? '', ['session']);
     if (session) await credentials.delete(session.record, session.record.user);
-    new Cookie(clusterId, 'session').clear(reply);
+    new SessionHalves(clusterId).clear(reply);
     await reply.code(204).send();
   });
 }
 
-/** Sets the cookie of a new session. `name`: how the person has logged in. Throws as `Credentials.create`. */
+/** Sets the cookie of a new session, and returns its key. `name`: how the person has logged in. Throws as `Credentials.create`. */
 export async function startSession(
   { clusterId, credentials }: LoginOptions,
   reply: FastifyReply,
   holder: Holder & { name: string },
   spent?: Write,
-): Promise<void> {
+): Promise<BrowserSession> {
   const { secret } = await credentials.create({ type: 'session', ...holder }, spent);
-  new Cookie(clusterId, 'session').set(reply, secret, credentialRules.session.lifetimeMs);
+  return new SessionHalves(clusterId).give(reply, secret, credentialRules.session.lifetimeMs);
 }
 
 /** A field of the body. Throws `invalid_argument`. */

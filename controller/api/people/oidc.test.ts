@@ -10,7 +10,7 @@ import { keyOf } from '#model/keys.ts';
 import type { CredentialSummary } from '#ops/credentials.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { startTestApi, type TestApi } from './testing/api.ts';
-import { audited, browserOf, cookieOf, post, sessionOf } from './testing/logins.ts';
+import { audited, browserOf, halvesOf, post, sessionOf } from './testing/logins.ts';
 
 const accounts: Record<string, Account> = {
   anna: { email: 'anna@example.com', email_verified: true, groups: ['staff', 'shop-team', 'other'] },
@@ -41,16 +41,14 @@ describe('logins at an OIDC provider', () => {
     await api.close();
   });
 
-  async function begin(account: string): Promise<{ path: string; cookie: string }> {
-    const begun = (await api.send(loginPaths.oidc)).resume();
-    const back = new URL(await provider.logIn(begun.headers.location ?? '', account));
-    return { path: back.pathname + back.search, ...cookieOf(begun) };
+  async function begin(account: string): Promise<{ flow: string; query: string }> {
+    const { flow = '', url = '' } = (await post(api, loginPaths.oidc, {})).body;
+    return { flow, query: new URL(await provider.logIn(url, account)).search };
   }
   /** At the other controller, which has the same address behind a proxy. */
-  async function finish({ cookie, path }: { path: string; cookie: string }) {
-    const response = (await api.send(path, { controller: 1, headers: { cookie, host: new URL(api.url()).host } })).resume();
-    const error = new URL(response.headers.location ?? '', api.url()).searchParams.get('error');
-    return { error, headers: { cookie: cookieOf(response).cookie } };
+  async function finish(begun: { flow: string; query: string }) {
+    const response = await post(api, loginPaths.oidcSession, begun, { controller: 1, headers: { host: new URL(api.url()).host } });
+    return { error: response.body['detail'] ?? null, headers: halvesOf(response) };
   }
 
   test('only an admin reads, replaces or deletes the client secret, and no service can use it', async () => {
@@ -88,8 +86,8 @@ describe('logins at an OIDC provider', () => {
 
   test("another browser can't finish a login", async () => {
     const [own, foreign] = [await begin('anna'), await begin('bert')];
-    assert.match((await finish({ ...foreign, cookie: '' })).error ?? '', /began in another browser/);
-    assert.match((await finish({ ...foreign, cookie: own.cookie })).error ?? '', /"state"/);
+    assert.match((await finish({ ...foreign, flow: '' })).error ?? '', /began in another browser/);
+    assert.match((await finish({ ...foreign, flow: own.flow })).error ?? '', /"state"/);
   });
 
   test('a refusal names the missing claim, or the groups without a role', async () => {

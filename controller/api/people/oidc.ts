@@ -2,13 +2,13 @@
 // Guarantees: each step may reach another controller. The provider's tokens are read once and never stored.
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type * as Library from 'openid-client';
-import { type DeviceLogin, type DeviceSession, loginPaths } from '#api/people-protocol.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { type BrowserSession, type DeviceLogin, type DeviceSession, loginPaths, type OidcLogin } from '#api/people-protocol.ts';
+import { PhotonError } from '#model/errors.ts';
 import type { OidcSettings } from '#model/generated.ts';
 import { oidcSecret } from '#model/secrets.ts';
 import type { Holder } from '#plan/access/credentials.ts';
 import { admitClaims, groupsClaimOf } from '#plan/access/oidc.ts';
-import { Cookie, originOf } from './browser.ts';
+import { originOf } from './browser.ts';
 import { type LoginOptions, startSession, textIn } from './logins.ts';
 
 interface Provider {
@@ -20,7 +20,6 @@ interface Provider {
 
 type Tokens = Library.TokenEndpointResponse & Library.TokenEndpointResponseHelpers;
 
-const loginMs = 600_000;
 /** How long the provider's description is used, so that strangers can't make the controller fetch it all the time. */
 const freshMs = 60_000;
 const timeoutS = 10;
@@ -28,56 +27,46 @@ const timeoutS = 10;
 export function addOidcRoutes(app: FastifyInstance, options: LoginOptions): void {
   const oidc = new OidcLogins(options);
   const open = { onRequest: options.callers.admitStranger };
-  // A person sees these responses, so the login page shows the error.
-  const redirecting = (step: 'begin' | 'finish') => async (request: FastifyRequest, reply: FastifyReply) => {
-    const place = await oidc[step](request, reply).catch((thrown: unknown) => {
-      const error = asPhotonError(thrown);
-      if (error.code === 'internal') throw error;
-      return `/login?error=${encodeURIComponent([error.message, error.next].filter(Boolean).join('. ').toWellFormed())}`;
-    });
-    await reply.redirect(place, 303);
-  };
-  app.get(loginPaths.oidc, redirecting('begin'));
-  app.get(loginPaths.oidcCallback, redirecting('finish'));
+  app.post(loginPaths.oidc, open, async (request, reply) => void (await reply.send(await oidc.begin(request))));
+  // The page finishes the login: only it has the flow, and only it can keep the key of the session.
+  app.get(loginPaths.oidcCallback, ({ url }, reply) => reply.redirect(`/login${new URL(url, 'https://invalid').search}`, 303));
+  app.post(loginPaths.oidcSession, open, async (request, reply) => void (await reply.send(await oidc.finish(request, reply))));
   app.post(loginPaths.device, open, async (request, reply) => void (await reply.send(await oidc.beginDevice(request))));
   app.post(loginPaths.deviceSession, open, async (request, reply) => void (await reply.send(await oidc.pollDevice(request))));
 }
 
 class OidcLogins {
   readonly #options: LoginOptions;
-  readonly #cookie: Cookie;
   #known: { of: string; untilMs: number; provider: Promise<Provider> } | undefined;
 
   constructor(options: LoginOptions) {
     this.#options = options;
-    this.#cookie = new Cookie(options.clusterId, 'oidc');
   }
 
-  /** Only this browser has the verifier and the state, so no other one can finish the login, or be made to. */
-  async begin(request: FastifyRequest, reply: FastifyReply): Promise<string> {
+  /** Only this page gets the verifier and the state, so no other one can finish the login, or be made to. A cookie would reach other ports. */
+  async begin(request: FastifyRequest): Promise<OidcLogin> {
     this.#options.callers.countAttempt(request);
     const { config, library, scope } = await this.#provider();
     const [verifier, state, nonce] = [library.randomPKCECodeVerifier(), library.randomState(), library.randomNonce()];
     const challenge = { code_challenge: await library.calculatePKCECodeChallenge(verifier), code_challenge_method: 'S256' };
     const parameters = { redirect_uri: originOf(request) + loginPaths.oidcCallback, scope, state, nonce, ...challenge };
-    this.#cookie.set(reply, [verifier, state, nonce].join('.'), loginMs);
-    return this.#ask(request, async () => library.buildAuthorizationUrl(config, parameters).href);
+    const url = await this.#ask(request, async () => library.buildAuthorizationUrl(config, parameters).href);
+    return { url, flow: [verifier, state, nonce].join('.') };
   }
 
-  async finish(request: FastifyRequest, reply: FastifyReply): Promise<string> {
+  async finish(request: FastifyRequest, reply: FastifyReply): Promise<BrowserSession> {
     const { callers } = this.#options;
     callers.countAttempt(request);
-    const [pkceCodeVerifier, expectedState, expectedNonce] = this.#cookie.read(request)?.split('.') ?? [];
-    this.#cookie.clear(reply);
+    const [pkceCodeVerifier, expectedState, expectedNonce] = textIn(request, 'flow').split('.');
     if (!pkceCodeVerifier || !expectedState || !expectedNonce)
-      throw callers.refusal(request, 'oidc', 'this login has expired, or began in another browser', 'Log in again');
+      throw callers.refusal(request, 'oidc', 'this login was used already, or began in another browser', 'Log in again');
     const provider = await this.#provider();
-    const url = new URL(request.url, originOf(request));
+    const url = new URL(loginPaths.oidcCallback, originOf(request));
+    url.search = textIn(request, 'query');
     const tokens = await this.#ask(request, () =>
       provider.library.authorizationCodeGrant(provider.config, url, { pkceCodeVerifier, expectedState, expectedNonce }),
     );
-    await startSession(this.#options, reply, { ...(await this.#holder(request, provider, tokens)), name: 'oidc' });
-    return '/';
+    return startSession(this.#options, reply, { ...(await this.#holder(request, provider, tokens)), name: 'oidc' });
   }
 
   async beginDevice(request: FastifyRequest): Promise<DeviceLogin> {

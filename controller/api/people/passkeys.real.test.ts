@@ -7,7 +7,7 @@ import { startsRealPart } from '#e2e/harness/real-parts.ts';
 import { patienceMs } from '#e2e/harness/scratch.ts';
 import type { CredentialSummary } from '#ops/credentials.ts';
 import { startTestApi, type TestApi, type TestRequest } from './testing/api.ts';
-import { browserOf, cookieOf, post, sessionOf } from './testing/logins.ts';
+import { browserOf, halvesOf, post, sessionOf } from './testing/logins.ts';
 
 let api: TestApi;
 let browser: Browser;
@@ -65,7 +65,7 @@ test('a passkey outlives the session that added it, and ends with its certificat
   const first = await browserOf(api, { certificate });
   await addPasskey(first);
   await post(api, loginPaths.logout, {}, first);
-  const second = { headers: cookieOf(await logIn(await answer())) };
+  const second = { headers: halvesOf(await logIn(await answer())) };
   const { name, roles, user } = (await sessionOf(api, second)) as CredentialSummary;
   assert.deepEqual([name, roles, user], ['passkey', [{ role: 'deployer' }], 'anna']);
   await certificate.close();
@@ -77,11 +77,11 @@ test('an answer logs in once, and only at the origin of its passkey', async () =
   await addPasskey(session);
   const [older, newer] = [await answer(), await answer()];
   const used = await logIn(newer);
-  assert.deepEqual([used.status, (await logIn(newer)).status, (await logIn(older)).status], [204, 401, 401]);
+  assert.deepEqual([used.status, (await logIn(newer)).status, (await logIn(older)).status], [200, 401, 401]);
   assert.equal((await logIn(await answer({ challenge: 'A'.repeat(72) }))).status, 401);
   await page.goto(`${origin}:8444`);
   assert.equal((await logIn(await answer(), 'cloud.example:8444')).status, 401);
   const [passkey] = (await api.call('listPasskeys', {}, session)).body as CredentialSummary[];
   assert.equal((await api.call('deletePasskey', { id: passkey?.id }, session)).status, 200);
-  assert.equal(await sessionOf(api, { headers: cookieOf(used) }), 401);
+  assert.equal(await sessionOf(api, { headers: halvesOf(used) }), 401);
 });

@@ -4,7 +4,7 @@
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { AuthenticationResponseJSON, RegistrationResponseJSON } from '@simplewebauthn/server';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { loginPaths } from '#api/people-protocol.ts';
+import { type BrowserSession, loginPaths } from '#api/people-protocol.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { encodeRecord } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
@@ -28,8 +28,7 @@ export function addPasskeyRoutes(app: FastifyInstance, options: LoginOptions): v
   });
   app.post(loginPaths.passkey, open, async (request, reply) => {
     callers.countAttempt(request);
-    await logIn(options, request, reply);
-    await reply.code(204).send();
+    await reply.send(await logIn(options, request, reply));
   });
   app.post(loginPaths.newPasskeyOptions, known, async (request, reply) => {
     const rpID = relyingParty(request);
@@ -83,7 +82,7 @@ async function add(options: LoginOptions, request: FastifyRequest): Promise<void
   await options.credentials.create({ type: 'passkey', id: idOf(id), ...holder, passkey, ...name });
 }
 
-async function logIn(options: LoginOptions, request: FastifyRequest, reply: FastifyReply): Promise<void> {
+async function logIn(options: LoginOptions, request: FastifyRequest, reply: FastifyReply): Promise<BrowserSession> {
   const { callers, credentials } = options;
   const refusal = (why: string) =>
     callers.refusal(request, 'passkey', why, 'Try again, or log in with a link and add a new passkey: photoncloud-ctl dashboard');
@@ -111,7 +110,7 @@ async function logIn(options: LoginOptions, request: FastifyRequest, reply: Fast
   if (!result?.verified) throw refusal(`this passkey's answer is invalid or too old. It logs in only at ${passkey.origin}`);
   const used = { ...entry.record, passkey: { ...passkey, counter: result.authenticationInfo.newCounter, used_at: timestamp(usedMs) } };
   const spent = { key: entry.key, expect: entry.modRevision, value: encodeRecord(used) };
-  await startSession(options, reply, { ...holderOf(entry.record), name: 'passkey' }, spent);
+  return startSession(options, reply, { ...holderOf(entry.record), name: 'passkey' }, spent);
 }
 
 function relyingParty(request: FastifyRequest): string {

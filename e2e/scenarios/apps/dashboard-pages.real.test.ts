@@ -80,6 +80,7 @@ test("the link has the host name once the controller's machine has its certifica
   assert.equal((await call({ host: address, port: 80 }, host, '/')).status, 308);
   page = await browser.open(link);
   await page.getByText('Live', { exact: true }).waitFor();
+  assert.equal((await page.reload())?.headers()['strict-transport-security'], 'max-age=31536000');
   // A machine that joined here would seem to have the controller's address.
   assert.equal(await statusOf('POST', '/v1/join'), 404);
 });
@@ -203,6 +204,9 @@ test('a person adds a passkey at the host name, and creates and revokes a token'
   await visit('/people');
   await button('Add a passkey').click();
   await page.getByRole('table', { name: 'passkeys' }).waitFor();
+  await button('Log out').click();
+  await button('Log in with a passkey').click();
+  await page.getByRole('link', { name: 'People', exact: true }).click();
   await button('Create a token').click();
   await page.getByLabel('Stacks').fill('shop');
   await checkAccessible(page);

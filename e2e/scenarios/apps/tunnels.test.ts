@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
+import type { IncomingMessage } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { after, before, describe, it } from 'node:test';
@@ -22,6 +23,7 @@ import { timestamp } from '#model/time.ts';
 import { type AgentRequest, type AgentServer, openChannel, readItems, requestUpgrade } from '#api/agent-client.ts';
 import { ClientGate } from '#api/clients/gate.ts';
 import { relayPath, usagePath } from '#api/agent-protocol.ts';
+import { sessionKeyProtocol } from '#api/people-protocol.ts';
 import { tunnelPath } from '#api/tunnel-protocol.ts';
 import { Tunnels } from '#ops/agents/tunnels.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
@@ -333,6 +335,10 @@ it('a hostile node can not make a controller send a web page or headers of its c
   const { response, socket } = await requestUpgrade(asked, { connection: 'upgrade', upgrade: 'websocket' });
   assert.deepEqual(Object.keys(response.headers).sort(), ['connection', 'sec-websocket-accept', 'upgrade']);
   socket?.destroy();
+  const offered = { connection: 'upgrade', upgrade: 'websocket', 'sec-websocket-protocol': `a, ${sessionKeyProtocol}secret` };
+  const [[{ headers }], second] = await Promise.all([once(evil, 'upgrade') as Promise<[IncomingMessage]>, requestUpgrade(asked, offered)]);
+  assert.equal(headers['sec-websocket-protocol'], 'a', 'it gets no key of a session');
+  second.socket?.destroy();
   evil.close();
 });
 

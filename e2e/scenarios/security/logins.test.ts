@@ -1,9 +1,11 @@
 // The commands for logins, for people that are connected to a secured store.
 import assert from 'node:assert/strict';
+import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { join } from 'node:path';
+import { json } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
-import { loginPaths, operationPath } from '#api/people-protocol.ts';
+import { type BrowserSession, loginPaths, operationPath, sessionKeyHeader } from '#api/people-protocol.ts';
 import { doublingBundle } from '#controller/api/people/testing/doubling.ts';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { eventually } from '#e2e/scenarios/support.ts';
@@ -20,22 +22,22 @@ async function must(args: string[], input?: string): Promise<string> {
 
 const credentials = (...flags: string[]) => must(['store', 'credentials', '--ca-dir', join(cluster.dir, 'ca'), ...flags]);
 
-function post(url: URL, body: object, headers = {}): Promise<{ status: number | undefined; cookie: string | undefined }> {
+function post(url: URL, body: object, headers = {}): Promise<IncomingMessage> {
   const options = { method: 'POST', headers: { 'content-type': 'application/json', ...headers }, rejectUnauthorized: false, agent: false };
   return new Promise((resolve, reject) => {
-    request(url, options, (answer) =>
-      resolve({ status: answer.resume().statusCode, cookie: answer.headers['set-cookie']?.[0]?.split(';')[0] }),
-    )
-      .on('error', reject)
-      .end(JSON.stringify(body));
+    request(url, options, resolve).on('error', reject).end(JSON.stringify(body));
   });
 }
 
 /** Opens the link of `dashboard`. Returns a function that gives the status of a request, by default with that session. */
 async function browse(flags: string[]): Promise<(headers?: object) => Promise<number | undefined>> {
   const link = new URL(await must([...flags, 'dashboard']));
-  const { cookie } = await post(new URL(loginPaths.link, link), { token: link.hash.slice(1) });
-  return async (headers = { cookie }) => (await post(new URL(operationPath('listSessions'), link), {}, headers)).status;
+  const login = await post(new URL(loginPaths.link, link), { token: link.hash.slice(1) });
+  const session = {
+    cookie: login.headers['set-cookie']?.[0]?.split(';')[0],
+    [sessionKeyHeader]: ((await json(login)) as BrowserSession).key,
+  };
+  return async (headers = session) => (await post(new URL(operationPath('listSessions'), link), {}, headers)).resume().statusCode;
 }
 
 before(async () => {

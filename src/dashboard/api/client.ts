@@ -1,5 +1,5 @@
-// Calls the API of the controller that served the page. The browser adds the session's cookie.
-import { type ApiError, mediaTypes, type OperationLine, operationPath } from '#api/people-protocol.ts';
+// Calls the API of the controller that served the page. The browser adds the session's cookie, and this module its key.
+import { type ApiError, mediaTypes, type OperationLine, operationPath, sessionKeyHeader } from '#api/people-protocol.ts';
 import type { InputOf, OperationName, ProgressOf, ResultOf } from './types.ts';
 
 /** A refusal of the API. Status 0: there was no answer. */
@@ -19,9 +19,23 @@ export function statusOf(error: unknown): number | undefined {
 const unanswered = (): RequestError =>
   new RequestError({ status: 0, detail: 'the controller does not answer', advice: 'Check your network, or open another controller' });
 
+/** The key of the session. All tabs of this origin share it, and no other port of the host can read it. */
+export const sessionKey = {
+  read: (): string => localStorage.getItem(sessionKeyHeader) ?? '',
+  save: (key: string): void => localStorage.setItem(sessionKeyHeader, key),
+  remove: (): void => localStorage.removeItem(sessionKeyHeader),
+};
+
+/** Like `fetch`, with the session. */
+export function request(path: string, init: RequestInit = {}): Promise<Response> {
+  const headers = new Headers(init.headers);
+  headers.set(sessionKeyHeader, sessionKey.read());
+  return fetch(path, { ...init, headers });
+}
+
 /** Throws `RequestError` unless the status is 2xx. */
 export async function send(path: string, init: RequestInit = {}): Promise<Response> {
-  const response = await fetch(path, init).catch((error: unknown) => {
+  const response = await request(path, init).catch((error: unknown) => {
     throw init.signal?.aborted ? error : unanswered();
   });
   if (response.ok) return response;

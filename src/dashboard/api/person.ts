@@ -1,7 +1,7 @@
 // The person who has logged in, and what their roles allow. The controller decides; the dashboard only asks.
 import { useQuery } from '@tanstack/react-query';
-import { type LoginMethods, loginPaths } from '#api/people-protocol.ts';
-import { call, post, send, statusOf } from './client.ts';
+import { type BrowserSession, type LoginMethods, loginPaths } from '#api/people-protocol.ts';
+import { call, post, send, sessionKey, statusOf } from './client.ts';
 import type { OperationName } from './types.ts';
 
 /** Fails with the status 401 without a session. */
@@ -31,10 +31,16 @@ export function useMay(operation: OperationName, stack?: string): boolean {
   return data?.allowed === true;
 }
 
+/** Starts a session at one of the paths that return one. */
+export async function logIn(path: string, body: unknown): Promise<void> {
+  sessionKey.save((await post<BrowserSession>(path, body)).key);
+}
+
 /** Loads the page again, so that nothing of the session stays in its memory. */
 export async function logOut(): Promise<void> {
   await post(loginPaths.logout).catch((error: unknown) => {
     if (statusOf(error) !== 401) throw error;
   });
+  sessionKey.remove();
   location.assign('/login');
 }

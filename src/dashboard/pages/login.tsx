@@ -2,19 +2,40 @@
 import { startAuthentication } from '@simplewebauthn/browser';
 import { useMutation } from '@tanstack/react-query';
 import { useEffect, useState } from 'react';
-import { loginPaths } from '#api/people-protocol.ts';
+import { loginPaths, type OidcLogin } from '#api/people-protocol.ts';
 import { call, post, statusOf } from '#dashboard/api/client.ts';
-import { useLoginMethods } from '#dashboard/api/person.ts';
-import { Failure, Loading, Notice } from '#dashboard/ui/layout.tsx';
+import { logIn, useLoginMethods } from '#dashboard/api/person.ts';
+import { Failure, Loading } from '#dashboard/ui/layout.tsx';
 import { Logo } from '#dashboard/ui/logo.tsx';
-import { Command, Output } from '#dashboard/ui/text.tsx';
+import { Command } from '#dashboard/ui/text.tsx';
 
 async function logInByPasskey(): Promise<void> {
-  await post(loginPaths.passkey, await startAuthentication({ optionsJSON: await post(loginPaths.passkeyOptions) }));
+  await logIn(loginPaths.passkey, await startAuthentication({ optionsJSON: await post(loginPaths.passkeyOptions) }));
+}
+
+/** Not in the storage of the tab: a provider may continue in another one, by a link in an email. */
+const flowItem = 'photoncloud-oidc-flow';
+
+async function openProvider(): Promise<void> {
+  const { flow, url } = await post<OidcLogin>(loginPaths.oidc);
+  localStorage.setItem(flowItem, flow);
+  location.assign(url);
+}
+
+/** Finishes the login if the OIDC provider has sent the browser here. */
+function useProviderReturn(run: (steps: () => Promise<void>) => void): void {
+  useEffect(() => {
+    const query = location.search;
+    if (location.pathname !== '/login' || !new URLSearchParams(query).has('state')) return;
+    history.replaceState(null, '', '/login');
+    const flow = localStorage.getItem(flowItem) ?? '';
+    localStorage.removeItem(flowItem);
+    run(() => logIn(loginPaths.oidcSession, { flow, query }));
+  }, [run]);
 }
 
 /** Takes the token from the address. Returns it instead of using it if that could replace a session: any member can send a link. */
-function useLink(run: (logIn: () => Promise<void>) => void): { token?: string; isChecking?: boolean } {
+function useLink(run: (steps: () => Promise<void>) => void): { token?: string; isChecking?: boolean } {
   const [link, setLink] = useState({});
   useEffect(() => {
     const redeem = (): void => {
@@ -26,7 +47,7 @@ function useLink(run: (logIn: () => Promise<void>) => void): { token?: string; i
         .then(() => 200, statusOf)
         .then((status) => {
           setLink(status === 401 ? {} : { token });
-          if (status === 401) run(() => post(loginPaths.link, { token }));
+          if (status === 401) run(() => logIn(loginPaths.link, { token }));
         });
     };
     redeem();
@@ -40,24 +61,20 @@ export function Login() {
   const { data: methods } = useLoginMethods();
   const { mutate, error, isPending, isSuccess } = useMutation({
     networkMode: 'always',
-    mutationFn: (logIn: () => Promise<void>) => logIn(),
+    mutationFn: (steps: () => Promise<void>) => steps(),
     // Nothing of a previous session stays in the page's memory.
     onSuccess: () => (location.pathname === '/login' ? location.replace('/') : location.reload()),
   });
   const { token, isChecking } = useLink(mutate);
-  const refusal = new URLSearchParams(location.search).get('error');
+  useProviderReturn(mutate);
+  const provider = useMutation({ networkMode: 'always', mutationFn: openProvider });
+  const failure = provider.error ?? error;
   return (
     <main className="alone">
       <title>Log in · PhotonCloud</title>
       <Logo />
       <h1>Log in</h1>
-      {error && <Failure error={error} />}
-      {refusal && !error && (
-        <Notice tone="bad" title="The login failed">
-          <p>This reason comes from the page's address. If another person sent you that address, do not trust it.</p>
-          <Output label="Reason" text={refusal} />
-        </Notice>
-      )}
+      {failure && <Failure error={failure} />}
       {isChecking || isPending || isSuccess ? (
         <Loading />
       ) : token && !error ? (
@@ -66,16 +83,16 @@ export function Login() {
           <a className="button primary" href="/">
             Keep my session
           </a>
-          <button type="button" onClick={() => mutate(() => post(loginPaths.link, { token }))}>
+          <button type="button" onClick={() => mutate(() => logIn(loginPaths.link, { token }))}>
             Use the link
           </button>
         </div>
       ) : (
         <div className="card padded column">
           {methods?.oidc && (
-            <a className="button primary" href={loginPaths.oidc}>
+            <button type="button" className="primary" onClick={() => provider.mutate()}>
               Log in with single sign-on
-            </a>
+            </button>
           )}
           {methods?.passkey && (
             <button type="button" onClick={() => mutate(logInByPasskey)}>

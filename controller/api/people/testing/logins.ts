@@ -1,17 +1,18 @@
 // A client that logs in, for tests.
 import assert from 'node:assert/strict';
-import type { IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
-import { loginPaths } from '#api/people-protocol.ts';
+import { loginPaths, sessionKeyHeader } from '#api/people-protocol.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import type { AuditRecord } from '#model/generated.ts';
 import { prefixOf } from '#model/keys.ts';
 import type { CredentialSummary } from '#ops/credentials.ts';
 import type { TestApi, TestRequest } from './api.ts';
 
-/** The header with which a browser returns the cookies that a response has set. */
-export function cookieOf({ headers }: Pick<IncomingMessage, 'headers'>): { cookie: string } {
-  return { cookie: (headers['set-cookie'] ?? []).map((one) => one.split(';')[0]).join('; ') };
+type SessionHeaders = Record<'cookie' | typeof sessionKeyHeader, string>;
+
+/** The headers with which the dashboard uses the session of a login. */
+export function halvesOf({ body, headers }: Awaited<ReturnType<typeof post>>): SessionHeaders {
+  return { cookie: headers['set-cookie']?.[0]?.split(';')[0] ?? '', [sessionKeyHeader]: body['key'] ?? '' };
 }
 
 export async function post(api: TestApi, path: string, body: unknown, more: TestRequest = {}) {
@@ -31,8 +32,8 @@ export async function linkOf(api: TestApi, caller: TestRequest): Promise<string>
 }
 
 /** A browser that has opened a link of the caller. */
-export async function browserOf(api: TestApi, caller: TestRequest): Promise<{ headers: { cookie: string } }> {
-  return { headers: cookieOf(await post(api, loginPaths.link, { token: await linkOf(api, caller) }, { agent: caller.agent })) };
+export async function browserOf(api: TestApi, caller: TestRequest): Promise<{ headers: SessionHeaders }> {
+  return { headers: halvesOf(await post(api, loginPaths.link, { token: await linkOf(api, caller) }, { agent: caller.agent })) };
 }
 
 /** The newest session that the caller depends on; the status if it is refused. */

@@ -5,6 +5,8 @@ import { Terminal } from '@xterm/xterm';
 import '@xterm/xterm/css/xterm.css';
 import { relayPath } from '#api/agent-protocol.ts';
 import { type DebugEnd, debugPath, type DebugRequest, parseDebugEnd } from '#api/debug-protocol.ts';
+import { sessionKeyProtocol } from '#api/people-protocol.ts';
+import { request as requestApi, sessionKey } from '#dashboard/api/client.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
 
 export interface Shell {
@@ -41,7 +43,7 @@ function openWithSheets(terminal: Terminal, parent: HTMLElement): CSSStyleSheet[
 
 /** A browser hides why a websocket was refused. A plain request gets the same refusal. */
 async function refusalOf(path: string): Promise<DebugEnd> {
-  const answer = await fetch(path).catch(() => undefined);
+  const answer = await requestApi(path).catch(() => undefined);
   const body = (await answer?.json().catch(() => undefined)) as { detail?: unknown; message?: unknown } | null | undefined;
   const why = body?.detail ?? body?.message;
   return { message: `could not open a terminal: ${typeof why === 'string' ? why.slice(0, 500) : 'the controller does not answer'}` };
@@ -67,7 +69,7 @@ export function openShell(parent: HTMLElement, { instance, isInside }: Shell, on
   observer.observe(parent);
 
   const path = relayPath(instance.node_id, debugPath(instance.service, instance.instance_id));
-  const socket = new WebSocket(`wss://${location.host}${path}`);
+  const socket = new WebSocket(`wss://${location.host}${path}`, ['photoncloud', sessionKeyProtocol + sessionKey.read()]);
   socket.binaryType = 'arraybuffer';
   const send = (data: string | BufferSource) => socket.readyState === WebSocket.OPEN && socket.send(data);
   const size = () => ({ columns: terminal.cols, rows: terminal.rows });

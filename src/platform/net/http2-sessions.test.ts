@@ -137,7 +137,10 @@ test('a handshake that ends after its time gets no session, and its connection i
   // Passes the ClientHello at once, and holds the rest of the handshake back.
   const slow = new Duplex({
     read: ignore,
-    write: (chunk: Buffer, _, done) => void Promise.resolve(writes++ > 0 && timedOut.promise).then(() => line.write(chunk, () => done())),
+    write: (chunk: Buffer, _, done) => {
+      void Promise.resolve(writes++ > 0 && timedOut.promise).then(() => line.write(chunk));
+      done();
+    },
   });
   line.on('data', (chunk: Buffer) => slow.push(chunk));
   let received = '';

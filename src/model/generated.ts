@@ -22,6 +22,17 @@ export type NodeId = string;
  */
 export type RevisionId = string;
 /**
+ * Access to a machine: `read:PATH`, `write:PATH`, `volume:NAME`, `device:PATH`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid`, `ipc` or `metadata`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`.
+ *
+ * @maxItems 512
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "host_access".
+ *
+ * Items: One kind of access, with its value
+ */
+export type HostAccess = string[];
+/**
  * Identity of a copy of a volume, as its agent finds it on the disk. `any`: the copy exists, and its identity is unknown. `unchecked`: it is in memory, or the agent does not see it.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -142,17 +153,6 @@ export type BackupCommand4 = string[];
  * via the `definition` "master_key_id".
  */
 export type MasterKeyId = string;
-/**
- * Access to a machine: `read:PATH`, `write:PATH`, `volume:NAME`, `device:PATH`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid`, `ipc` or `metadata`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`.
- *
- * @maxItems 512
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "host_access".
- *
- * Items: One kind of access, with its value
- */
-export type HostAccess = string[];
 /**
  * A host name, lower case.
  *
@@ -431,6 +431,7 @@ export interface Records {
   Quota?: Quota;
   Rebalance?: Rebalance;
   RevokedCertificate?: RevokedCertificate;
+  RunSpec?: RunSpec;
   SecretValue?: SecretValue;
   Secret?: Secret;
   SeenCalls?: SeenCalls;
@@ -650,7 +651,7 @@ export interface ApiRequest {
   result?: string;
 }
 /**
- * Everything that an agent needs to run one instance: key `assignments/{node_id}/{service}/{instance_id}`. The controller writes and deletes it in one transaction with its instance.
+ * With its RunSpec, everything that an agent needs to run one instance: key `assignments/{node_id}/{service}/{instance_id}`. The controller writes and deletes it in one transaction with its instance.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "Assignment".
@@ -669,9 +670,10 @@ export interface Assignment {
   slot?: number;
   revision?: RevisionId;
   /**
-   * False: another program starts the app; the agent only runs its sidecar and probe.
+   * False: another program starts the app; the agent only runs its sidecar and probe. `host_access` then lists what needs a grant beyond the registration.
    */
   managed: boolean;
+  host_access?: HostAccess;
   /**
    * State that the controller wants.
    */
@@ -689,6 +691,10 @@ export interface Assignment {
    * Seconds that a draining instance may keep its connections.
    */
   drain_s?: number;
+  /**
+   * The RunSpec of this node and service that has its `run`.
+   */
+  spec_id?: string;
   run?: Run;
   /**
    * Repository digest to run, if one is recorded.
@@ -796,10 +802,7 @@ export interface Copies {
   [k: string]: CopyId;
 }
 /**
- * What to run, and how.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "run".
+ * What it runs. With `spec_id`, the store omits it; `photoncloud-ctl get` shows that of the RunSpec.
  */
 export interface Run {
   /**
@@ -810,6 +813,10 @@ export interface Run {
    * Image reference, or the id that `photoncloud-ctl image push` prints; driver docker only.
    */
   image?: string;
+  /**
+   * `stack deploy` and `stack pull` write it: `image`, with `@` and the digest that runs. Ignored if it names another image. `rollout restart` removes it.
+   */
+  pinned_image?: string;
   /**
    * Replaces the entrypoint of the image; `[""]` removes it. For a process, the program and its first arguments; for driver wasi, the path of the module on the node.
    *
@@ -1342,9 +1349,13 @@ export interface Health {
    */
   command?: string[];
   /**
-   * Path of an http probe (any status 200–399 passes); service name of a grpc probe.
+   * Path of an http probe; service name of a grpc probe.
    */
   path?: string;
+  /**
+   * Highest status that passes an http probe. Default: 399 with `type` or `path`, otherwise 499.
+   */
+  max_status?: number;
   /**
    * Seconds between probes.
    */
@@ -1835,6 +1846,10 @@ export interface Backup {
      * Failed attempts in a row.
      */
     failures?: number;
+    /**
+     * None of these failures has found a fault of the backup: their cause was a lost node or a full disk, for example.
+     */
+    inconclusive?: boolean;
   };
   /**
    * The controller deletes old backups at an S3 or SFTP target. The next attempt waits for that.
@@ -3539,7 +3554,7 @@ export interface MTLSPolicy {
    */
   mode?: 'strict' | 'permissive' | 'disabled';
   /**
-   * Whether the calls are allowed. Without it, other policies decide, then `mesh_access` of the cluster.
+   * Whether the calls are allowed. Without it, a policy that names both services allows them, unless one with `deny` applies; a policy with `*` decides only the mode.
    */
   access?: 'allow' | 'deny';
   /**
@@ -4087,13 +4102,9 @@ export interface OidcSettings {
    */
   issuer: string;
   /**
-   * The cluster's id at the provider.
+   * The cluster's id at the provider. Its client secret, if it has one, is the secret `_cluster/oidc`.
    */
   client_id: string;
-  /**
-   * Name of the secret, outside of stacks, that has the client secret; absent for a public client.
-   */
-  client_secret_name?: string;
   /**
    * Scopes to request besides `openid`.
    *
@@ -4186,6 +4197,10 @@ export interface OrderStatus {
    * After a verification: whether the backup has databases, and each has loaded or passed its check.
    */
   opened?: boolean;
+  /**
+   * After a failed verification: its cause is not the backup, but a lock or a full disk, for example.
+   */
+  inconclusive?: boolean;
 }
 /**
  * The snapshot that the agent has saved, verified or restored.
@@ -4356,6 +4371,463 @@ export interface RevokedCertificate {
    * Whether its owner gets a new certificate.
    */
   reissue?: boolean;
+}
+/**
+ * The `run` of a revision, once for all its instances on a node: key `assignments/{node_id}/_specs/{service}/{spec_id}`. The controller writes it before the first assignment that names it, and deletes it after the last. It never changes.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "RunSpec".
+ */
+export interface RunSpec {
+  node_id: NodeId;
+  service: DnsLabel;
+  /**
+   * The beginning of the SHA-256 of `run`, as JSON with sorted keys. Unlike the revision, it changes with each version of a secret.
+   */
+  spec_id: string;
+  run: Run1;
+}
+/**
+ * What to run, and how.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "run".
+ */
+export interface Run1 {
+  /**
+   * How to run the instance.
+   */
+  driver?: 'docker' | 'process' | 'wasi';
+  /**
+   * Image reference, or the id that `photoncloud-ctl image push` prints; driver docker only.
+   */
+  image?: string;
+  /**
+   * `stack deploy` and `stack pull` write it: `image`, with `@` and the digest that runs. Ignored if it names another image. `rollout restart` removes it.
+   */
+  pinned_image?: string;
+  /**
+   * Replaces the entrypoint of the image; `[""]` removes it. For a process, the program and its first arguments; for driver wasi, the path of the module on the node.
+   *
+   * @minItems 1
+   * @maxItems 64
+   */
+  command?: string[];
+  /**
+   * `sha256:` and the digest of the module's file; driver wasi only. A file with another digest does not run.
+   */
+  digest?: string;
+  /**
+   * An existing unit of systemd that the agent starts, stops and probes, in place of `command`; driver process only. Needs a grant.
+   */
+  unit?: string;
+  /**
+   * Arguments after the command.
+   *
+   * @maxItems 256
+   */
+  args?: string[];
+  /**
+   * Environment variables. Never put secrets here: every reader of the store can see them.
+   */
+  env?: {
+    [k: string]: string;
+  };
+  /**
+   * Absolute path on the node of a file with KEY=VALUE lines, mode 0600. Needs a grant. Only the path is in the digest.
+   */
+  env_file?: string;
+  /**
+   * Secrets that the app gets.
+   *
+   * @maxItems 64
+   */
+  secrets?: SecretUse[];
+  /**
+   * User or uid[:gid] to run as. Default: the user of the image; for a process, a user of its service. For a process, it needs a grant.
+   */
+  user?: string;
+  /**
+   * Volumes. Data in a writable local volume binds its slot to the node, and services with the same volume run there too: see Volume.
+   *
+   * @maxItems 32
+   *
+   * Items: One volume.
+   */
+  volumes?: {
+    /**
+     * The name of a volume, or an absolute path on the node. A path needs a grant.
+     */
+    source: string;
+    /**
+     * Absolute path inside the container or the module. For a process, the same as `source`.
+     */
+    target: string;
+    /**
+     * Mount read-only.
+     */
+    read_only?: boolean;
+    /**
+     * Whether each node has data of its own there. false: all nodes see the same data, for example on a network file system, so that it binds no instance to a node.
+     */
+    local?: boolean;
+    /**
+     * The named volume exists on the node, and the cluster did not create it. Needs a grant.
+     */
+    external?: boolean;
+    /**
+     * The instance waits if the path is missing. Otherwise the agent creates it as a directory, for a container.
+     */
+    must_exist?: boolean;
+    /**
+     * The container sees only the file `file` of the named volume, at `target`. The agent must be root. For a path: it is a single file, which no backup contains.
+     */
+    file?: boolean;
+    /**
+     * Each slot has a named volume of its own: slot 0 has `source`, slot 1 `source.slot-1`, and so on.
+     */
+    per_slot?: boolean;
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    pool?: string;
+    /**
+     * The space that a named volume will need. Placement counts it; nothing limits the volume to it.
+     */
+    size_bytes?: number;
+    /**
+     * The relative path of a compose file that this volume replaces, as `STACK:./data`. Later deployments find its place by it. A named volume with an origin hides the files of the image.
+     */
+    origin?: string;
+    /**
+     * SHA-256 of the archive that `stack deploy` has sent. The agent fills the named volume from it if the volume is new.
+     */
+    content?: string;
+  }[];
+  /**
+   * Keeps each `VOLUME` of the image that has no mount, in a volume of the slot whose name begins with this text and `.at.`. It binds the slot to its node once the app has written to it.
+   */
+  image_volumes?: string;
+  /**
+   * Further paths with a volume, as if the image declared each as a `VOLUME`. Only `image_volumes` keeps them for the next container.
+   *
+   * @maxItems 32
+   *
+   * Items: Absolute path inside the container.
+   */
+  volume_paths?: string[];
+  /**
+   * A fixed port on the node's app_addr. Without it, a process gets an allocated port, and a container with a sidecar publishes none.
+   */
+  host_port?: number;
+  /**
+   * Ports of the machine that lead to the container, past the sidecar and all policies. The app sees the address of each client.
+   *
+   * @maxItems 1024
+   */
+  publish?: Publication[];
+  /**
+   * Signal that asks the app to stop, such as `SIGINT` or `SIGRTMIN+3`. Default: the signal that a container's image declares, or else `SIGTERM`.
+   */
+  stop_signal?: string;
+  /**
+   * Seconds between the stop signal and SIGKILL.
+   */
+  stop_timeout_s?: number;
+  /**
+   * When the agent restarts a container that exits by itself; absent: always. Otherwise the instance is `completed` after exit code 0, and `unhealthy` after another one.
+   */
+  restart_policy?: 'always' | 'on-failure' | 'never';
+  /**
+   * Relaxes or tightens the default sandbox (driver docker).
+   */
+  sandbox?: {
+    /**
+     * Capabilities to add. Those that Docker does not give by default need a grant.
+     *
+     * @maxItems 41
+     *
+     * Items: Capability without the CAP_ prefix.
+     */
+    cap_add?: string[];
+    /**
+     * Capabilities to remove from Docker's default ones, or `ALL`. `cap_add` overrides it.
+     *
+     * @maxItems 41
+     *
+     * Items: Capability without the CAP_ prefix.
+     */
+    cap_drop?: string[];
+    /**
+     * Programs gain nothing from setuid bits and file capabilities, so `sudo` fails. Always on with `strict`.
+     */
+    no_new_privileges?: boolean;
+    /**
+     * Maximum number of processes and threads. Default: no limit; 512 with `strict`.
+     */
+    pids_limit?: number;
+    /**
+     * Mount the root file system read-only.
+     */
+    read_only_root?: boolean;
+    /**
+     * No capabilities but those of `cap_add`, no new privileges, and a limit of processes.
+     */
+    strict?: boolean;
+    /**
+     * Security profiles of the engine that do not apply to the container; `mounts` lets an old runc start it even if the agent can't check its mounts. They need a grant.
+     *
+     * @maxItems 4
+     */
+    unconfined?: ('seccomp' | 'apparmor' | 'selinux' | 'mounts')[];
+  };
+  /**
+   * Working directory in the container. Default: that of the image.
+   */
+  working_dir?: string;
+  /**
+   * Configuration files that the container gets read-only, with their content. Never put secrets here: every reader of the store can see them.
+   *
+   * @maxItems 64
+   *
+   * Items: One file.
+   */
+  files?: {
+    /**
+     * Absolute path inside the container.
+     */
+    path: string;
+    /**
+     * Text of the file.
+     */
+    content: string;
+    /**
+     * Octal permissions, as text. Default: 0444.
+     */
+    mode?: string;
+  }[];
+  /**
+   * Directories in memory, which are empty at each start. They count towards resources.memory_bytes.
+   *
+   * @maxItems 32
+   *
+   * Items: One directory.
+   */
+  tmpfs?: {
+    /**
+     * Absolute path inside the container.
+     */
+    path: string;
+    /**
+     * Maximum size in bytes. Default: half of the machine's memory.
+     */
+    size_bytes?: number;
+    /**
+     * Mount options, such as `exec`, `mode=1770` or `uid=1000`. Default: `noexec`, `nosuid` and `nodev`.
+     *
+     * @maxItems 16
+     *
+     * Items: A mount option of tmpfs
+     */
+    options?: string[];
+  }[];
+  /**
+   * Whether the container also gets an IPv6 address, for apps that listen on :: or ::1 and for calls to IPv6 hosts. Default: false.
+   */
+  ipv6?: boolean;
+  /**
+   * Whether the container reaches only services and its own machine, and resolves no other names. It starts only on a node with a packet filter. Default: false.
+   */
+  internal?: boolean;
+  /**
+   * Whether the container reaches a cloud's metadata service, such as 169.254.169.254, and other link-local addresses. Needs a grant. Default: false.
+   */
+  cloud_metadata?: boolean;
+  /**
+   * Size of /dev/shm in bytes. Default: that of the engine, usually 67108864.
+   */
+  shm_bytes?: number;
+  /**
+   * Limits of each process.
+   *
+   * @maxItems 12
+   *
+   * Items: One limit.
+   */
+  ulimits?: {
+    /**
+     * Name of the limit.
+     */
+    name:
+      | 'core'
+      | 'cpu'
+      | 'data'
+      | 'fsize'
+      | 'locks'
+      | 'memlock'
+      | 'msgqueue'
+      | 'nofile'
+      | 'nproc'
+      | 'rss'
+      | 'sigpending'
+      | 'stack';
+    /**
+     * Limit at the start; -1: unlimited.
+     */
+    soft: number;
+    /**
+     * The most that the app may set itself; -1: unlimited. Default: soft.
+     */
+    hard?: number;
+  }[];
+  /**
+   * Kernel settings of the container's own namespaces, by name. Others belong to the whole machine: set them there.
+   */
+  sysctls?: {
+    [k: string]: string;
+  };
+  /**
+   * Run a small init process before the app, which passes signals on and removes ended child processes.
+   */
+  init?: boolean;
+  /**
+   * Addresses of further host names, for /etc/hosts. `host-gateway` is the address of the machine.
+   */
+  extra_hosts?: {
+    [k: string]: string;
+  };
+  /**
+   * Further groups of the app's user, by name in the image or by gid.
+   *
+   * @maxItems 32
+   */
+  group_add?: string[];
+  /**
+   * Labels of the container, for other programs on the machine.
+   */
+  labels?: {
+    [k: string]: string;
+  };
+  /**
+   * Devices of the machine. They need a grant.
+   *
+   * @maxItems 64
+   *
+   * Items: One device.
+   */
+  devices?: {
+    /**
+     * Absolute path on the node.
+     */
+    source: string;
+    /**
+     * Absolute path inside the container. Default: source.
+     */
+    target?: string;
+    /**
+     * What the app may do with it: `r` read, `w` write, `m` create. Default: `rwm`.
+     */
+    permissions?: string;
+  }[];
+  /**
+   * GPUs, by number or id; `all` for all of them. They need a grant, and an engine that supports them.
+   *
+   * @maxItems 64
+   */
+  gpus?: string[];
+  /**
+   * Gives the container all capabilities and all devices of the machine. Needs a grant.
+   */
+  privileged?: boolean;
+  /**
+   * `host`: the container uses the machine's network instead of its service's bridge; that needs a grant. `none`: it has only its own loopback address; that needs `mesh_mode: none`, and no ports.
+   */
+  network?: 'host' | 'none';
+  /**
+   * `host`: the container sees the machine's processes. Needs a grant.
+   */
+  pid?: 'host';
+  /**
+   * The container runs in namespaces of a container of another service of its stack, on the node of that service's first instance. If one of the two services has a grant, both need one.
+   */
+  join?: {
+    service: DnsLabel;
+    /**
+     * It has the addresses, the names and the identity of that service. Needs `mesh_mode: none`, and no ports.
+     */
+    network?: boolean;
+    /**
+     * It sees the processes of that container, and through them its files.
+     */
+    pid?: boolean;
+    [k: string]: unknown;
+  };
+  /**
+   * `host`: the container uses the machine's shared memory and message queues. Needs a grant.
+   */
+  ipc?: 'host';
+  /**
+   * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; on the machine's network, that of the machine.
+   */
+  hostname?: string;
+  /**
+   * Domain of the host name.
+   */
+  domainname?: string;
+  /**
+   * DNS servers for all names but those of services. Default: those of the machine.
+   *
+   * @maxItems 2
+   */
+  dns?: Ip[];
+  /**
+   * Search domains; `.` for none. Default: those of the machine.
+   *
+   * @maxItems 32
+   *
+   * Items: A domain
+   */
+  dns_search?: string[];
+  /**
+   * Options for /etc/resolv.conf, such as `timeout:1`. Default: those of the machine.
+   *
+   * @maxItems 32
+   *
+   * Items: An option of resolv.conf
+   */
+  dns_options?: string[];
+  /**
+   * Gives the app a terminal for its input and output.
+   */
+  tty?: boolean;
+  /**
+   * Keeps the standard input open, so that an app that reads it waits instead of ending.
+   */
+  stdin_open?: boolean;
+  /**
+   * Set by `photoncloud-ctl run`. The container starts only when an operator connects to its input and output, and has no logs.
+   */
+  attached?: boolean;
+  /**
+   * Weight of the container while the CPUs are busy. It can only be lowered from the usual 1024.
+   */
+  cpu_shares?: number;
+  /**
+   * The CPUs on which the container may run, such as `0-2,5`. Default: all.
+   */
+  cpuset?: string;
+  /**
+   * If the machine is short of memory, the kernel first reclaims what the container uses beyond this. Placement does not count it.
+   */
+  memory_reservation_bytes?: number;
+  /**
+   * Size of each file of the container's output, if the engine's log driver is `json-file`. Default: 16 MiB.
+   */
+  log_file_bytes?: number;
+  /**
+   * Number of these files. Default: 2.
+   */
+  log_files?: number;
 }
 /**
  * The encrypted value of one version of a secret: key `values/{scope}/{name}/{version}`. Only controllers can decrypt it, and only under this key.
@@ -4545,6 +5017,10 @@ export interface ServiceInstance {
    */
   held?: boolean;
   /**
+   * For an instance that an operator wrote: the protocol with which a sidecar may reach `port` without a grant. The controller takes it from the service as it was at that write. `none`: the service had `run` or no sidecar, or has changed since.
+   */
+  granted_for?: 'http' | 'grpc' | 'tcp' | 'none';
+  /**
    * Written by the operator for a managed service; counts towards its replicas and stays on its node.
    */
   pinned?: boolean;
@@ -4686,7 +5162,7 @@ export interface ServiceRevision {
    * The fields that the revision's digest covers.
    */
   spec: {
-    run: Run;
+    run: Run1;
     /**
      * Ports of the app itself; for a container, inside it. A process gets its port in PORT (allocated unless run.host_port sets it) and its listen address in HOST.
      */
@@ -4733,9 +5209,13 @@ export interface Health1 {
    */
   command?: string[];
   /**
-   * Path of an http probe (any status 200–399 passes); service name of a grpc probe.
+   * Path of an http probe; service name of a grpc probe.
    */
   path?: string;
+  /**
+   * Highest status that passes an http probe. Default: 399 with `type` or `path`, otherwise 499.
+   */
+  max_status?: number;
   /**
    * Seconds between probes.
    */
@@ -5017,7 +5497,7 @@ export interface Service {
      */
     after_number: number;
   };
-  run?: Run;
+  run?: Run1;
   resources?: Resources;
   /**
    * Where instances may run.
@@ -5575,7 +6055,7 @@ export interface VolumeOrder {
      */
     slot: number;
     revision?: RevisionId;
-    run: Run;
+    run: Run1;
     /**
      * Repository digest to run, if one is recorded.
      */
@@ -5655,6 +6135,10 @@ export interface OrderStatus1 {
    * After a verification: whether the backup has databases, and each has loaded or passed its check.
    */
   opened?: boolean;
+  /**
+   * After a failed verification: its cause is not the backup, but a lock or a full disk, for example.
+   */
+  inconclusive?: boolean;
 }
 /**
  * The node with the data of one slot of a service: key `volumes/{service}/{slot}`. The controller writes it with the first instance that has local volumes, and keeps it if the instance or the service is deleted: the next instance starts on that node, or waits for it. So do other services with the same volumes, if they have no data of their own. If the operator releases the slot with `photoncloud-ctl volume release`, it starts without data on any node; the old data stays on its disk. `photoncloud-ctl volume move` brings the data to another node.

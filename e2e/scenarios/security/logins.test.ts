@@ -63,7 +63,7 @@ test('the built controller converts compose files in its worker, and outlives on
   const url = new URL(operationPath('convertBundle'), await must(['dashboard']));
   const authorization = `Bearer ${await must(['token', 'create', '--role', 'viewer', '--name', 'reader'])}`;
   const files = { '/a.yaml': { kind: 'file', text: 'services: {a: {image: a}}' } };
-  const statusOf = async (bundle: object) => (await post(url, { bundle }, { authorization })).status;
+  const statusOf = async (bundle: object) => (await post(url, { bundle }, { authorization })).statusCode;
   assert.deepEqual([await statusOf(doublingBundle), await statusOf({ ...doublingBundle, files })], [413, 200]);
 });
 

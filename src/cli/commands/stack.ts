@@ -117,7 +117,7 @@ async function deploy(
   context: Context,
   stack: string,
   run: (consent: Consent) => AsyncGenerator<StackEvent, Written[]>,
-  { timeoutMs, ...flags }: GrantFlags & { timeoutMs: number | undefined },
+  { timeoutMs, ...flags }: GrantFlags & { isStored?: boolean; timeoutMs: number | undefined },
 ): Promise<number> {
   const shown = progressContext(context);
   const deployed = await withConsent(context, flags, (consent) =>

@@ -73,7 +73,11 @@ async function listReported(context: OpContext, kind: ReportedKind, ids: readonl
 }
 
 /** One record; undefined if it does not exist. */
-export async function readOne(context: Pick<OpContext, 'clusterId' | 'store'>, kind: Kind, ids: readonly string[]): Promise<Found | undefined> {
+export async function readOne(
+  context: Pick<OpContext, 'clusterId' | 'store'>,
+  kind: Kind,
+  ids: readonly string[],
+): Promise<Found | undefined> {
   return readJoined(context, keyOf(context.clusterId, kind, ...ids));
 }
 

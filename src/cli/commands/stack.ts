@@ -58,17 +58,7 @@ export function addStackCommands(program: Command, action: Action, env: Environm
         });
       }),
     );
-  stacks
-    .command('pull <stack> [service...]')
-    .description('update services to the images that their tags name now, also databases and services with a grant')
-    .addOption(allowFlag())
-    .addOption(waitFlag())
-    .action(
-      action((context, stack, services, { wait, ...flags }) => {
-        const run = (consent: Consent) => context.ops.pullStack({ stack, services, ...consent });
-        return deploy(context, stack, run, { ...flags, isStored: true, timeoutMs: wait });
-      }),
-    );
+  addPull(stacks, action);
   stacks
     .command('list')
     .description('list all stacks')
@@ -100,6 +90,20 @@ export function addStackCommands(program: Command, action: Action, env: Environm
           records.filter((one) => one.action !== 'kept'),
           wait,
         );
+      }),
+    );
+}
+
+function addPull(stacks: Command, action: Action): void {
+  stacks
+    .command('pull <stack> [service...]')
+    .description('update services to the images that their tags name now, also databases and services with a grant')
+    .addOption(allowFlag())
+    .addOption(waitFlag())
+    .action(
+      action((context, stack, services, { wait, ...flags }) => {
+        const run = (consent: Consent) => context.ops.pullStack({ stack, services, ...consent });
+        return deploy(context, stack, run, { ...flags, isStored: true, timeoutMs: wait });
       }),
     );
 }

@@ -8,6 +8,7 @@ import { parseTimestamp, timestamp } from '#model/time.ts';
 import { planAction, type PlanContext, remove, replace } from '#plan/cluster/context.ts';
 import type { RecordWrite } from '#plan/cluster/state/actions.ts';
 import { holdOfBackup, holdOn, runningUsers } from '#plan/volumes/holds.ts';
+import { joinWarnings, lossWarning } from './findings.ts';
 import { type Snapshot, withLastOf } from './keep.ts';
 import { isRemote } from './repository.ts';
 import { type RequestResult, resultWrites } from './requests.ts';
@@ -87,8 +88,10 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
     const { failures: _failures, ...verify } = record.verify;
     record.verify = verify;
   }
-  const warning = status.problem ?? (status.snapshot?.content === 'files' ? changingFilesAdvice : undefined);
-  if (order.record.step !== 'final') return end(attempt, record, { snapshot, warning }, status.problem);
+  const missing = entry.record.snapshots.filter((one) => isMissing(one, order.record, status));
+  const problem = joinWarnings(hasMoved(entry.record, order.record) ? undefined : lossWarning(missing, forget), status.problem);
+  const warning = problem ?? (status.snapshot?.content === 'files' ? changingFilesAdvice : undefined);
+  if (order.record.step !== 'final') return end(attempt, record, { snapshot, warning }, problem);
   const { held_at: _held, ...rest } = running;
   write(attempt, 'the backup is saved: start the users again', { ...record, running: { ...rest, snapshot } }, [
     replace(order, { ...order.record, step: 'delete' }),
@@ -96,23 +99,38 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
 }
 
 function withCheck({ entry: { record }, order }: Attempt, check: Pick<Snapshot, 'readable_at' | 'verified_at'>): Backup {
-  const mark = ({ readable_at: _read, verified_at: _verified, ...one }: Snapshot): Snapshot => ({ ...one, ...check });
+  const mark = (one: Snapshot): Snapshot => ({ ...unchecked(one), ...check });
   return { ...record, snapshots: record.snapshots.map((one) => (one.id === order?.record.snapshot ? mark(one) : one)) };
+}
+
+const unchecked = ({ readable_at: _read, verified_at: _verified, ...one }: Snapshot): Snapshot => one;
+
+/** Returns whether the agent has listed the whole repository of a backup, without finding it. */
+function isMissing({ id, target }: Snapshot, { repository }: VolumeOrder, { snapshots: listed }: OrderStatus): boolean {
+  return target === repository?.target && !!listed && listed.length < most.reported && !listed.some((one) => one.id === id);
+}
+
+/** Returns whether the earlier backups may be in the directory of the slot's previous node. */
+function hasMoved({ saved_sources: saved }: Backup, { repository }: VolumeOrder): boolean {
+  return saved?.length === 0 && !!repository && !isRemote(repository);
 }
 
 /**
  * The record may be from a restored store, so the agent lists the repository. At a remote target that list removes nothing, and what it adds
- * is only found: a node can forge snapshots and their times.
+ * is only found: a node can forge snapshots and their times. A backup that it lacks loses its check, as after a failed verification.
  */
 function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder, status: OrderStatus): Snapshot[] {
   const [target, { nowMs }] = [order.repository?.target ?? '', context.snapshot];
   const { snapshot: saved, snapshots: listed, total_bytes: bytes } = status;
   const isTrusted = !order.repository || !isRemote(order.repository);
   const isForgotten = (id: string): boolean => order.step !== 'final' && status.problem === undefined && !!order.forget?.includes(id);
-  const isMissing = (id: string): boolean => !!listed && listed.length < most.reported && !listed.some((one) => one.id === id);
-  const known = withLastOf(entry.record, order.volumes).filter(
-    (one) => !isTrusted || one.target !== target || !(isForgotten(one.id) || isMissing(one.id)),
-  );
+  // The step after `final` reports the loss, so it must still find these backups in the record.
+  const dropsMissing = isTrusted && (order.step !== 'final' || hasMoved(entry.record, order));
+  const known = withLastOf(entry.record, order.volumes).flatMap((one): Snapshot[] => {
+    if (isTrusted && one.target === target && isForgotten(one.id)) return [];
+    if (!isMissing(one, order, status)) return [one];
+    return dropsMissing ? [] : [unchecked(one)];
+  });
   const startedMs = parseTimestamp(running.started_at) ?? nowMs;
   if (saved && running.snapshot === undefined) {
     const at = timestamp(Math.min(Math.max(parseTimestamp(saved.at) ?? 0, startedMs), nowMs));

@@ -7,6 +7,7 @@ import type { ClusterAction } from '#plan/cluster/state/actions.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import type { EventNote } from '#plan/shared/event.ts';
 import type { ExplainedReason } from '#plan/why/explained-reason.ts';
+import type { Snapshot } from './keep.ts';
 
 /** An attempt may wait for those of its stack, for a rollout, or for a node that reboots. */
 const graceMs = 3_600_000;
@@ -38,6 +39,18 @@ export function agesOf(backups: readonly Backup[]): BackupAges {
 
 function failureCodeOf({ verify }: Backup, task: 'backup' | 'verify') {
   return task === 'verify' && verify?.inconclusive ? 'data_verify_inconclusive' : (`data_${task}_failed` as const);
+}
+
+/** Returns a warning about those of the backups that a target lacks which the controller has recorded, and was not about to delete. */
+export function lossWarning(missing: readonly Snapshot[], forget: readonly string[]): string | undefined {
+  const lost = missing.filter(({ found_at: foundAt, id }) => foundAt === undefined && !forget.includes(id));
+  const [newest] = lost;
+  return newest && `the target ${newest.target} has lost ${lost.length} of the earlier backups, up to that of ${newest.at}`;
+}
+
+/** Joins warnings, within the limit of the schemas. */
+export function joinWarnings(...warnings: (string | undefined)[]): string | undefined {
+  return warnings.filter(Boolean).join('. ').slice(0, 1000) || undefined;
 }
 
 /** A failure counts as long as the controller plans another attempt. */

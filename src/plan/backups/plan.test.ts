@@ -581,6 +581,50 @@ test('a backup that the controller did not record stays until all recorded ones 
   assert.deepEqual(isListed, [true, true, true, false]);
 });
 
+const onlySecond = { snapshots: [{ id: '00000002', at: timestamp(0), content: 'files' as const }] };
+const loss = /^the target \w+ has lost 1 of the earlier backups, up to that of \S+$/;
+
+test('backups that a bucket has lost are a problem; the node can only revoke their checks, and the controller drops them', () => {
+  for (const [report, staying] of [
+    [onlySecond, ['00000002']],
+    [onlySecond, ['00000002', '00000001']],
+    [{}, ['00000002']],
+  ] as const) {
+    const cluster = new RemoteCluster();
+    const results = cluster.request('a');
+    cluster.report(report);
+    const [id, { forget }] = [...cluster.plan().prunes][0] ?? assert.fail('no prune');
+    assert.deepEqual([cluster.ids(), forget], [['00000002', '00000001'], []]);
+    if (report === onlySecond) {
+      assert.match(results()?.[0]?.warning ?? '', loss);
+      assert.ok(cluster.record().snapshots.every((one) => !one.verified_at && !one.readable_at));
+    }
+    cluster.pruned.set(id, { staying });
+    cluster.run();
+    cluster.finish();
+    assert.deepEqual([cluster.ids(), cluster.problems()], [staying, ['data_backup_warning']]);
+    assert.match(cluster.record().backup?.warning ?? '', loss);
+    cluster.request('b');
+    cluster.save();
+    assert.deepEqual(cluster.problems(), []);
+  }
+});
+
+test('backups that a directory has lost are a problem, also with a stop, but not those that stayed on the previous node', () => {
+  for (const stop of [false, true])
+    for (const hasMoved of [false, true]) {
+      const cluster = new Cluster({ backup: { schedule: String(hourS), stop } });
+      cluster.finish();
+      if (hasMoved) cluster.put('backup', { ...cluster.record(), node_id: 'n0' }, 'db', '0');
+      cluster.request('a');
+      while (cluster.orders().length > 0) cluster.report(onlySecond);
+      assert.deepEqual(
+        [cluster.record().snapshots.map(({ id }) => id), cluster.problems()],
+        [['00000002'], hasMoved ? [] : ['data_backup_warning']],
+      );
+    }
+});
+
 test('a restored store drops the prune that its backup had, without a warning', () => {
   const cluster = new RemoteCluster();
   cluster.request('a');

@@ -5,6 +5,7 @@ import type { Entry } from '#model/entry.ts';
 import type { Backup } from '#model/generated.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { planAction, type PlanContext, replace } from '#plan/cluster/context.ts';
+import { joinWarnings, lossWarning } from './findings.ts';
 import { isRemote, repositoryOf } from './repository.ts';
 import { whyReadOnly } from './settings.ts';
 import { isMoving } from './subject.ts';
@@ -35,13 +36,17 @@ export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>
   }
 }
 
-function recordAfter(record: Backup, { saved, since, target }: NonNullable<Backup['prune']>, result: PruneResult): Backup {
-  if ('problem' in result) {
-    const warning = [`old backups were not deleted: ${result.problem}`, record.backup?.warning ?? []].flat().join('. ').slice(0, 1000);
-    return { ...record, backup: { ended_at: since, ...record.backup, warning } };
-  }
-  const snapshots = record.snapshots.filter((one) => one.target !== target || result.staying.includes(one.id));
-  if (result.staying.includes(saved)) return { ...record, snapshots };
+function recordAfter(record: Backup, { forget, saved, since, target }: NonNullable<Backup['prune']>, result: PruneResult): Backup {
+  const warned = (text: string | undefined): Backup => {
+    const known = record.backup?.warning;
+    const warning = text && !known?.includes(text) && joinWarnings(text, known);
+    return warning ? { ...record, backup: { ended_at: since, ...record.backup, warning } } : record;
+  };
+  if ('problem' in result) return warned(`old backups were not deleted: ${result.problem}`);
+  const missing = record.snapshots.filter((one) => one.target === target && !result.staying.includes(one.id));
+  const snapshots = record.snapshots.filter((one) => !missing.includes(one));
+  // The node may have concealed the loss.
+  if (result.staying.includes(saved)) return { ...warned(lossWarning(missing, forget)), snapshots };
   // The backup is due again.
   const { saved_at: _saved, ...rest } = record;
   return {

@@ -15,14 +15,16 @@ import type { UnitSpec } from '#platform/ports.ts';
 import { hasTool } from '#platform/system/exec.ts';
 import { asFileError } from '#platform/system/files.ts';
 import type { Snapshot } from '#platform/system/restic.ts';
-import { type Databases, findDatabases } from './databases.ts';
+import { type Databases, findDatabases, type SqliteFile, sqliteProblems } from './databases.ts';
 import { runOnEach, type Shown } from './sandbox.ts';
 import { whileSpaceLasts } from './scratch.ts';
-import { type BackupContext, dumpPath, isFinished, savedOf, Session, tags } from './session.ts';
+import { type BackupContext, dumpPath, isFinished, savedOf, Session, sqliteFilePrefix, tags } from './session.ts';
 
 const hookMs = 600_000;
 const startMs = 60_000;
 const mostListed = 100;
+/** Each is an argument of restic, and a part of every list of snapshots. */
+const mostSqliteTags = 1000;
 
 interface Attempt extends BackupContext {
   run: OrderRun;
@@ -43,7 +45,7 @@ export async function backUp(context: BackupContext, run: OrderRun): Promise<Pro
   const { step } = run.order;
   const at = { ...context, run, warnings: [], session: await Session.open(context, run, 'write') };
   if (step === 'delete') return finish(at);
-  const bytes = step === 'prepare' ? await save(at, [{ tags: [tags.unfinished] }]) : await betweenHooks(at, () => saveContent(at));
+  const bytes = step === 'prepare' ? await saveFiles(at, [tags.unfinished]) : await betweenHooks(at, () => saveContent(at));
   return { ...(step === undefined ? await finish(at) : step === 'final' && (await resultOf(at)).progress), total_bytes: bytes };
 }
 
@@ -108,21 +110,43 @@ async function saveContent(at: Attempt): Promise<number> {
   if (content !== 'dump') {
     // Without `dump: []`, the slot has no instance. Another service may share its volumes.
     const isStopped = step === 'final' || (!session.app.backup?.dump && volumes.every(({ source }) => usersOf(source)?.length === 0));
-    return save(at, [own, isStopped ? { tags: [tags.stopped] } : {}]);
+    return saveFiles(at, isStopped ? [...own.tags, tags.stopped] : own.tags);
   }
   const { dump, load } = session.app.backup ?? {};
   if (dump?.length && load) return save(at, [own, await dumpServer(at, [])]);
-  const found = await databasesOf(at);
   if (dump?.length) {
+    const found = await databasesOf(at);
     if (found.areInUse || found.sqlite.length > 0)
       at.warnings.push('a restore does not load its dump, and uses changing files of a database. Set backup.load, or remove backup.dump');
     return save(at, [own, await dumpServer(at, [])]);
   }
-  return save(at, [own, await dumpServer(at, found.servers), await copySqlite(at, found.sqlite)]);
+  const { found, tracked } = await trackSqlite(at);
+  if (found.doubtful.length > 0) withoutDump(at, sqliteProblems.doubtful(found.doubtful.map(pathInSnapshot)));
+  return save(at, [own, tracked, await dumpServer(at, found.servers), await copySqlite(at, found.sqlite)]);
 }
 
-async function databasesOf({ copies, run }: Attempt): Promise<Databases> {
-  return findDatabases(copies, await directoriesAmong(run.order.volumes), run.signal);
+/** Saves the volumes without a dump. */
+async function saveFiles(at: Attempt, own: string[]): Promise<number> {
+  // A search would prolong the stop, so the last pass takes the tags of the first one.
+  const isTracked = at.run.order.step !== 'final' && !at.session.app.backup?.dump;
+  return save(at, [{ tags: own }, isTracked ? (await trackSqlite(at)).tracked : {}]);
+}
+
+async function databasesOf({ copies, run }: Attempt, wasSqlite?: (file: SqliteFile) => boolean): Promise<Databases> {
+  return findDatabases(copies, await directoriesAmong(run.order.volumes), run.signal, wasSqlite);
+}
+
+const pathInSnapshot = ({ below, source }: SqliteFile): string => snapshotPathOf(source) + below;
+
+const sqliteTagsOf = ([newest]: readonly Snapshot[]): string[] => newest?.tags.filter((tag) => tag.startsWith(sqliteFilePrefix)) ?? [];
+
+/** Finds the databases, and warns of broken ones. A file of SQLite keeps its tag from backup to backup for as long as it exists. */
+async function trackSqlite(at: Attempt): Promise<{ found: Databases; tracked: Addition }> {
+  const known = new Set(sqliteTagsOf(await at.session.restic.snapshots()));
+  const tagOf = (file: SqliteFile): string => tags.sqliteFile(pathInSnapshot(file));
+  const found = await databasesOf(at, (file) => known.has(tagOf(file)));
+  if (found.broken.length > 0) at.warnings.push(sqliteProblems.broken(found.broken.map(pathInSnapshot)).explain());
+  return { found, tracked: { tags: [...found.broken, ...found.sqlite].slice(0, mostSqliteTags).map(tagOf) } };
 }
 
 /** Such a copy is better than no backup. */
@@ -142,7 +166,7 @@ async function copySqlite(at: Attempt, files: Databases['sqlite']): Promise<Addi
   if (files.length === 0) return {};
   if (!(await hasTool('sqlite3'))) return withoutDump(at, `${run.order.node_id} lacks the package sqlite3, which copies SQLite`);
   const volumes = run.order.volumes.filter(({ source }) => files.some((file) => file.source === source));
-  const paths = files.map(({ below, source }) => snapshotPathOf(source) + below);
+  const paths = files.map(pathInSnapshot);
   try {
     const spool = await scratch.create(run.order.order_id, { source: '.sqlite', service: session.app.service }, volumes[0]);
     const shown: Shown = { path: sqlitePath, open: (use) => scratch.with(spool, use) };
@@ -255,6 +279,7 @@ async function save(at: Attempt, additions: Addition[]): Promise<number> {
   const { run, session } = at;
   const [own, excluded] = [additions.flatMap((one) => one.tags ?? []), additions.flatMap((one) => one.excluded ?? [])];
   const snapshots = await session.restic.snapshots();
+  if (run.order.step === 'final') own.push(...sqliteTagsOf(snapshots));
   const shown = (await volumesToSave(at, run.order, snapshots)).map((volume) => shownOf(at, volume));
   if (shown.length === 0) throw new PhotonError('not_found', `${run.order.node_id} has no volume or directory of ${session.app.service}`);
   // restic skips files with the times of the parent's. A write through mmap changes no time, so that one must be of a stopped app too.

@@ -19,7 +19,7 @@ import { isInside } from '#plan/volumes/holds.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { ResticUnfinished, type Snapshot } from '#platform/system/restic.ts';
 import { directoriesAmong } from './backup.ts';
-import { findDatabases } from './databases.ts';
+import { findDatabases, type SqliteFile, sqliteProblems } from './databases.ts';
 import { runOnEach, type Shown } from './sandbox.ts';
 import { requireSpace, scratchOf, whileSpaceLasts, withDirectory } from './scratch.ts';
 import { type BackupContext, dumpPath, isFinished, savedOf, Session, tags } from './session.ts';
@@ -69,27 +69,36 @@ async function checkBackup(context: BackupContext, run: OrderRun): Promise<Progr
   if (result.problem !== undefined) throw new PhotonError('process_failed', `the dump loads only in part: ${result.problem}`);
   const isLoaded = snapshot.tags.includes(tags.load);
   if (session.app.backup?.dump) return { ...result, opened: isLoaded };
-  const { files, servers } = await databasesIn(shown, run.signal);
+  const { broken, doubtful, files, servers } = await databasesIn(shown, run.signal, new Set(snapshot.tags));
+  if (broken.length > 0) throw sqliteProblems.broken(broken);
   const failures = await runOnEach(sqlite.check, files, { shown, signal: run.signal });
   const damaged = failures.find(({ error }) => !isUncheckable(error));
   if (damaged)
     throw new PhotonError('process_failed', `${damaged.path} fails SQLite's integrity_check: ${damaged.error}`, {
       next: "Check the app's own database. If the app only stores this file, set backup.dump: []",
     });
+  if (doubtful.length > 0) return { ...result, opened: false, problem: sqliteProblems.doubtful(doubtful) };
   // A copy of changing files can pass the check, and yet lack transactions.
   const isConsistent = snapshot.tags.includes(tags.stopped) || files.every((file) => copied.has(file));
   const hasOnlySqlite = files.length > 0 && servers.length === 0;
   return { ...result, opened: isConsistent && failures.length === 0 && (isLoaded || hasOnlySqlite) };
 }
 
-/** `files`: those of SQLite, by the paths at which they are shown. */
-async function databasesIn(shown: readonly Shown[], signal: AbortSignal) {
+/** `files`: those of SQLite, by the paths at which they are shown. `known`: the tags of their snapshot. */
+async function databasesIn(shown: readonly Shown[], signal: AbortSignal, known = new Set<string>()) {
+  const pathOf = ({ below, source }: SqliteFile): string => source + below;
   const found = await findDatabases(
     { withDirectory: async ({ source }, use) => shown.find(({ path }) => path === source)?.open(use) },
     shown.map(({ path }) => ({ source: path, service: '' })),
     signal,
+    (file) => known.has(tags.sqliteFile(pathOf(file))),
   );
-  return { servers: found.servers, files: found.sqlite.map(({ below, source }) => source + below) };
+  return {
+    servers: found.servers,
+    files: found.sqlite.map(pathOf),
+    broken: found.broken.map(pathOf),
+    doubtful: found.doubtful.map(pathOf),
+  };
 }
 
 /** Returns the paths of the databases that have a copy. */

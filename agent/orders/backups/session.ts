@@ -12,6 +12,7 @@ import { ordersDirectory } from '#agent/secrets/memory.ts';
 import { openThroughController } from '#api/repository-client.ts';
 import { unfinishedTag } from '#model/backups.ts';
 import { resolveRun } from '#model/defaults.ts';
+import { sha256Hex } from '#model/digest.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { BackupRepository, SavedSnapshot } from '#model/generated.ts';
 import { imagesOfOrder } from '#model/orders.ts';
@@ -55,12 +56,16 @@ export interface BackupContext extends BackupParts, OrderTools {
 /** In a snapshot: the directory of the dump. */
 export const dumpPath = '/dump';
 
+export const sqliteFilePrefix = 'sqlite-file=';
+
 export const tags = {
   unfinished: unfinishedTag,
   /** No app wrote meanwhile. */
   stopped: 'stopped',
   /** It has a copy of each database of SQLite, and no live files of a database server. */
   sqlite: 'sqlite',
+  /** The file at this path of the snapshot is a database of SQLite, or was one in an earlier backup. */
+  sqliteFile: (path: string): string => sqliteFilePrefix + sha256Hex(path).slice(0, 16),
   /** Its dump is from a command of the user. */
   ownDump: 'own-dump',
   /** It is complete only after the load of its dump. */

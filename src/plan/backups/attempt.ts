@@ -73,7 +73,7 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
   if (running.task === 'verify')
     return end(attempt, withCheck(attempt, { readable_at: now, ...(status.opened && { verified_at: now }) }), {
       snapshot: order.record.snapshot,
-      warning: status.opened ? undefined : 'it has files that no database has checked',
+      warning: status.opened ? undefined : (status.problem ?? 'it has files that no database has checked'),
     });
   const snapshot = running.snapshot ?? status.snapshot?.id;
   if (snapshot === undefined) return fail(attempt, 'the agent reported no backup');

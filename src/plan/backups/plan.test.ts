@@ -175,6 +175,9 @@ test('a backup in which no database opens is only readable, and is not checked a
   const results = cluster.request('a', { task: 'verify' });
   cluster.report({ opened: false });
   assert.match(results()?.[0]?.warning ?? '', /no database has checked/);
+  const named = cluster.request('b', { task: 'verify' });
+  cluster.report({ opened: false, problem: 'SQLite cannot open app.db' });
+  assert.equal(named()?.[0]?.warning, 'SQLite cannot open app.db');
 });
 
 test('a new backup is checked at once, even after a failed check', () => {

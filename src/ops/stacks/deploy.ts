@@ -45,6 +45,7 @@ import { findExisting } from './existing.ts';
 import { checkLeftData, type LeftFacts } from './left-behind.ts';
 import { planPulls } from './pulls.ts';
 import { readStack, type StackRecords } from './records.ts';
+import { refuseSecondWriters } from './second-writers.ts';
 import { deleteUnused, type PlannedSecret, protectValues, putSecrets, secretNames } from './secrets.ts';
 
 /** The input of `deployStack` and `diffStack`. */
@@ -119,7 +120,10 @@ async function* planStack(
     otherwise: 'To deploy with the images that the services have, add --keep-images',
   });
   refuseForeign(stack, changes);
-  if (ofData) await checkLeftData(context, changes.filter(isService), ofData);
+  if (ofData) {
+    await refuseSecondWriters(context, changes.filter(isService), ofData, others);
+    await checkLeftData(context, changes.filter(isService), ofData);
+  }
   return {
     changes,
     present,
@@ -142,8 +146,8 @@ export async function* diffStack(context: StackContext, input: DeployInput): Asy
 /**
  * Returns the written records, the current run of each job, and the deleted records; stops after a step in which one has an `error`.
  * Throws `invalid_record` after the findings if a key is refused, `invalid_argument` if a record belongs to another stack or to none,
- * `GrantNeeded`, and as `findExisting`, `protectValues`, `planPulls`, `refuseRenames` and `checkLeftData`. For a bundle with built images, it needs an
- * `ImagesContext`, and throws as `sendBuiltImages`.
+ * `GrantNeeded`, and as `findExisting`, `protectValues`, `planPulls`, `refuseRenames`, `refuseSecondWriters` and `checkLeftData`. For a
+ * bundle with built images, it needs an `ImagesContext`, and throws as `sendBuiltImages`.
  */
 export async function* deployStack(
   context: StackContext | (StackContext & ImagesContext),

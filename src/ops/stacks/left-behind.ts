@@ -8,7 +8,7 @@ import type { OpContext } from '#ops/context.ts';
 import { type ExistingFacts, ignoring, refusal } from '#plan/stacks/existing.ts';
 import { leftByRename, leftByUpdate } from '#plan/volumes/left-behind.ts';
 
-export interface LeftFacts extends Pick<ExistingFacts, 'ignoreDataOn' | 'nodes' | 'present' | 'volumes'> {
+export interface LeftFacts extends ExistingFacts {
   /** For each service of the compose files, the paths of its image's volumes; undefined if the image was not read. */
   declared: ReadonlyMap<string, readonly string[] | undefined>;
   /** The services of other profiles. */

@@ -34,6 +34,10 @@ export function copiesOf(record: { copies?: CopyIds } | undefined): Map<string, 
   return new Map(Object.entries(record?.copies ?? {}));
 }
 
+export function holdsDatabase(record: { copies?: CopyIds }, source: string): boolean {
+  return copiesOf(record).get(source)?.endsWith(databaseSuffix) === true;
+}
+
 /** Returns whether an app may start on what the agent has found. */
 export function isSameCopy(expected: string, found: FoundCopy | undefined): boolean {
   if (expected === uncheckedCopy) return true;

@@ -3,7 +3,7 @@
 import { dataVolumes, isGlobal, replicasOf, runOfSlot, volumeOfSlot } from '#model/defaults.ts';
 import type { Run, Service, ServiceInstance, Volume } from '#model/generated.ts';
 import { isImageVolume, unmountedPaths, volumeAt, volumePrefixOf } from '#model/slot-volumes.ts';
-import { copiesOf, databaseSuffix } from '#plan/shared/copy-ids.ts';
+import { copiesOf, holdsDatabase } from '#plan/shared/copy-ids.ts';
 
 /** A service before and after a change. `declared`: the paths of the volumes of its new image, if that was read. */
 export interface ServiceChange {
@@ -43,7 +43,7 @@ function unusedIn(record: Volume, { after, declared }: ServiceChange): LeftData[
   if (after.kind === 'job' || (!isGlobal(after) && slot >= Math.max(1, replicasOf(after)))) return [];
   return record.sources
     .filter((source) => volumePrefixOf(source) !== undefined && !mounts(after, source, slot, declared))
-    .map((source) => ({ source, record, isDatabase: copiesOf(record).get(source)?.endsWith(databaseSuffix) === true }));
+    .map((source) => ({ source, record, isDatabase: holdsDatabase(record, source) }));
 }
 
 /** Returns what a service leaves because of a new mount or another image. `instances`: its own. */

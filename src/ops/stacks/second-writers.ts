@@ -1,0 +1,37 @@
+// Keeps a deployment from starting a second writer on the data of a service that its compose files do not have.
+// Guarantees: writes nothing. `--prune` is no exception, because it deletes the previous service after the new one is written.
+import { replicasOf } from '#model/defaults.ts';
+import type { Service } from '#model/generated.ts';
+import type { Change } from '#ops/apply/change.ts';
+import { readInstances } from '#ops/apply/warnings.ts';
+import type { OpContext } from '#ops/context.ts';
+import { refusal } from '#plan/stacks/existing.ts';
+import { mayRun } from '#plan/stacks/places.ts';
+import { writtenByOthers } from '#plan/volumes/second-writers.ts';
+import type { LeftFacts } from './left-behind.ts';
+
+/** Throws `invalid_argument` until the other service has no instance, and gets none. `others`: the services outside of the stack. */
+export async function refuseSecondWriters(
+  context: OpContext,
+  services: readonly Change[],
+  facts: LeftFacts,
+  others: readonly Service[],
+): Promise<void> {
+  const { declared, inactive, nodes, present, volumes } = facts;
+  const known = { names: [...declared.keys(), ...inactive], stored: [...present, ...others] };
+  for (const change of services) {
+    const [before, after] = [change.base as Service | undefined, change.record as Service];
+    for (const { record, source, writer } of writtenByOthers({ before, after }, volumes, known)) {
+      const { node_id: id, service } = record;
+      if (!nodes.some((node) => node.node_id === id && mayRun(after, node, facts))) continue;
+      const hasReplicas = writer !== undefined && replicasOf(writer) > 0;
+      if (!hasReplicas && (await readInstances(context, service)).length === 0) continue;
+      throw refusal(
+        `${service} on ${id} writes to ${source}, as ${after.name} would`,
+        hasReplicas
+          ? `If ${after.name} replaces it, delete it first, which keeps its data: photoncloud-ctl delete service ${service} --wait. Otherwise mount other data, or add :ro`
+          : 'Deploy again when its instances have stopped',
+      );
+    }
+  }
+}

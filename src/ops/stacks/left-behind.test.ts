@@ -1,4 +1,4 @@
-// What a deployment does if a service would leave the data in a volume of its image.
+// What a deployment does if a service would leave a database, or the data in a volume of its image.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf } from '#model/keys.ts';
@@ -14,14 +14,14 @@ const images = { 'pg:17': ['/pg/data'], 'pg:17.1': ['/pg/data'], 'pg:18': ['/pg'
 const source = volumeAt('shop_db', '/pg/data');
 const noted = /the data in shop_db\.at\.\w+ is no longer used, but kept: shop-db\/0 on a/g;
 
-/** Deploys `pg:17`, which has written to the volume of its image. `copy`: the identity of that volume. */
-async function cluster(copy: string) {
+/** Deploys `pg:17`, which has written to a volume, by default that of its image. `copy`: the identity of that volume. */
+async function cluster(copy: string, db: object = { image: 'pg:17' }, written = source) {
   const context = opContext();
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: at });
   await putAs(context, keyOf('demo', 'node', 'a'), { node_id: 'a', ip: '10.0.0.1', state: 'active' });
   /** Returns the number of notes about data that stays behind. */
   const deploy = async (services: object, ignoreDataOn: string[] = []): Promise<number> => {
-    const text = JSON.stringify({ services, volumes: { data: {}, old: { name: source } } });
+    const text = JSON.stringify({ services, volumes: { data: {}, other: {}, old: { name: source } } });
     const files = { '/shop/compose.yaml': { kind: 'file' as const, text } };
     const bundle = {
       names: ['compose.yaml'],
@@ -50,8 +50,8 @@ async function cluster(copy: string) {
     const instance = { ...ids, instance_id: 'i', slot: 0, ip: '10.0.0.1', port: 1, state: 'ready', copies: copiesIn(sources.slice(-1)) };
     await putAs(context, keyOf('demo', 'instance', 'shop-db', 'i'), instance);
   };
-  await deploy({ db: { image: 'pg:17' } });
-  await runOn(source);
+  await deploy({ db });
+  await runOn(written);
   return { deploy, runOn, remove: () => collect(deleteStack(context, { stack: 'shop', force: true })) };
 }
 
@@ -92,4 +92,35 @@ test('a database that was left is not named again, but a return to it leaves the
   await runOn(source, volumeAt('shop_db', '/pg'));
   assert.equal(await deploy({ db: { image: 'pg:18.1' } }), 0);
   await assert.rejects(deploy({ db: { image: 'pg:17' } }), /without the database/);
+});
+
+const named = { image: 'pg:17', volumes: ['data:/pg/data'] };
+const inDirectory = { ...named, environment: { PGDATA: '/pg/data/a' } };
+const edits: Record<string, [before: object, services: object, next: RegExp]> = {
+  'another volume': [named, { db: { ...named, volumes: ['other:/pg/data'] } }, /mount it as before/],
+  'another volume beside a second writer': [named, { db: { ...named, volumes: ['other:/pg/data'] }, saver: named }, /mount it as before/],
+  'no volume': [named, { db: { image: 'pg:17' } }, /mount it as before/],
+  'another name of service and volume': [named, { postgres: { ...named, volumes: ['other:/pg/data'] } }, /mount it as before/],
+  'another target': [named, { db: { ...named, volumes: ['data:/pg'] } }, /mount it at \/pg\/data/],
+  'a new PGDATA': [named, { db: inDirectory }, /PGDATA/],
+  'another PGDATA': [inDirectory, { db: { ...named, environment: { PGDATA: '/pg/data/b' } } }, /PGDATA/],
+  'a removed PGDATA': [inDirectory, { db: named }, /PGDATA/],
+};
+
+for (const [name, [before, services, next]] of Object.entries(edits))
+  test(`${name} is refused for a database in a named volume until its node is ignored`, async () => {
+    const { deploy } = await cluster('1.db', before, 'shop_data');
+    await assert.rejects(deploy(services), { message: /without the database in the volume shop_data on a/, next });
+    await deploy(services, ['a']);
+    await deploy(services);
+    await (await cluster('1', before, 'shop_data')).deploy(services);
+  });
+
+test('a database in a named volume allows other variables and volumes, and a mount that another service keeps', async () => {
+  for (const services of [
+    { db: { ...inDirectory, image: 'pg:17.1', environment: { ...inDirectory.environment, TZ: 'UTC' } } },
+    { db: { ...inDirectory, volumes: ['other:/dumps', 'data:/pg/data/'] } },
+    { db: { image: 'web' }, second: inDirectory },
+  ])
+    await (await cluster('1.db', inDirectory, 'shop_data')).deploy(services);
 });

@@ -1,12 +1,13 @@
-// Keeps a deployment from silently leaving the data in the volumes of an image behind.
+// Keeps a deployment from silently leaving a database, or the data in the volumes of an image, behind.
 // Guarantees: writes nothing. A database stays behind only if the user ignores its node.
 import { revisionOf } from '#model/digest.ts';
 import type { Service } from '#model/generated.ts';
+import { volumePrefixOf } from '#model/slot-volumes.ts';
 import type { Change } from '#ops/apply/change.ts';
 import { readInstances, unusedDataNote } from '#ops/apply/warnings.ts';
 import type { OpContext } from '#ops/context.ts';
 import { type ExistingFacts, ignoring, refusal } from '#plan/stacks/existing.ts';
-import { leftByRename, leftByUpdate } from '#plan/volumes/left-behind.ts';
+import { isHandedOver, leftByPath, leftByRename, leftByUpdate } from '#plan/volumes/left-behind.ts';
 
 export interface LeftFacts extends ExistingFacts {
   /** For each service of the compose files, the paths of its image's volumes; undefined if the image was not read. */
@@ -19,6 +20,7 @@ export interface LeftFacts extends ExistingFacts {
 export async function checkLeftData(context: OpContext, services: readonly Change[], facts: LeftFacts): Promise<void> {
   const { declared, ignoreDataOn = [], inactive, nodes, present, volumes } = facts;
   if (volumes.length === 0) return;
+  const desired = services.map(({ record }) => record as Service);
   for (const { base, notes, record } of services) {
     const [before, after] = [base as Service | undefined, record as Service];
     // The same revision keeps its image, whatever its tag names now.
@@ -27,20 +29,22 @@ export async function checkLeftData(context: OpContext, services: readonly Chang
     const left = [
       ...leftByUpdate(change, volumes, before ? await readInstances(context, after.name) : []),
       ...leftByRename(change, volumes, { names: [...declared.keys(), ...inactive], present }),
-    ];
-    for (const { isDatabase, record: volume, source } of left) {
+    ].filter((one) => !isHandedOver(one, change, desired));
+    for (const { isDatabase, record: volume, source, undo } of [...left, ...leftByPath(change, volumes)]) {
       const { node_id: id, service, slot } = volume;
       const node = nodes.find((one) => one.node_id === id);
       const keep =
-        service === after.name
-          ? `mount that volume at the path of the data, with "name: ${source}" in the top-level volumes`
-          : `keep the name that ${service} had in the compose file`;
+        volumePrefixOf(source) === undefined
+          ? 'mount it as before'
+          : service === after.name
+            ? `mount that volume at the path of the data, with "name: ${source}" in the top-level volumes`
+            : `keep the name that ${service} had in the compose file`;
       if (isDatabase && node && !ignoreDataOn.includes(id))
         throw refusal(
-          `${after.name} would start without the database in the volume ${source} on ${id}`,
-          `To use it, ${keep}. To start without it, add ${ignoring([node])}; the volume stays`,
+          `${after.name} ${undo ? 'may' : 'would'} start without the database in the volume ${source} on ${id}`,
+          `To use it, ${undo ?? keep}. To deploy anyway, add ${ignoring([node])}; the volume stays`,
         );
-      if (!notes.some((note) => note.includes(source))) notes.push(unusedDataNote([source], `${service}/${slot} on ${id}`));
+      if (!undo && !notes.some((note) => note.includes(source))) notes.push(unusedDataNote([source], `${service}/${slot} on ${id}`));
     }
   }
 }

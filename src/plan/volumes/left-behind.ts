@@ -1,7 +1,8 @@
-// Finds the data in volumes of images that a change leaves behind. No record of a service names these volumes. Pure.
+// Finds what a change leaves behind: databases in any volume, and other data in volumes of images, which no service record names. Pure.
 // Guarantees: data that an earlier change has left is not found again. An image that could not be read counts as having the same volumes.
 import { dataVolumes, isGlobal, replicasOf, runOfSlot, volumeOfSlot } from '#model/defaults.ts';
 import type { Run, Service, ServiceInstance, Volume } from '#model/generated.ts';
+import { normalizePath } from '#model/path.ts';
 import { isImageVolume, unmountedPaths, volumeAt, volumePrefixOf } from '#model/slot-volumes.ts';
 import { copiesOf, holdsDatabase } from '#plan/shared/copy-ids.ts';
 
@@ -16,6 +17,8 @@ export interface LeftData {
   source: string;
   record: Volume;
   isDatabase: boolean;
+  /** If the volume stays mounted: the edit to undo, so that the app finds its data. */
+  undo?: string;
 }
 
 /** Returns the names of a slot's volumes at these paths. */
@@ -41,9 +44,47 @@ function mounts({ run = {} }: Service, source: string, slot: number, declared?: 
 function unusedIn(record: Volume, { after, declared }: ServiceChange): LeftData[] {
   const slot = Number(record.slot);
   if (after.kind === 'job' || (!isGlobal(after) && slot >= Math.max(1, replicasOf(after)))) return [];
+  // The directory of a project that has moved keeps its origin.
+  const hasMoved = (source: string): boolean =>
+    dataVolumes(after.run).some(({ origin }) => origin !== undefined && record.origins?.[origin] === source);
   return record.sources
-    .filter((source) => volumePrefixOf(source) !== undefined && !mounts(after, source, slot, declared))
+    .filter((source) => volumePrefixOf(source) !== undefined || (holdsDatabase(record, source) && !hasMoved(source)))
+    .filter((source) => !mounts(after, source, slot, declared))
     .map((source) => ({ source, record, isDatabase: holdsDatabase(record, source) }));
+}
+
+const pathsOf = (service: Service | undefined, source: string, slot: number): string[] =>
+  dataVolumes(runOfSlot(service?.run, slot)).flatMap((one) => (one.source === source ? normalizePath(one.target) : []));
+
+/** Returns the value of PGDATA, or its fingerprint. */
+const dataVariableOf = ({ run }: Service): string | undefined =>
+  run?.env?.['PGDATA'] ?? run?.secrets?.find(({ variables }) => variables?.['PGDATA'] !== undefined)?.variables?.['PGDATA'];
+
+/** Returns the databases that a service still mounts, but would look for in another directory. */
+export function leftByPath({ after, before }: ServiceChange, volumes: readonly Volume[]): LeftData[] {
+  if (!before) return [];
+  return volumes
+    .filter(({ service }) => service === after.name)
+    .flatMap((record) =>
+      record.sources.flatMap((source) => {
+        const slot = Number(record.slot);
+        const [had, has] = [pathsOf(before, source, slot), pathsOf(after, source, slot)];
+        const isKept = [before, after].every((service) => mounts(service, source, slot));
+        if (!isKept || !holdsDatabase(record, source)) return [];
+        const left = { source, record, isDatabase: true };
+        if (had.length > 0 && has.length > 0 && !had.some((path) => has.includes(path)))
+          return { ...left, undo: `mount it at ${had.join(' and ')} as before` };
+        return dataVariableOf(before) === dataVariableOf(after) ? [] : { ...left, undo: 'leave the variable PGDATA as it was' };
+      }),
+    );
+}
+
+/** Checks whether a service only releases a named volume to which another of `services` writes, and gets nothing in its place. */
+export function isHandedOver({ record, source }: LeftData, { after, before }: ServiceChange, services: readonly Service[]): boolean {
+  const slot = Number(record.slot);
+  const isReplaced = pathsOf(before, source, slot).some((path) => after.run?.volumes?.some(({ target }) => normalizePath(target) === path));
+  const isWritten = services.some((one) => one.name !== after.name && pathsOf(one, source, slot).length > 0);
+  return volumePrefixOf(source) === undefined && isWritten && !isReplaced;
 }
 
 /** Returns what a service leaves because of a new mount or another image. `instances`: its own. */

@@ -1,7 +1,7 @@
 // Trust between nodes and controllers: a controller that was added after the node joined, a second agent with a copy of the data
 // directory, and a lease that expires.
 import assert from 'node:assert/strict';
-import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, lstatSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
@@ -49,7 +49,7 @@ test('an agent with a copied data directory exits and names both agents; the run
   const agent = first(cluster.agents);
   const instance = first(await readyInstances(cluster, 'late', 1));
   const [dataDir, config] = [join(cluster.dir, 'copy'), join(cluster.dir, 'copy.toml')];
-  cpSync(agent.dataDir, dataDir, { recursive: true, filter: (path) => !path.endsWith('.sock') });
+  cpSync(agent.dataDir, dataDir, { recursive: true, filter: (path) => !lstatSync(path).isSocket() });
   const text = readFileSync(join(cluster.dir, `${agent.nodeId}.toml`), 'utf8').replaceAll(agent.dataDir, dataDir);
   writeFileSync(config, text.replace(new URL(agent.healthUrl).host, `127.0.0.1:${await freePort()}`));
   const [command, ...args] = commandOf('agent');

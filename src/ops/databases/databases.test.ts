@@ -4,11 +4,11 @@ import type { Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import * as ops from '#ops/index.ts';
 import { readValid } from '#ops/records/change.ts';
+import { readServices } from '#ops/records/read.ts';
 import { collect, opContext, putAs, type TestOpContext } from '#ops/testing/context.ts';
 import { withController } from '#ops/testing/databases.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
 import { jobNameOf, sqlNameOf } from '#plan/databases/records.ts';
-import { readServices } from './provide.ts';
 
 const time = '2026-12-01T00:00:00Z';
 const resources = { cpu_millicores: 500, memory_bytes: 2 ** 29 };

@@ -3,7 +3,7 @@
 import { PhotonError } from '#model/errors.ts';
 import type { Backup, Service } from '#model/generated.ts';
 import { compute, type OpContext } from '#ops/context.ts';
-import { entryOf, listKind } from '#ops/records/read.ts';
+import { entryOf, listKind, readServices } from '#ops/records/read.ts';
 import {
   checkRenames,
   deletionRefusal,
@@ -13,7 +13,6 @@ import {
   scalesServer,
   scaleWarning,
 } from '#plan/databases/guards.ts';
-import { readServices } from './provide.ts';
 
 function errorOf({ message, next, service }: Objection, verb: 'written' | 'deleted'): PhotonError {
   return new PhotonError('invalid_argument', `${message}; nothing was ${verb}`, { where: `service/${service}`, next });

@@ -8,7 +8,7 @@ import { manifestOf } from '#ops/apply/manifest.ts';
 import type { OpContext } from '#ops/context.ts';
 import { ensureRun } from '#ops/jobs/runs.ts';
 import { checkChange, readValid } from '#ops/records/change.ts';
-import { entryOf, listKind, readOne } from '#ops/records/read.ts';
+import { readOne, readServices } from '#ops/records/read.ts';
 import { planSecrets, writeSecrets } from '#ops/secrets/change.ts';
 import { type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
 import { hasRole } from '#plan/access/person.ts';
@@ -40,10 +40,6 @@ export interface Provision {
   contents: SecretContent[];
   /** Writes and runs the jobs on servers that only allow the app's stack. The user cannot see them. Throws as `writeSecrets`. */
   writeShared: () => Promise<void>;
-}
-
-export async function readServices(context: OpContext): Promise<Service[]> {
-  return (await listKind(context, 'service')).flatMap((found) => (entryOf(found)?.record as Service | undefined) ?? []);
 }
 
 export async function hasSecret(context: OpContext, { name, scope }: SecretId): Promise<boolean> {

@@ -9,6 +9,7 @@ import type { Consent } from '#ops/grants/requests.ts';
 import { isOver } from '#ops/jobs/progress.ts';
 import { ensureRun, runRows, runsOf } from '#ops/jobs/runs.ts';
 import { readValid } from '#ops/records/change.ts';
+import { readServices } from '#ops/records/read.ts';
 import { restartService } from '#ops/rollouts.ts';
 import type { SecretsContext } from '#ops/secrets/context.ts';
 import { setSecret } from '#ops/secrets/secrets.ts';
@@ -26,7 +27,7 @@ import {
   urlSecretOf,
   usersOf,
 } from '#plan/databases/records.ts';
-import { newPassword, readLogins, readServices } from './provide.ts';
+import { newPassword, readLogins } from './provide.ts';
 import { readServer } from './servers.ts';
 import { checkWritten, type Steps, toContinue, waitFor, writeJobs } from './steps.ts';
 

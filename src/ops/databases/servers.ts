@@ -6,7 +6,7 @@ import type { SecretId } from '#model/secrets.ts';
 import { manifestOf } from '#ops/apply/manifest.ts';
 import type { OpContext } from '#ops/context.ts';
 import { type Changed, changeRecord, readValid, validated } from '#ops/records/change.ts';
-import { checkExists, entryOf, idsOfFound, listKind, readOne } from '#ops/records/read.ts';
+import { checkExists, entryOf, idsOfFound, listKind, readOne, readServices } from '#ops/records/read.ts';
 import type { Written } from '#ops/records/written.ts';
 import { planSecrets, writeSecrets } from '#ops/secrets/change.ts';
 import { type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
@@ -26,7 +26,7 @@ import {
   withAllowedStack,
 } from '#plan/databases/records.ts';
 import { failedUpgradeAdvice, upgradeOf } from '#plan/databases/upgrade.ts';
-import { hasSecret, newPassword, readServices } from './provide.ts';
+import { hasSecret, newPassword } from './provide.ts';
 
 /** The input of `createDatabaseServer`. */
 export interface ServerInput {

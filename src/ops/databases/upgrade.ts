@@ -12,13 +12,12 @@ import { readJobOutput } from '#ops/jobs/output.ts';
 import { createRun, runRows, runsOf, stopRun } from '#ops/jobs/runs.ts';
 import { changeRecord, readValid } from '#ops/records/change.ts';
 import { deleteFound } from '#ops/records/delete.ts';
-import { readOne } from '#ops/records/read.ts';
+import { readOne, readServices } from '#ops/records/read.ts';
 import { type Rows, waitRows } from '#ops/wait/rows.ts';
 import { serviceRows } from '#ops/wait/services.ts';
 import { lastRun } from '#plan/cluster/services/dependencies.ts';
 import { marker, type Server, serverOf } from '#plan/databases/records.ts';
 import { afterUpgrade, planUpgrade, type Upgrade, upgradeOf } from '#plan/databases/upgrade.ts';
-import { readServices } from './provide.ts';
 import { readServer, unknownImage, volumeOf, wholeImage } from './servers.ts';
 import { checkWritten, type Steps, toContinue, waitFor, writeJobs } from './steps.ts';
 

@@ -1,6 +1,7 @@
 // Reads records from the store, and turns them into documents.
 import { type Entry, type InvalidRecord, type ParsedEntry, parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
+import type { Service } from '#model/generated.ts';
 import { idFields, isReportedKind, keyOf, prefixOf, type ReportedKind, reportsPrefix, root } from '#model/keys.ts';
 import type { AnyRecord, Kind, RecordByKind } from '#model/kinds.ts';
 import { withRunSpecs } from '#model/run-specs.ts';
@@ -70,6 +71,11 @@ async function listReported(context: OpContext, kind: ReportedKind, ids: readonl
     lists.flatMap(({ kvs }) => kvs),
   );
   return all.filter((found) => isAmong(found, kind, ids));
+}
+
+/** Returns the valid services. */
+export async function readServices(context: OpContext): Promise<Service[]> {
+  return (await listKind(context, 'service')).flatMap((found) => (entryOf(found)?.record as Service | undefined) ?? []);
 }
 
 /** One record; undefined if it does not exist. */

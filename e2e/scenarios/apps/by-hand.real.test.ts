@@ -380,6 +380,8 @@ test('hand-written records give an unmanaged app a sidecar, a probe and a route,
       drain_s: 2,
       routes: [{ host: 'legacy.example' }],
     });
+    // The nodes of this cluster have loopback addresses, which a registration does not grant.
+    await putByHand(cluster, 'grants/legacy', { service: 'legacy', access: [`loopback:${port}`] });
     await putByHand(cluster, 'instances/legacy/legacy-1', {
       instance_id: 'legacy-1',
       service: 'legacy',

@@ -192,7 +192,7 @@ test('the agent restarts an app that stays unhealthy, and reports out-of-memory 
   rmSync(sickFile());
   const [healed] = await readyInstances(cluster, 'sick', 1);
   assert.ok((healed?.restarts ?? 0) >= 1);
-  await eventually(cluster, 'the memory to be named', has('greedy', 'out_of_memory', undefined));
+  await eventually(cluster, 'the memory to be named', has('greedy', 'out_of_memory', { limit: 96 * 1024 ** 2 }));
   await eventually(cluster, 'the exit code to be named', has('leaves', 'exited', { exit_code: 7 }));
   await Promise.all(['sick', 'greedy', 'leaves'].map(deleted));
 });

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import type { Assignment, Grant, Run } from '#model/generated.ts';
 import { workloadOfAssignment } from '#plan/access/grants.ts';
 import { nothingReserved } from '#plan/access/reserved.ts';
+import { imageKey } from '#plan/node/images/view.ts';
 import { planInstance } from '#plan/node/instance.ts';
 import { localInstancesOf, type Steps } from '#plan/node/local-instances.ts';
 import type { NodeSnapshot } from '#plan/node/snapshot.ts';
@@ -24,7 +25,7 @@ function nodeOf(assignments: Assignment[], units: Unit[], change: Partial<NodeSn
     assignments,
     engines: { docker: { known: true, value: units } },
     networks: { known: true, value: assignments.map(({ service }) => network(service)) },
-    images: new Set(['app:1']),
+    images: new Set([imageKey('app:1', 's')]),
     ...change,
   });
 }

@@ -196,6 +196,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   routes_pending: ({ node }) => `wait a few seconds; if it stays, run photoncloud-ctl why node/${node}`,
   host_taken: ({ edit }) => `choose another host name, or first remove it from the other stack: ${edit}`,
   host_reserved: ({ edit }) => `choose another host name: ${edit}`,
+  routes_too_large: ({ edit }) => `use fewer routes in its stack, or shorter headers, allow lists and pages: ${edit}`,
   dashboard_unserved: 'add the role ingress to the node of a control-plane machine: photoncloud-ctl edit node NODE',
   auth_refused: 'apply an MTLSPolicy with access: allow for these services, or name another service in forward_auth',
   route_conflict: ({ edit }) => `remove the route from one of the services: ${edit}`,

@@ -1,4 +1,5 @@
 // Reasons that are about a cluster and its records.
+import { bytesText } from '#model/bytes.ts';
 import { row } from './row.ts';
 
 export const clusterReasons = {
@@ -31,6 +32,11 @@ export const clusterReasons = {
   host_reserved: row(
     { host: 'text', service: 'text', dashboard: 'text' },
     ({ host, service, dashboard }) => `${service} gets no route for ${host}: ${dashboard} is the host name of the dashboard`,
+  ),
+  routes_too_large: row(
+    { service: 'text', bytes: 'number', most: 'number' },
+    ({ bytes, most, service }) =>
+      `${service} gets no routes: they take ${bytesText(bytes)}, and the routes of the cluster would exceed their limit of ${bytesText(most)}`,
   ),
   dashboard_unserved: row(
     { host: 'text' },

@@ -39,9 +39,10 @@ export function routeChecker(clusterId: string): (mirror: Mirror, service: strin
       return { state: 'failed', text: `has no route: ${describeConflict(conflict)}`, advice };
     }
     if (progress.state !== 'done') return progress;
-    const reserved = statuses.get(service)?.record.conditions.find(({ reason }) => reason === 'host_reserved');
-    if (reserved)
-      return { state: 'failed', text: reserved.message, advice: adviceOn('host_reserved', { edit: editCommand('service', service) }) };
+    for (const code of ['host_reserved', 'routes_too_large'] as const) {
+      const found = statuses.get(service)?.record.conditions.find(({ reason }) => reason === code);
+      if (found) return { state: 'failed', text: found.message, advice: adviceOn(code, { edit: editCommand('service', service) }) };
+    }
     // A policy may follow its service.
     const refused = statuses.get(service)?.record.conditions.find(({ reason }) => reason === 'auth_refused');
     if (refused) return { state: 'waiting', text: `${progress.text}: ${refused.message}`, advice: adviceOn('auth_refused') };

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { MTLSPolicy, Service } from '#model/generated.ts';
+import { maxRecordBytes } from '#model/validation/validate.ts';
 import { planCallTargets } from './call-targets.ts';
 import { ModelCluster, serviceOf } from './testing/model-cluster.ts';
 
@@ -121,4 +122,21 @@ test('a route is marked as gRPC by the protocol of its own port', () => {
     routesOf(cluster).map(({ grpc }) => grpc),
     [true, undefined, true],
   );
+});
+
+test('routes that are too large for the table cost only their own stack, and other routes still change', () => {
+  const cluster = withIngress();
+  const deployLarge = (stack: string, count: number): void => {
+    for (let at = 10; at < 10 + count; at++) {
+      const routes = ['/a', '/b'].map((path) => ({ host: `${stack}${at}.example`, path, unavailable_page: 'a'.repeat(16_000) }));
+      cluster.put('service', serviceOf(`${stack}-${at}`, { stack, routes, replicas: 0 }));
+    }
+  };
+  deployLarge('evil', 50);
+  deployLarge('blog', 5);
+  deploy(cluster, 'shop-web', [{ host: 'shop.example' }]);
+  assert.ok(JSON.stringify(cluster.tables.ingress.get('a')?.record).length < maxRecordBytes);
+  const countOf = (stack: string): number => routesOf(cluster).filter(({ service }) => service.startsWith(stack)).length;
+  assert.deepEqual([countOf('evil'), countOf('blog'), countOf('shop')], [2 * 35, 2 * 5, 1]);
+  assert.deepEqual([reasonsOf(cluster, 'evil-10'), reasonsOf(cluster, 'evil-59')], [[], ['routes_too_large']]);
 });

@@ -15,6 +15,7 @@ import { meshOf } from './services/assignments.ts';
 import { planAction, type PlanContext, remove } from './context.ts';
 import { dashboardHostOf, settleDashboard } from './dashboard.ts';
 import { settleSecrets } from './route-secrets.ts';
+import { servicesBeyondSpace } from './route-space.ts';
 import { httpsOf, settleHttps } from './https.ts';
 import { settleLocalNames } from './local-names.ts';
 import { sameJson } from '#model/json.ts';
@@ -162,7 +163,11 @@ function settleClaims(context: PlanContext, reported: Map<string, ReportedCondit
     const explained = explain('host_reserved', { host, service, dashboard: dashboard ?? '' });
     report(service, { type: 'route_conflict', ...explained, key: context.key('service', service) });
   }
-  settled.claims = settled.claims.filter((claim) => !isReserved(claim));
+  const allowed = settled.claims.filter((claim) => !isReserved(claim));
+  const beyond = servicesBeyondSpace(tables, allowed);
+  for (const [service, explained] of beyond)
+    report(service, { type: 'route_conflict', ...explained, key: context.key('service', service) });
+  settled.claims = allowed.filter(({ service }) => !beyond.has(service));
   for (const claim of settled.claims.sort(bySpecificity)) {
     const {
       options: { forward_auth: auth },

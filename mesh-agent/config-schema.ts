@@ -43,6 +43,7 @@ export const schema: ConfigSchema = {
           app_addr: listenAddress,
           mesh_bind_addr: listenAddress,
           every_port: { type: 'boolean', default: false },
+          peer_id: { type: 'boolean', default: false },
           draining: { type: 'boolean', default: false },
           drain_until: { type: 'string', format: 'date-time' },
           extra_port: {

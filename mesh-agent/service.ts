@@ -452,7 +452,8 @@ export class MeshService {
       clusterId: cluster.cluster_id,
       instance,
       identity: this.#identity,
-      sendsPeer: () => protocol === 'http' || (protocol === 'grpc' && trafficOf(discovery.target(called) ?? {}).peer_id),
+      sendsPeer: () =>
+        protocol === 'http' || (protocol === 'grpc' && (instance.sendsPeer ?? trafficOf(discovery.target(called) ?? {}).peer_id)),
       check: (caller) => this.#check(caller),
       revoked: () => discovery.revoked(),
       hasStore: () => discovery.isLive,

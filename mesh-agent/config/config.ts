@@ -31,6 +31,8 @@ export interface InstanceConfig {
   bind: Address;
   /** Set if callers may name any other port of the app's host, except those whose requests are parsed. */
   everyPort?: { except: readonly number[] };
+  /** Set if a gRPC app gets the identity of its callers, whatever its service says. */
+  sendsPeer?: true;
   draining: boolean;
   /** When the agent stops the app even with open connections, ms since 1970. Absent if unknown. */
   drainUntil?: number;
@@ -104,7 +106,14 @@ interface ConfigFile {
     app_addr?: string;
     mesh_bind_addr?: string;
   };
-  instance: (PortFields & { id: string; every_port?: boolean; draining: boolean; drain_until?: string; extra_port: ExtraPortFields[] })[];
+  instance: (PortFields & {
+    id: string;
+    every_port?: boolean;
+    peer_id?: boolean;
+    draining: boolean;
+    drain_until?: string;
+    extra_port: ExtraPortFields[];
+  })[];
   upstream: (CalledPort & { bind: string })[];
   stream: StreamConfig[];
   cluster: Omit<ClusterConfig, 'chainfire_endpoint'> & { chainfire_endpoint: string | string[] };
@@ -147,11 +156,19 @@ function instanceOfSingleForm({ service }: ConfigFile, file: string): ConfigFile
 
 /** The main port of an instance, then its extra ports. */
 function portsOf(
-  { drain_until: until, draining, every_port: hasEveryPort, extra_port: extra, id, ...main }: ConfigFile['instance'][number],
+  {
+    drain_until: until,
+    draining,
+    every_port: hasEveryPort,
+    extra_port: extra,
+    id,
+    peer_id: sendsPeer,
+    ...main
+  }: ConfigFile['instance'][number],
   protocol: Service['protocol'],
   { file, path }: { file: string; path: string },
 ): InstanceConfig[] {
-  const shared = { id, draining, ...(until !== undefined && { drainUntil: Date.parse(until) }) };
+  const shared = { id, draining, ...(sendsPeer && { sendsPeer }), ...(until !== undefined && { drainUntil: Date.parse(until) }) };
   const addresses = ({ app_addr, mesh_bind_addr }: PortFields, at: string): Pick<InstanceConfig, 'app' | 'bind'> => ({
     app: addressOf(app_addr, file, `${at}.app_addr`),
     bind: addressOf(mesh_bind_addr, file, `${at}.mesh_bind_addr`),

@@ -61,13 +61,14 @@ before(async () => {
   for (const [name, protocol, traffic] of [
     ['plaingrpc', 'grpc', {}],
     ['askinggrpc', 'grpc', { peer_id: true }],
+    ['registered', 'grpc', { peer_id: false }],
     ['web', 'http', {}],
   ] as const) {
     const port = await freePort();
     await mesh.service(name, { protocol, ports: { [protocol]: 8080 }, traffic });
     await mesh.instance(name, `${name}-0`, port);
     await mesh.placeIdentity(name);
-    await mesh.place({ name, protocol, instances: [{ id: `${name}-0`, app: appPort, mesh: port }] });
+    await mesh.place({ name, protocol, instances: [{ id: `${name}-0`, app: appPort, mesh: port, sendsPeer: name === 'registered' }] });
   }
   await mesh.policy('all', '*', '*', 'strict', true);
   await mesh.placeIdentity('apigateway');
@@ -173,6 +174,7 @@ describe('HTTP/2 through the mesh', () => {
     for (const [service, seen] of [
       ['plaingrpc', 'none'],
       ['askinggrpc', peer],
+      ['registered', peer],
       ['web', peer],
     ] as const) {
       const answer = await call(service, { 'x-photoncloud-peer': 'spiffe://evil' }, ['one ', 'two'], {

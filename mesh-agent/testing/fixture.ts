@@ -57,6 +57,7 @@ export interface ServiceFile {
     draining?: boolean;
     drainUntil?: number;
     everyPort?: boolean;
+    sendsPeer?: boolean;
     extra?: ExtraPort[];
   }[];
   /** `called`: an extra port of the service. */
@@ -295,10 +296,11 @@ export class Mesh {
       `[service]\nname = "${name}"\nprotocol = "${protocol}"\ncontrol_allow = ${JSON.stringify(allow)}`,
       ...(control === undefined ? [] : [`control_addr = "${controlHost}:${control}"`]),
       ...instances.map(
-        ({ id, app, mesh, draining = false, drainUntil, everyPort, extra = [] }) =>
+        ({ id, app, mesh, draining = false, drainUntil, everyPort, sendsPeer, extra = [] }) =>
           `[[instance]]\nid = "${id}"\napp_addr = "127.0.0.1:${app}"\nmesh_bind_addr = "127.0.0.1:${mesh}"\ndraining = ${draining}` +
           (drainUntil === undefined ? '' : `\ndrain_until = "${new Date(drainUntil).toISOString()}"`) +
           (everyPort ? '\nevery_port = true' : '') +
+          (sendsPeer ? '\npeer_id = true' : '') +
           extra.map(extraPortToml).join(''),
       ),
       ...upstreams.map(

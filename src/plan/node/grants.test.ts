@@ -54,6 +54,13 @@ test('an instance that a deployer starts beside a registered one does not choose
   assert.match(state.mesh.files.get('web') ?? '', /^protocol = "http"$/m);
 });
 
+test('a registered gRPC app gets the identity of its callers, whatever a deployer makes of its service', () => {
+  const { run: _run, ...registered } = assignment('z', { managed: false, protocol: 'grpc' });
+  let state = nodeState({ assignments: [registered] });
+  for (let round = 0; round < 3; round++) for (const action of planNode(state).actions) state = applied(state, action);
+  assert.match(state.mesh.files.get('web') ?? '', /^peer_id = true$/m);
+});
+
 test('an agent serves a registered instance at its own port, and beyond that only with a grant', () => {
   const { run: _run, ...registered } = assignment('web-0', { managed: false, app: { addr: '127.0.0.1', port: 80, container_port: 80 } });
   const upstreams = [{ service: 'db', bind: 5432 }];

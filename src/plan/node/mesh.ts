@@ -78,8 +78,8 @@ function instanceTable(snapshot: NodeSnapshot, { work, draining }: MeshWork, net
   if (!app || !mesh.bind || !(listens(work.assignment) || hasEveryPort)) return [];
   if (app.container !== 'own' && lacksPorts(snapshot, work)) return [];
   // Callers close idle HTTP and gRPC connections themselves.
-  const hasTcp = [protocol, ...extra.map((one) => one.protocol)].includes('tcp');
-  const until = hasTcp ? drainEndsAt(work) : undefined;
+  const protocols = [protocol, ...extra.map((one) => one.protocol)];
+  const until = protocols.includes('tcp') ? drainEndsAt(work) : undefined;
   const { addr } = mesh.bind;
   const ports = extra.flatMap((one) => {
     const { addr: host, port } = extraEndpoint(app, one);
@@ -93,6 +93,8 @@ function instanceTable(snapshot: NodeSnapshot, { work, draining }: MeshWork, net
       app_addr: hostPort(app.addr, app.port),
       mesh_bind_addr: hostPort(mesh.bind.addr, mesh.bind.port),
       ...(hasEveryPort && { every_port: true }),
+      // A deployer could turn off `traffic.peer_id`, and then forge the header for the operator's app.
+      ...(!work.assignment.managed && protocols.includes('grpc') && { peer_id: true }),
       draining,
       ...(until !== undefined && { drain_until: timestamp(until) }),
       ...(ports.length > 0 && { extra_port: ports }),

@@ -47,8 +47,18 @@ export interface OpContext {
   giveWay?: () => Promise<void>;
   /** Set then too: see `compute`. */
   compute?: <T>(work: () => T) => Promise<T>;
+  /** Set then too: see `holdCluster`. */
+  holdCluster?: <T>(work: () => Promise<T>) => Promise<T>;
   /** Set then too: see `parse` in parsers.ts. */
   parse?: (name: string, input: unknown[]) => Promise<unknown>;
+}
+
+/**
+ * Runs a step that reads all records of the cluster into memory. In a program that serves others too, a person's steps run one at a time,
+ * so `work` must not call this function again.
+ */
+export function holdCluster<T>(context: Pick<OpContext, 'holdCluster'>, work: () => Promise<T>): Promise<T> {
+  return context.holdCluster ? context.holdCluster(work) : work();
 }
 
 /** Runs a pure step whose duration the input decides. In a program that serves others too, throws `too_large` if it takes too long. */

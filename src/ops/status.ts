@@ -8,7 +8,8 @@ import { type ClusterStatus, summarizeCluster } from '#plan/why/status.ts';
 import type { OpContext } from './context.ts';
 import { inspectStore } from './doctor/inspect.ts';
 import { lastReadable } from './records/history.ts';
-import { checkExists, entryOf, listKind, parseAll } from './records/read.ts';
+import { checkExists, entryOf, listKind } from './records/read.ts';
+import { readCluster } from './records/snapshot.ts';
 
 /** Nodes, services, and what needs the operator's attention. A cluster that does not exist is no error: its `meta` is `missing`. */
 export async function clusterStatus(context: OpContext): Promise<ClusterStatus> {
@@ -23,11 +24,8 @@ export async function listProblems(context: OpContext): Promise<ClusterProblem[]
 }
 
 async function readFacts(context: OpContext): Promise<ProblemFacts & { revision: number }> {
-  const { store, clusterId, stacks } = context;
-  const [{ kvs, revision }, access] = await Promise.all([
-    store.list(clusterPrefix(clusterId)),
-    inspectStore(context, (one) => one.state()),
-  ]);
+  const { clusterId, stacks } = context;
+  const [{ all, kvs, revision }, access] = await Promise.all([readCluster(context), inspectStore(context, (one) => one.state())]);
   const own = `${clusterPrefix(clusterId)}controller/`;
   const meta = kvs.find(({ key }) => key === keyOf(clusterId, 'cluster'));
   const previous = meta && (await lastReadable(context, meta.key, meta.modRevision));
@@ -39,7 +37,7 @@ async function readFacts(context: OpContext): Promise<ProblemFacts & { revision:
     leader: kvs.find(({ key }) => key === leaderKey(clusterId))?.value,
     revision,
     nowMs: context.clock.now(),
-    all: await parseAll(context, kvs),
+    all,
     strays: kvs.filter(({ key }) => !parseKey(clusterId, key) && !key.startsWith(own)).map(({ key }) => key),
     waiting: machines.filter(({ decision }) => decision === undefined).length,
     previousMeta: previous?.entry.record as ClusterMeta | undefined,

@@ -16,7 +16,7 @@ export class Computations {
   readonly #clock: Clock;
   readonly #longestMs: number;
   readonly #worker: ParserWorker;
-  /** By person: the end of the pause after the last step. */
+  /** By kind of step and person: the end of the pause after the last step. */
   readonly #last = new Map<string, Promise<void>>();
 
   constructor(clock: Clock, mostMs = longestMs) {
@@ -27,20 +27,25 @@ export class Computations {
 
   /** `work` must be pure: it may be ended anywhere, and repeated. Throws `too_large`, and `aborted` if the person left during a long wait. */
   run<T>(person: string, signal: AbortSignal, work: () => T): Promise<T> {
-    return this.#inTurn(person, signal, async () => runWithin(this.#longestMs, work));
+    return this.#inTurn(`run ${person}`, signal, async () => runWithin(this.#longestMs, work));
   }
 
   /** Runs a parser of src/ops/parsers.ts in the worker. Throws what the parser throws, and as `run`. */
   parse(person: string, signal: AbortSignal, name: string, input: unknown[]): Promise<unknown> {
-    return this.#inTurn(person, signal, () => this.#worker.run({ name, input, mostMs: this.#longestMs }));
+    return this.#inTurn(`run ${person}`, signal, () => this.#worker.run({ name, input, mostMs: this.#longestMs }));
+  }
+
+  /** Runs a step that holds much memory. It may call `run`, so these steps have their own turns. Throws as `work`, and `aborted` as `run`. */
+  hold<T>(person: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+    return this.#inTurn(`hold ${person}`, signal, work);
   }
 
   close(): void {
     this.#worker.close();
   }
 
-  #inTurn<T>(person: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-    const [previous, askedMs] = [this.#last.get(person), this.#clock.monotonic()];
+  #inTurn<T>(queue: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+    const [previous, askedMs] = [this.#last.get(queue), this.#clock.monotonic()];
     const { promise, resolve, reject } = Promise.withResolvers<T>();
     const step = async (): Promise<void> => {
       await previous;
@@ -54,10 +59,10 @@ export class Computations {
       const pauseMs = processorMs() - beginMs - shortMs;
       await result.then(resolve, reject);
       if (pauseMs > 0) await new Promise<void>((end) => void this.#clock.after(2 * pauseMs, end));
-      if (this.#last.get(person) === own) this.#last.delete(person);
+      if (this.#last.get(queue) === own) this.#last.delete(queue);
     };
     const own = step();
-    this.#last.set(person, own);
+    this.#last.set(queue, own);
     return promise;
   }
 }

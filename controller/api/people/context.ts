@@ -53,6 +53,7 @@ export function contextFor(parts: ContextParts, caller: Caller): PersonContext {
     signal,
     giveWay,
     compute: (work) => parts.computations.run(person.name, signal, work),
+    holdCluster: (work) => parts.computations.hold(person.name, signal, work),
     parse: (name, input) => parts.computations.parse(person.name, signal, name, input),
     operator: person.name,
     ...inspectorFor(parts, person),

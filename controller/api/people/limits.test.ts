@@ -6,11 +6,15 @@ import { mediaTypes, operationPath } from '#api/people-protocol.ts';
 import { AgentRelay } from '#controller/api/relay.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { PhotonError } from '#model/errors.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import { clusterPrefix, keyOf, prefixOf } from '#model/keys.ts';
+import { previewChanges } from '#ops/apply/preview.ts';
 import * as ops from '#ops/index.ts';
+import { readSnapshot } from '#ops/records/snapshot.ts';
 import { opContext, putAs } from '#ops/testing/context.ts';
+import type { Store } from '#platform/ports.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { Credentials } from '#store/credentials.ts';
+import { overriding } from '#store/overriding.ts';
 import { Computations } from './computations.ts';
 import { doublingBundle } from './testing/doubling.ts';
 import { startTestApi, type TestApi } from './testing/api.ts';
@@ -130,6 +134,32 @@ test('the worker parses all documents and compose files, and each pass of a prev
     () => ops.diffDocuments(allowing(1), input),
   ])
     await assert.rejects(attempt, { code: 'too_large' });
+});
+
+test('previews and summaries of one person read the whole cluster one at a time, and let others run between its records', async () => {
+  const root = opContext();
+  await putAs(root, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'test', created_at: '2026-12-01T00:00:00Z' });
+  const computations = new Computations(root.clock);
+  const seen = { open: 0, most: 0, pauses: 0 };
+  const list: Store['list'] = async (prefix, options) => {
+    if (prefix !== clusterPrefix('demo')) return root.store.list(prefix, options);
+    seen.most = Math.max(seen.most, ++seen.open);
+    for (let turn = 0; turn < 20; turn++) await new Promise(setImmediate);
+    seen.open--;
+    return root.store.list(prefix, options);
+  };
+  const context: typeof root = {
+    ...root,
+    store: overriding(root.store, { list }),
+    giveWay: async () => void seen.pauses++,
+    holdCluster: (work) => computations.hold('eve', root.signal, work),
+  };
+  const preview = () => ops.diffDocuments(context, { sources: [source] });
+  await Promise.all([preview(), preview(), ops.listProblems(context), ops.listProblems(context), readSnapshot(context)]);
+  assert.equal(seen.most, 1);
+  seen.pauses = 0;
+  await previewChanges(context, []);
+  assert.ok(seen.pauses >= 2);
 });
 
 test('a person that logs in all the time is refused until time has passed, and others are not', async () => {

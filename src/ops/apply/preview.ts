@@ -13,7 +13,7 @@ import { type ClusterAction, specsOf } from '#plan/cluster/state/actions.ts';
 import { planCluster } from '#plan/cluster/cluster.ts';
 import type { Blocked } from '#plan/shared/plan.ts';
 import { type ClusterTables, emptyMemory, emptyTables, putParsed, removeKey } from '#plan/cluster/state/snapshot.ts';
-import { compute, type OpContext } from '#ops/context.ts';
+import { compute, holdCluster, type OpContext } from '#ops/context.ts';
 import { type GrantChange, planGrants } from '#ops/grants/plan.ts';
 import type { AccessRequest, Consent } from '#ops/grants/requests.ts';
 import { differences } from '#ops/records/differences.ts';
@@ -54,10 +54,19 @@ export async function previewChanges(context: OpContext, changes: readonly Chang
   const planned = await planGrants(context, changes.map(subjectOf), consent);
   // A deployer can't write the grants, so the preview shows that its services would wait for them.
   const grants = planned.mayGrant ? planned : { ...planned, changes: [] };
+  return holdCluster(context, () => comparePlans(context, changes, grants));
+}
+
+async function comparePlans(
+  context: OpContext,
+  changes: readonly Change[],
+  grants: { changes: readonly GrantChange[]; requests: AccessRequest[] },
+): Promise<Preview> {
   const { kvs, revision } = await context.store.list(clusterPrefix(context.clusterId));
-  const without = await passes(context, new Draft(context.clusterId, kvs), revision);
-  const draft = new Draft(context.clusterId, kvs);
+  const without = await passes(context, await Draft.of(context, kvs), revision);
+  const draft = await Draft.of(context, kvs);
   for (const { manifest, record, verdict } of changes) {
+    await context.giveWay?.();
     if (verdict !== 'unchanged') draft.put(manifest.key, encodeRecord(record), revision + 1);
   }
   for (const { name, scope, version } of new Set(changes.flatMap(({ manifest }) => manifest.supplied ?? []))) {
@@ -111,13 +120,19 @@ class Draft {
   readonly tables: ClusterTables;
   readonly #createRevisions = new Map<string, number>();
 
-  constructor(clusterId: string, kvs: readonly KeyValue[]) {
+  private constructor(clusterId: string) {
     this.tables = emptyTables(clusterId);
+  }
+
+  static async of({ clusterId, giveWay }: OpContext, kvs: readonly KeyValue[]): Promise<Draft> {
+    const draft = new Draft(clusterId);
     for (const kv of kvs) {
-      this.#createRevisions.set(kv.key, kv.createRevision);
+      await giveWay?.();
+      draft.#createRevisions.set(kv.key, kv.createRevision);
       const parsed = parseEntry(clusterId, kv);
-      if (parsed) putParsed(this.tables, parsed);
+      if (parsed) putParsed(draft.tables, parsed);
     }
+    return draft;
   }
 
   put(key: string, value: string, revision: number): void {
@@ -158,6 +173,7 @@ async function passes(context: OpContext, draft: Draft, revision: number): Promi
     const writes = [...specsOf(plan.actions), ...plan.actions.flatMap((action) => action.writes)];
     if (writes.length === 0) break;
     for (const { key, record } of writes) {
+      await context.giveWay?.();
       if (record) draft.put(key, encodeRecord(record), at + 1);
       else draft.remove(key);
     }

@@ -6,18 +6,25 @@ import type { Event } from '#model/generated.ts';
 import { clusterPrefix, leaderKey } from '#model/keys.ts';
 import { type ClusterSnapshot, type ClusterTables, emptyTables, putParsed } from '#plan/cluster/state/snapshot.ts';
 import { memoryOfRecords } from '#plan/why/why.ts';
-import type { OpContext } from '#ops/context.ts';
+import { holdCluster, type OpContext } from '#ops/context.ts';
 import { parseAll } from './read.ts';
+
+/** All records of the cluster, as they are stored and parsed. */
+export function readCluster(context: OpContext): Promise<{ kvs: KeyValue[]; revision: number; all: ParsedEntry[] }> {
+  return holdCluster(context, async () => {
+    const { kvs, revision } = await context.store.list(clusterPrefix(context.clusterId));
+    return { kvs, revision, all: await parseAll(context, kvs) };
+  });
+}
 
 /** `leader`: the value of the leader key. */
 export async function readSnapshot(
   context: OpContext,
 ): Promise<{ all: ParsedEntry[]; snapshot: ClusterSnapshot; events: Entry<Event>[]; leader: string | undefined }> {
-  const { clock, clusterId, store } = context;
-  const { kvs, revision } = await store.list(clusterPrefix(clusterId));
+  const { clock, clusterId } = context;
+  const { all, kvs, revision } = await readCluster(context);
   const tables = emptyTables(clusterId);
   const events: Entry<Event>[] = [];
-  const all = await parseAll(context, kvs);
   for (const parsed of all) {
     if (parsed.ok && parsed.kind === 'event') events.push(parsed.entry);
     else putParsed(tables, parsed);

@@ -23,3 +23,13 @@ test('apply, diff and scale refuse an excessive size × replicas of a service or
   await assert.rejects(ops.scaleServices(context, { replicas: { 'shop-a': 501 } }), refused(/service shop-a/));
   await ops.scaleServices(context, { replicas: { 'shop-a': 499 } });
 });
+
+test('services without replicas count once, and upstreams count for each instance', async () => {
+  const context = opContext();
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'test', created_at: '2026-12-01T00:00:00Z' });
+  await putAs(context, keyOf('demo', 'service', 'shop-a'), large('shop-a', 268));
+  await assert.rejects(ops.applyDocuments(context, sourcesOf(large('shop-b', 0))), /stack shop .* 269 instances .* 64 MiB/);
+  const upstreams = Array.from({ length: 64 }, (_, at) => ({ service: `${'a'.repeat(60)}${at}` }));
+  const calling = { ...large('shop-a', 10_000), run: { image: 'app:1' }, upstreams };
+  await assert.rejects(ops.applyDocuments(context, sourcesOf(calling)), /service shop-a .* 10000 instances .* 32 MiB/);
+});

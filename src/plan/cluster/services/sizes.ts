@@ -2,7 +2,7 @@
 // Guarantees: whatever the records request, no instance starts if its service or its stack would then have more than twice its limit.
 import { backupCommandsOf } from '#model/backups.ts';
 import { jobOf, resolveRun } from '#model/defaults.ts';
-import type { Run, Service } from '#model/generated.ts';
+import type { Assignment, Run, Service } from '#model/generated.ts';
 import { type Explained, explain } from '#model/reasons.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 
@@ -12,7 +12,8 @@ const overlap = 2;
 
 type Scope = keyof typeof mostBytes;
 /** The fields of a service, a revision or an assignment that can be large. */
-type Sized = Pick<Service, 'backup' | 'health' | 'run'>;
+type Sized = Pick<Service, 'after' | 'after_started' | 'backup' | 'health' | 'pre_stop' | 'run' | 'upstreams'> &
+  Partial<Pick<Assignment, 'mesh'>>;
 
 interface Usage {
   instances: number;
@@ -21,9 +22,10 @@ interface Usage {
 
 const runBytes = new WeakMap<Run, number>();
 
-/** The size of the commands, which can change without a new instance. */
-function commandBytes({ backup = {}, health }: Sized): number {
-  return Buffer.byteLength(JSON.stringify([health?.command, backupCommandsOf({ backup })]));
+/** The size of the fields that can change without a new instance. The record of the instance has the upstreams too. */
+function inPlaceBytes({ after, after_started, backup = {}, health, mesh, pre_stop, upstreams = mesh?.upstreams }: Sized): number {
+  const commands = [health?.command, health?.path, pre_stop, backupCommandsOf({ backup })];
+  return Buffer.byteLength(JSON.stringify([commands, after, after_started, upstreams, upstreams]));
 }
 
 function instanceBytes(sized: Sized): number {
@@ -31,14 +33,14 @@ function instanceBytes(sized: Sized): number {
   if (!run) return 0;
   const bytes = runBytes.get(run) ?? Buffer.byteLength(JSON.stringify(resolveRun(run)));
   runBytes.set(run, bytes);
-  return bytes + commandBytes(sized);
+  return bytes + inPlaceBytes(sized);
 }
 
-/** What these services request. A global service counts once, and a job with one run. */
+/** What these services request. A global service counts once, as does one without replicas, and a job with one run. */
 function requestedBy(services: readonly Service[]): Usage {
   const usage = { instances: 0, bytes: 0 };
   for (const service of services.filter(({ run }) => run)) {
-    const instances = service.kind === 'job' ? jobOf(service).parallelism : (service.replicas ?? 1);
+    const instances = service.kind === 'job' ? jobOf(service).parallelism : Math.max(service.replicas ?? 1, 1);
     usage.instances += instances;
     usage.bytes += instances * instanceBytes(service);
   }
@@ -61,7 +63,7 @@ export function sizeWait({ assignments }: ClusterTables, service: Service): Expl
   const instances = assignments.get(service.name)?.size ?? 0;
   return (
     excess('service', service.name, requestedBy([service])) ??
-    excess('service', service.name, { instances, bytes: instances * commandBytes(service) }, overlap * mostBytes.service)
+    excess('service', service.name, { instances, bytes: instances * inPlaceBytes(service) }, overlap * mostBytes.service)
   );
 }
 
@@ -113,8 +115,8 @@ function scopesOf({ name, stack }: Service): [Scope, string][] {
   return stack === undefined ? [own] : [own, ['stack', stack]];
 }
 
-function startBytes({ service: { backup }, spec }: Start): number {
-  return instanceBytes({ ...spec, ...(backup && { backup }) });
+function startBytes({ service, spec }: Start): number {
+  return instanceBytes({ ...service, ...spec });
 }
 
 function count(usage: Usage, bytes: number): void {

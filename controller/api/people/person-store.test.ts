@@ -460,6 +460,19 @@ test('a deployer that has used up its audit records changes nothing until time h
   await restart(ofShop('deployer'));
 });
 
+test('a large record uses up more of the limit of a deployer than a small one', async (t) => {
+  const { acts, as, root } = await start(t);
+  const apply = async (service: Service): Promise<string> =>
+    JSON.stringify(await ops.applyDocuments(as(ofShop('deployer')), sourcesOf(documentOf(service))));
+  const large = shop('large', { run: { image: 'app:1', files: [{ path: '/a', content: 'a'.repeat(40_000) }] } });
+  while (acts.fail('eve') !== 'limited');
+  await root.clock.advance(10_000);
+  assert.match(await apply(shop('small')), /"created"/);
+  assert.match(await apply(large), /too_many_requests/);
+  await root.clock.advance(30_000);
+  assert.match(await apply(large), /"created"/);
+});
+
 test("a stack's deployer uses the databases that its stack has on another server, and gets no other", async (t) => {
   const { as, root } = await start(t);
   await ops.createDatabaseServer(root, { image: 'postgres:17', name: 'main', resources: {} });

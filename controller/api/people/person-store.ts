@@ -25,6 +25,9 @@ export function limitOfActs(clock: Clock): FailureLimit {
   return new FailureLimit({ clock, burst: 20_000, refillMs: 2000, maxAddresses: 4096 });
 }
 
+/** A large record counts as several acts: controllers keep it in memory, and the store has it for all stacks. */
+const bytesPerAct = 4096;
+
 /** The store can't keep its reserve from deployers here, because it sees only the controller. Throws `store_full`. */
 export async function keepReserve(inspector: OpContext['inspector'], person: Person): Promise<void> {
   if (hasRole(person, 'operator')) return;
@@ -140,7 +143,8 @@ class PersonStore implements StackView {
       if (writes.some(({ value }) => value === '')) throw new PhotonError('invalid_record', 'a record is empty');
       const { current } = await this.#authorize(guards, writes.map(operationOf));
       const isStale = writes.some((write) => current.has(write.key) && !holds(guardOf(write), current.get(write.key)));
-      if (!hasRole(this.#person, 'operator') && acts.some(() => this.#root.acts.fail(this.#person.name) === 'limited'))
+      const bytes = writes.reduce((sum, { value = '' }) => sum + Buffer.byteLength(value), 0);
+      if (!hasRole(this.#person, 'operator') && !this.#spend(acts.length + Math.floor(bytes / bytesPerAct)))
         throw new PhotonError('too_many_requests', 'you have made too many changes in a short time', {
           next: 'Try again in a few minutes',
         });
@@ -151,6 +155,12 @@ class PersonStore implements StackView {
       return { status: 'failed', error: asPhotonError(thrown) };
     }
   };
+
+  /** Counts acts against the person's limit. Returns false if it is used up. */
+  #spend(acts: number): boolean {
+    for (let at = 0; at < acts; at++) if (this.#root.acts.fail(this.#person.name) === 'limited') return false;
+    return true;
+  }
 
   async checkWrites(writes: readonly { key: string; value: string }[]): Promise<void> {
     await this.#authorize(

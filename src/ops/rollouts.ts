@@ -10,7 +10,7 @@ import { withVersionsOf } from '#model/secrets.ts';
 import { isPromoted, nextNumber, requestedRevision, withPromotion } from '#plan/cluster/services/requested-revision.ts';
 import { previousRevision } from '#plan/cluster/services/rollback-target.ts';
 import { secretsOf } from '#plan/secrets/access.ts';
-import { withPin } from '#plan/stacks/pulls.ts';
+import { withKeptImage, withPin } from '#plan/stacks/pulls.ts';
 import type { UpdateOptions } from '#store/update.ts';
 import type { OpContext } from './context.ts';
 import { checkGranted } from './grants/plan.ts';
@@ -126,7 +126,8 @@ export async function restartService(
   const refusal = massLossRefusal(`restart service/${name}`, [(await statusOf(context, name)) ?? {}]);
   if (refusal) throw refusal;
   const records = new GrantRecords(context);
-  const isHeld = keepsPin || ((await records.valid('grant', name)).some((one) => !one.later_revisions) && !(await records.mayGrant()));
+  const isHeld = (await records.valid('grant', name)).some((one) => !one.later_revisions) && !(await records.mayGrant());
+  const revisions = await records.valid('revision', name);
   // Computed once, so that a repeated write is still one restart.
   let raised: number | undefined;
   return changeService(
@@ -135,7 +136,8 @@ export async function restartService(
     (service) => {
       if (updateOf(service).paused) throw pausedError(name);
       raised ??= (service.restart ?? 0) + 1;
-      return { ...(isHeld ? service : withPin(service, undefined)), restart: Math.max(raised, service.restart ?? 0) };
+      const next = isHeld ? service : keepsPin ? withKeptImage(service, revisions) : withPin(service, undefined);
+      return { ...next, restart: Math.max(raised, service.restart ?? 0) };
     },
     writeWithGrant(context, {}),
   );

@@ -190,3 +190,14 @@ test('after update.follow has left the pin, no new revision returns to it, unles
   await run('stack', 'restart', 'shop');
   assert.deepEqual(running('web'), ['3']);
 });
+
+test('stack restart keeps the image of a database that has no pin, also with a grant', async () => {
+  const file = 'db: { image: "postgres:18" }, granted: { image: "postgres:18", pid: host }';
+  const { deploy, registry, run, running } = await shop(file);
+  for (const name of ['db', 'granted']) await run('rollout', 'restart', `shop-${name}`);
+  registry.tag = 2;
+  await run('stack', 'restart', 'shop');
+  assert.deepEqual(running('db', 'granted'), ['1', '1']);
+  assert.doesNotMatch(await deploy(), /^~/m);
+  assert.deepEqual(running('db', 'granted'), ['1', '1']);
+});

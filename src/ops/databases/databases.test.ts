@@ -143,6 +143,15 @@ test('a rotation whose job fails keeps the URL, and the next one continues with 
   assert.ok((await url()).includes(next.replace(' ', ':')));
 });
 
+test('a rotation restarts an app with the image that its deployment has pinned', async () => {
+  const context = await start();
+  const pin = `app:1@sha256:${'1'.repeat(64)}`;
+  await apply(context, appOf('web', { run: { image: 'app:1', pinned_image: pin } }));
+  await withController(context, ops.rotateDatabases(context, { server }));
+  const { restart, run } = await read(context, 'web');
+  assert.deepEqual([restart, run?.pinned_image], [1, pin]);
+});
+
 for (const step of ['dump', 'load'])
   test(`if the ${step} of an upgrade fails, the server has its previous record, and no job is left`, async () => {
     const context = await start();

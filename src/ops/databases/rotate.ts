@@ -78,7 +78,7 @@ async function* rotate(context: SecretsContext, server: Server, database: Databa
   const { revision } = await context.store.get(prefixOf(context.clusterId, 'service'));
   const targets = [];
   for (const { name } of users.filter((one) => one.kind !== 'job' && !one.stopped && (isGlobal(one) || replicasOf(one) > 0)))
-    targets.push({ service: name, modRevision: (await restartService(context, { service: name })).mod_revision });
+    targets.push({ service: name, modRevision: (await restartService(context, { service: name, keepsPin: true })).mod_revision });
   const jobs = users.filter(({ kind }) => kind === 'job').map(({ name }) => earlierTasks(context, name, revision));
   if (targets.length + jobs.length > 0) yield* mustReach(serviceRows(context, targets), ...jobs);
   yield* accept([current]);

@@ -61,6 +61,13 @@ function recordOf(service: Service, revisions: readonly ServiceRevision[]): Serv
   return revisions.find(({ revision }) => revision === requested);
 }
 
+/** Returns the service for a restart that changes no image. A database of a stack may lack a pin, as after `rollout restart`. */
+export function withKeptImage(service: Service, revisions: readonly ServiceRevision[]): Service {
+  const isKept = service.stack !== undefined && holdsDatabase(service) && registryTagOf(service) !== undefined;
+  const digest = isKept ? recordOf(service, revisions)?.image_digest : undefined;
+  return digest === undefined ? service : withPin(service, digest);
+}
+
 /** The image that the service has for its tag. Undefined if it has none yet; without `digest` if each node has chosen one. */
 function currentOf({ desired, grant, revisions, stored }: PullFacts): { digest: string | undefined } | undefined {
   if (!stored?.run || stored.run.image !== desired.run?.image) return undefined;

@@ -158,7 +158,9 @@ class Exchange implements RequestUser, AnswerUser {
 
   /** The result if a response with this failure code leads to a retry, so that the client must not see it. */
   #withheld(code: string): ExchangeResult | undefined {
-    const { mayMove, unsentBy } = this.#options;
+    const { dropFromAnswer, mayMove, unsentBy } = this.#options;
+    // The code is the app's own.
+    if (dropFromAnswer.has(errorHeader)) return undefined;
     if (code === 'upstream_failed' && mayMove?.(false))
       return { end: 'unanswered', error: new Error('its app sent no valid response'), reused: false, timedOut: false };
     const error = unsentBy?.(code);

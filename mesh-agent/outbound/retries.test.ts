@@ -58,6 +58,11 @@ for (const hasSidecar of [true, false]) {
     assert.deepEqual([await ask('/drop-once'), timesOf('/drop-once')], ['200', 2]);
   });
 
+  test(`${apps} cannot report a request as unsent`, async (t) => {
+    const { ask, timesOf } = await start(t, { count: 3, hasSidecar });
+    assert.deepEqual([await ask('/forged', 'DELETE'), timesOf('/forged')], ['502', 1]);
+  });
+
   test(`if ${apps} exits just before a reused connection gets the request, even the last instance gets it`, async (t) => {
     const { ask, replicas, running } = await start(t, { count: 2, hasSidecar });
     const [first] = replicas;

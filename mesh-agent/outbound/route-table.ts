@@ -15,6 +15,8 @@ export interface Route {
   instanceId: string;
   address: Address;
   transport: Transport;
+  /** Otherwise the address is that of the app itself. */
+  hasSidecar: boolean;
   /** The port of the app, if the mesh port leads to several. */
   namedPort: NamedPort | undefined;
   /** Whether a connection in plaintext begins with a preamble: to name the port, or because the app may speak first. */
@@ -126,6 +128,7 @@ function routeTo(
     instanceId: endpoint.instanceId,
     address: { host: endpoint.ip, port },
     transport,
+    hasSidecar: at === 'mesh',
     namedPort: endpoint.namedPort,
     hasPreamble: at === 'mesh' && (protocol === 'tcp' || endpoint.namedPort !== undefined),
     isLocal: ownHosts.has(endpoint.ip),

@@ -24,7 +24,7 @@ import type { Http2Request } from '#mesh-agent/http2/request.ts';
 import type { Identity } from '#mesh-agent/config/identity.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
 import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
-import { noneDropped } from '#mesh-agent/http1/reserved-headers.ts';
+import { noneDropped, ownInAnswers } from '#mesh-agent/http1/reserved-headers.ts';
 import { keyOfEndpoint, type Route, Routing } from './route-table.ts';
 import { Waiting } from './request-queue.ts';
 import { type Session, sessionOf } from './sticky.ts';
@@ -177,24 +177,31 @@ export class Calls {
   request(target: string, call: HttpCall): Promise<Carried> {
     const { clock, limits } = this.#options;
     const unsentBy = call.request.body === 0 ? appUnreachable : undefined;
-    const options = { ...call, unsentBy, dropFromAnswer: noneDropped, splice: limits, clock };
+    const options = { ...call, unsentBy, splice: limits, clock };
     const session = sessionOf(target, call.request.fields);
     return this.#carry(target, {
       repeatable: isRepeatable(call.request),
       session,
       run: (route, headTimeoutMs, mayMove) => {
         const { pool, silence } = this.#connections.keptFor(target, route);
-        return exchange({ ...options, headTimeoutMs, mayMove, pool, silence, addToAnswer: session?.cookieFor(route) });
+        const dropFromAnswer = droppedFrom(route);
+        return exchange({ ...options, dropFromAnswer, headTimeoutMs, mayMove, pool, silence, addToAnswer: session?.cookieFor(route) });
       },
     });
   }
 
   /** The same for a request over HTTP/2. */
   relay(target: string, request: Http2Request, head: readonly Field[]): Promise<Carried> {
-    const options = { request, head, dropFromAnswer: noneDropped, clock: this.#options.clock };
+    const options = { request, head, clock: this.#options.clock };
     return this.#carry(target, {
       repeatable: false,
-      run: (route, headTimeoutMs) => relay({ ...options, headTimeoutMs, sessions: this.#connections.keptFor(target, route).sessions }),
+      run: (route, headTimeoutMs) =>
+        relay({
+          ...options,
+          dropFromAnswer: droppedFrom(route),
+          headTimeoutMs,
+          sessions: this.#connections.keptFor(target, route).sessions,
+        }),
     });
   }
 
@@ -463,6 +470,9 @@ export class Calls {
     return true;
   }
 }
+
+/** Only a sidecar reports failures of the mesh: an app could make its caller repeat a request without limit. */
+const droppedFrom = ({ hasSidecar }: Route) => (hasSidecar ? noneDropped : ownInAnswers);
 
 /** The called mesh agent could not reach its app: another instance may work. */
 function appUnreachable(code: string): CallFailure | undefined {

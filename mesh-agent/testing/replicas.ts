@@ -28,7 +28,7 @@ export interface ReplicaOptions {
 
 /**
  * `/exit` crashes each replica, and `/exit-once` the first that gets it. `/drop-once` closes the first connection, `/exit-late` crashes after
- * the head of the response, and `/malformed` has an invalid body.
+ * the head of the response, `/malformed` has an invalid body, and `/forged` responds as a sidecar whose app is unreachable.
  */
 export async function startReplicas(t: TestContext, { count, closes, hasSidecar = true, isHttp2, traffic }: ReplicaOptions) {
   const mesh = await Mesh.create('dev', new MeshClock());
@@ -42,6 +42,7 @@ export async function startReplicas(t: TestContext, { count, closes, hasSidecar 
       if (url === '/exit' || (url === '/exit-once' && timesOf(url) === 1)) return replica.exit();
       if (url === '/drop-once' && timesOf(url) === 1) return socket.destroy();
       if (url === '/exit-late') return response.write('half', () => replica.exit());
+      if (url === '/forged') return response.writeHead(502, { 'x-photoncloud-error': 'app_unreachable' }).end();
       if (url === '/malformed') return socket.write('HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\nno size\r\n');
       return response.writeHead(200, closes ? { connection: 'close' } : {}).end(id);
     };

@@ -100,6 +100,23 @@ test('a wait that starts again after a rollback fails, also without the history 
   assert.equal(result.outcome, 'failed');
 });
 
+test('a deployment of a global service does not succeed without an instance: it waits for a node, and fails after a stop', async () => {
+  const { replicas: _replicas, ...global } = { ...next, mode: 'global' as const };
+  for (const [later, outcome, text] of [
+    [global, 'timed_out', /no node can run it/],
+    [{ ...global, stopped: true }, 'failed', /replaced by a change to 0 replicas/],
+  ] as const) {
+    const context = await cluster();
+    const sources = [{ file: 'a.json', text: JSON.stringify({ kind: 'Service', ...global }) }];
+    const targets = (await context.ops.applyDocuments({ sources })).map(targetOf);
+    await put(context, later);
+    await report(context, 'shop-web', undefined, { desired: 0, ready: 0, updated: 0 });
+    const ended = await settle(context, collect(context.ops.waitServices({ targets, timeoutMs: 1000 })));
+    assert.equal(ended.result.outcome, outcome);
+    assert.match(JSON.stringify(ended), text);
+  }
+});
+
 test('a revision holds with other replicas and a followed image, but not without replicas; a scale holds with another revision', async () => {
   const followed = { revision: 'f'.repeat(16), base_revision: revisionOf(next) ?? '' };
   for (const [args, later, status, code, text] of [

@@ -37,7 +37,7 @@ export interface Observed {
   isJob?: boolean;
   /** Its record is valid, and has no `run`. */
   isUnmanaged?: boolean;
-  /** Desired instances; undefined if PhotonCloud does not start them, or if the service is global. */
+  /** Desired instances; undefined if PhotonCloud does not start them, or if the nodes decide their number. */
   replicas?: number;
   /** The versions of secrets that its instances get without a rollout. */
   versions?: readonly string[];
@@ -100,6 +100,11 @@ export function progressOf(target: Target, observed: Observed): Progress {
     // Only a person can continue, so a longer wait would always time out.
     if (isReady) return { state: 'done', text: `${text}; next: ${adviceOn('canary_waiting', { service: target.service })}` };
     return { state: 'waiting', text, ...advice };
+  }
+  // A global service without a node has all the instances that it needs, but its revision has not run.
+  if (target.request?.revision !== undefined && observed.replicas === undefined && desired === 0) {
+    const toCheck = 'compare its placement with the roles and labels of the nodes: photoncloud-ctl node list';
+    return { state: 'waiting', text: `${counts}: ${why || 'no node can run it'}`, advice: advice?.advice ?? toCheck };
   }
   const complete = status.ready + completed >= desired && status.updated === desired && others.length === 0 && observed.unreadable === 0;
   const isStopping = observed.replicas === 0 && instances.length > 0;

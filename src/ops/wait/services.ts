@@ -1,12 +1,12 @@
 // Waits for services: until they reach their desired state, or until they are gone.
 import { count } from '#model/count.ts';
-import { isGlobal, replicasOf } from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
 import type { Service } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { isReplacedInPlace } from '#model/secrets.ts';
 import type { OpContext } from '#ops/context.ts';
 import { type CrashMemory, findCrashLoop, mayNeed, type ServiceRecords } from '#plan/cluster/services/crash-loops.ts';
+import { requestedReplicas } from '#plan/cluster/services/request.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { missingGrant } from './grants.ts';
 import { loginPrefix, missingLogin } from './logins.ts';
@@ -75,11 +75,12 @@ function observe(clusterId: string, mirror: Mirror, service: string): Observed {
   const desired = validIn(clusterId, 'service', record)[0]?.record;
   const kvs = [...mirror.entries(prefixOf(clusterId, 'instance', service))];
   const instances = kvs.flatMap((kv) => validIn(clusterId, 'instance', kv)).map((one) => one.record);
+  const replicas = desired?.run && requestedReplicas(desired);
   return {
     service: record?.modRevision,
     isJob: desired?.kind === 'job',
     isUnmanaged: desired !== undefined && !desired.run,
-    ...(desired?.run && !isGlobal(desired) && { replicas: replicasOf(desired) }),
+    ...(replicas !== undefined && { replicas }),
     versions: (desired?.run?.secrets ?? []).flatMap((use) => (isReplacedInPlace(use) && use.version) || []),
     status: validIn(clusterId, 'service-status', mirror.get(keyOf(clusterId, 'service-status', service)))[0]?.record,
     instances,

@@ -8,15 +8,21 @@ import type { Service, ServiceStatus } from '#model/generated.ts';
 export interface ServiceRequest {
   /** The revision of its spec; absent if the change is only about replicas. */
   revision?: string;
-  /** Absent for a job and a global service. */
+  /** Absent for a job, and for a global service that is not stopped. */
   replicas?: number;
+}
+
+/** Returns the number of instances that a record requests; undefined if the nodes decide it. */
+export function requestedReplicas(service: Service): number | undefined {
+  return isGlobal(service) && !service.stopped ? undefined : replicasOf(service);
 }
 
 /** Returns what a record requests, which is nothing without `run`. */
 export function requestIn(service: Service): ServiceRequest {
   const revision = revisionOf(service);
   if (revision === undefined) return {};
-  return { revision, ...(service.kind !== 'job' && !isGlobal(service) && { replicas: replicasOf(service) }) };
+  const replicas = service.kind === 'job' ? undefined : requestedReplicas(service);
+  return { revision, ...(replicas !== undefined && { replicas }) };
 }
 
 /**

@@ -2023,7 +2023,7 @@ export interface Traffic {
    */
   try_timeout_ms?: number;
   /**
-   * Retries of an idempotent request that an app may have received. It reaches at most one more instance.
+   * Retries of an idempotent request that an app may have received. It reaches at most one more instance, so `apply` refuses more than 1, and a higher stored value counts as 1.
    */
   retries?: number;
   /**

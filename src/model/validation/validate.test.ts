@@ -6,6 +6,7 @@ import { encodeRecord, parseEntry } from '#model/entry.ts';
 import type { Run, Service } from '#model/generated.ts';
 import { idFields, keyOf, parseKey } from '#model/keys.ts';
 import { type Kind, kinds } from '#model/kinds.ts';
+import { validateInput } from './input.ts';
 import { describeProblem, type Problem } from './problem.ts';
 import { resolveSchema, type Schema, schemaOf } from './schema.ts';
 import { maxRecordBytes, validateRecord } from './validate.ts';
@@ -574,4 +575,11 @@ test('a port that is published on a multicast address is refused, also in a stor
     return validateRecord('service', { ...service, run }, { unknownFields: 'keep' }).ok;
   };
   assert.deepEqual(['10.0.0.1', '224.0.0.99', '::ffff:224.0.0.99', 'ff02::1'].filter(isValid), ['10.0.0.1']);
+});
+
+test('more than one retry is refused as input, but a stored record of an earlier release stays valid', () => {
+  const service = { name: 'web', protocol: 'http', ports: { http: 80 }, traffic: { retries: 2 } };
+  assert.ok(validateRecord('service', service, { unknownFields: 'keep' }).ok);
+  const result = validateInput('service', service);
+  assert.match(result.ok ? '' : result.problems.map(describeProblem).join(), /traffic\.retries must be 0 or 1/);
 });

@@ -181,7 +181,12 @@ export function pullPolicyOf({ keys }: Scope): PullPolicy | undefined {
   return policy === 'missing' && referenceOf(textOf(keys.get('image'))).tag === 'latest' ? undefined : policy;
 }
 
-const pullPolicy: Rule = (part, { report }) => {
+const pullPolicy: Rule = (part, { keys, report }) => {
+  const image = textOf(keys.get('image'));
+  if (textOf(part) === 'never' && !keys.has('build') && !/^(localhost\/|sha256:)/.test(image)) {
+    const instead = `to run only an image that the machines have, name it localhost/…, or use: photoncloud-ctl image push ${image}`;
+    report('ignored', part, 'pull_policy: never for a new image', `it is pulled from its registry, and then kept; ${instead}`);
+  }
   if (!pullPolicies.has(textOf(part)))
     report('note', part, 'pull_policy', 'each deployment checks the tag; for a schedule, set update.follow in x-photoncloud');
   return {};

@@ -264,6 +264,7 @@ const findings: readonly [keys: string, expected: RegExp][] = [
   ['ipc: host\nsysctls: { kernel.shmmax: 1 }', /would change the whole machine with ipc host/],
   ['logging: { driver: syslog }', /logging is ignored/],
   ['logging: { options: { max-size: 2g } }', /logging: 2g is ignored: the nearest allowed value/],
+  ['pull_policy: never', /pull_policy: never for a new image is ignored: it is pulled from its registry/],
   ['pull_policy: daily', /pull_policy: each deployment checks the tag/],
   ['security_opt: ["seccomp=own.json"]', /seccomp=own.json is ignored/],
   ['tmpfs: "/run:rbind"', /tmpfs \(.*options\[0\]\) is refused/],

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Assignment } from '#model/generated.ts';
 import { unrecordedView } from '#plan/node/certificates/replacement.ts';
-import { lostNodeId, nodeToTakeOver, readNodeState, restoreRisks } from './restore.ts';
+import { lostNodeId, nodeToTakeOver, readNodeState, restoreRisks, takenOver } from './restore.ts';
 
 const nodes = [
   { node_id: 'first', ip: '10.0.0.1', machine_id: 'm1' },
@@ -18,6 +18,12 @@ test("a new first machine takes over a node by its machine id or address, and by
   assert.equal(taken('new', '10.0.0.1', 'm9'), 'first');
   assert.equal(taken('first', '10.0.0.9', 'm9'), 'first');
   assert.equal(taken('debian', '10.0.0.9', 'm9'), undefined);
+});
+
+test('with --no-ingress, the node that a machine takes over loses the role ingress, and keeps its others', () => {
+  const node = { node_id: 'first', ip: '10.0.0.1', roles: ['ingress', 'worker'] };
+  const rolesWith = (isIngress: boolean) => takenOver(node, { ip: '10.0.0.9', isIngress, machineId: 'm9' }).roles;
+  assert.deepEqual([rolesWith(true), rolesWith(false)], [['ingress', 'worker'], ['worker']]);
 });
 
 test('a node that has only stated the address of the new first machine is not taken over', () => {

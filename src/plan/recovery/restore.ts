@@ -45,6 +45,12 @@ export function atAddress(node: Node, ip: string): Node {
   return { ...node, ip, ...(node.app_addr === node.ip && { app_addr: ip }) };
 }
 
+/** Returns the record of a node after a machine has taken it over. A machine that is to serve no routes loses that role. */
+export function takenOver(node: Node, { ip, isIngress, machineId }: { ip: string; isIngress: boolean; machineId: string }): Node {
+  const roles = isIngress ? undefined : node.roles?.filter((role) => role !== 'ingress');
+  return { ...atAddress(node, ip), machine_id: machineId, ...(roles && { roles }) };
+}
+
 /** `SERVICE/INSTANCE` of the workloads that stop if the restore is confirmed. */
 function unknownWorkloads({ assignments }: Restored, { node_id: nodeId, workloads }: NodeState): string[] {
   const keyOf = ({ instance_id: id, revision, service }: Workload): string => `${service}/${id} ${revision}`;

@@ -304,6 +304,7 @@ async function apply(run: Installation, change: InstallChange): Promise<void> {
           hasJoined: change.hasJoined,
           staysFrozen: !!(run.machinesAreOff ?? run.drill ?? run.backup.target),
           isDrill: !!run.drill,
+          isIngress: run.isIngress,
         })
       );
     case 'create_recovery_key': {

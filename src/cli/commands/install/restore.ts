@@ -19,7 +19,7 @@ import { MasterKeyFiles, readMasterKey } from '#pki/ca/master-keys.ts';
 import { recoveryFileIn } from '#pki/ca/recovery-file.ts';
 import { caIdOf, readPrivateKey } from '#pki/x509/keys.ts';
 import { keysOf, storageOf } from '#plan/backups/targets.ts';
-import { atAddress, lostNodeId, nodeToTakeOver, type Restore, restoreRisks } from '#plan/recovery/restore.ts';
+import { lostNodeId, nodeToTakeOver, type Restore, restoreRisks, takenOver } from '#plan/recovery/restore.ts';
 import { storeFilesDir } from '#plan/store/store-tls.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { diskFiles, fileError } from '#platform/system/files.ts';
@@ -137,6 +137,7 @@ interface NewMachine {
   /** The restore of services and volumes may follow. */
   staysFrozen: boolean;
   isDrill: boolean;
+  isIngress: boolean;
 }
 
 /** Creates the CA and the store. */
@@ -218,14 +219,14 @@ export async function runningAmong(nodes: readonly Node[]): Promise<string[]> {
 async function markRestored(
   admin: DirectContext,
   head: BackupHead,
-  { hasJoined, ip, isDrill, staysFrozen }: NewMachine,
+  { hasJoined, ip, isDrill, isIngress, staysFrozen }: NewMachine,
 ): Promise<Node | undefined> {
   const [restored, machineId] = [await readRestore(admin), await readMachineId()];
   const writerId = restored.nodes.find((node) => node.machine_id === head.machine_id)?.node_id;
   const own = nodeToTakeOver(restored.nodes, { hostname: hostname(), ip, machineId }, writerId);
   const lostId = lostNodeId(own, machineId, writerId);
   // `install` then joins as this node.
-  if (own) await changeRecord(admin, 'node', [own.node_id], (node) => ({ ...atAddress(node, ip), machine_id: machineId }));
+  if (own) await changeRecord(admin, 'node', [own.node_id], (node) => takenOver(node, { ip, isIngress, machineId }));
   const restore: Restore = {
     backup_at: head.created_at,
     restored_at: timestamp(admin.clock.now()),

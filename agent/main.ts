@@ -209,7 +209,7 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
     foreign: drivers.find(({ foreign }) => foreign)?.foreign,
     images: pushed,
     addressesOf: (peers: readonly string[]) => askAddresses(asking, { peers }),
-    debug: openDebug(parts),
+    debug: openDebug(parts, (id) => pushed.isOpenToAll(id)),
   };
   const serving = { clock: systemClock, clusterId: asking.clusterId, credentials, listen: config.agent_api.listen, log, store };
   try {

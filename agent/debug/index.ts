@@ -2,7 +2,7 @@
 import type { Driver } from '#agent/drivers/driver.ts';
 import type { LocalPolicy } from '#agent/policy.ts';
 import { reportDebug, type SignerOptions } from '#api/signer-client.ts';
-import type { Log } from '#platform/ports.ts';
+import type { Log, MayUseImage } from '#platform/ports.ts';
 import { DebugSessions } from './sessions.ts';
 
 /** What terminals need from the agent. */
@@ -15,8 +15,8 @@ export interface DebugParts {
 }
 
 /** Also removes what an earlier agent has left. */
-export function openDebug({ asking, drivers, log, policy }: DebugParts): DebugSessions {
-  const finders = drivers.map((driver) => driver.openDebug(policy));
+export function openDebug({ asking, drivers, log, policy }: DebugParts, mayUse: MayUseImage): DebugSessions {
+  const finders = drivers.map((driver) => driver.openDebug(policy, mayUse));
   return new DebugSessions({
     log,
     policy: policy.rules,

@@ -8,7 +8,7 @@ import type { LocalStarter } from '#agent/processes/supervisor.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import type { Usage } from '#plan/usage/usage.ts';
 import type { DataQuery, ForeignData } from '#plan/volumes/foreign.ts';
-import type { Clock, Engine, Log, Unit, UnitSpec, VolumeDirectories } from '#platform/ports.ts';
+import type { Clock, Engine, Log, MayUseImage, Unit, UnitSpec, VolumeDirectories } from '#platform/ports.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 
 /** The images that people have pushed for this cluster. */
@@ -46,7 +46,7 @@ export interface Driver {
   /** The usage of running units of this driver, in their order. Never rejects: what can't be read is absent. */
   measure(units: readonly Unit[]): Promise<Usage[]>;
   /** Prepares commands beside apps, and removes those that a previous agent has left. Called once, if the agent serves its API. */
-  openDebug(policy: LocalPolicy): FindDebugTarget;
+  openDebug(policy: LocalPolicy, mayUse: MayUseImage): FindDebugTarget;
   readonly pushes?: PushStore;
   readonly directories?: VolumeDirectories;
   /** The data of other programs. Both methods throw engine_*. */

@@ -23,7 +23,11 @@ export interface PushedImagesOptions {
 }
 
 interface Follower {
-  cleaner: { knows(id: string): boolean; notePulled(name: string, id: string): Promise<void> };
+  cleaner: {
+    isOpenTo(stack: undefined, id: string): boolean | undefined;
+    knows(id: string): boolean;
+    notePulled(name: string, id: string): Promise<void>;
+  };
   onChange: () => void;
 }
 
@@ -58,6 +62,11 @@ export class PushedImages {
         this.#list().catch((thrown: unknown) => log.debug({ err: asPhotonError(thrown) }, 'could not list the pushed images'));
       },
     };
+  }
+
+  /** Whether a person may run an image, pushed or pulled, without a pull; undefined if the agent does not know it. */
+  isOpenToAll(id: string): boolean | undefined {
+    return this.#follower ? this.#follower.cleaner.isOpenTo(undefined, id) : false;
   }
 
   /** Whether the node has the image. It then counts as just pushed, because a service is about to name it. */

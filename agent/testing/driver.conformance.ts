@@ -312,7 +312,7 @@ export function driverConformance(name: DriverName, make: () => DriverUnderTest)
     ifNative('runs a command beside an app, and beside no other instance', async (t) => {
       const { driver, unit } = await run(t, 'debug-1');
       const { service } = (await unit()).labels;
-      const find = driver.openDebug(policy);
+      const find = driver.openDebug(policy, () => true);
       assert.deepEqual([await find(service, 'debug-2'), await find('other', 'debug-1')], [undefined, undefined]);
       const target = (await find(service, 'debug-1')) ?? assert.fail('the app is not found');
       const beside = await target.start({ command: script('read line; echo "read $line"; exit 3') }, signal);

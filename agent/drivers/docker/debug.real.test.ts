@@ -47,7 +47,8 @@ let anna: ClientIdentity;
 /** As an agent that has just started. */
 function containers(): DebugContainers {
   const policy = { rules: () => rules, admitImage: () => Promise.resolve() };
-  return new DebugContainers({ ...ports, clock, nodeId: 'node-1', socketPath: handle.agentSocketPath, image: benchImage, engine, policy });
+  const node = { nodeId: 'node-1', socketPath: handle.agentSocketPath, image: benchImage };
+  return new DebugContainers({ ...ports, ...node, clock, engine, mayUse: () => false, policy });
 }
 
 before(async () => {
@@ -187,4 +188,10 @@ test('a container is removed when its client is killed, and by the next agent', 
   // The session may have begun the removal, and then `clean` does not wait for it.
   await waitFor('the removal by the next agent', areRemoved);
   await closed;
+});
+
+test('a person cannot name an image that the node has only for a stack', async () => {
+  const { Id: image } = await docker.getImage(benchImage).inspect();
+  const target = (await containers().find('web', 'web-0')) ?? assert.fail('the app is not found');
+  await assert.rejects(target.start({ image, command: ['/busybox', 'true'] }, signal), { code: 'image_missing' });
 });

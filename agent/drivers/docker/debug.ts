@@ -16,7 +16,7 @@ import { type LocalPolicy, refused } from '#agent/policy.ts';
 import { containerName } from '#model/unit-names.ts';
 import type { DebugRequest, TerminalSize } from '#api/debug-protocol.ts';
 import { policyRefusal } from '#plan/access/node-policy.ts';
-import type { Clock, ContainerEngine, Log, Timer, Unit } from '#platform/ports.ts';
+import type { Clock, ContainerEngine, Log, MayUseImage, Timer, Unit } from '#platform/ports.ts';
 import type { DebugRun, DebugTarget } from '#agent/debug/sessions.ts';
 
 /** The node, and the engine that runs its apps. */
@@ -27,6 +27,8 @@ export interface DebugContainersOptions extends EngineSocket {
   image: string;
   engine: ContainerEngine & { held: HeldStarts; images: Pick<DockerImages, 'localName'> };
   policy: LocalPolicy;
+  /** For an image that a person names: the operator of one stack must not get the private image of another. */
+  mayUse: MayUseImage;
   clock: Clock;
   log: Log;
 }
@@ -112,11 +114,11 @@ export class DebugContainers {
   }
 
   async #startBeside({ id: target, labels }: Unit, app: DebugSpec['app'], request: DebugRequest, signal: AbortSignal): Promise<DebugRun> {
-    const { clusterId, engine, image: usual, nodeId, policy } = this.#options;
+    const { clusterId, engine, image: usual, mayUse, nodeId, policy } = this.#options;
     const { command, image = usual, terminal } = request;
     const refusal = policyRefusal(policy.rules(), { run: debugRunOf(image, app) });
     if (refusal) throw refused(refusal);
-    const { digest } = await engine.images.ensure(image, signal);
+    const { digest } = await engine.images.ensure(image, signal, undefined, image === usual ? undefined : mayUse);
     await policy.admitImage(digest);
     const name = `${containerName(clusterId, labels.instance)}-debug-${randomBytes(4).toString('hex')}`;
     const local = await engine.images.localName(digest);

@@ -43,8 +43,8 @@ export function openDockerDriver({ clock, config, log }: Pick<DriverContext, 'cl
     oneShots: engine.oneShots,
     readLogs: (instanceId, query, signal) => logs.read(instanceId, query, signal),
     measure: (units) => Promise.all(units.map((unit) => usageOfContainer(unit, stats))),
-    openDebug: (policy) => {
-      const containers = new DebugContainers({ ...common, image: docker.debug_image, engine, policy });
+    openDebug: (policy, mayUse) => {
+      const containers = new DebugContainers({ ...common, image: docker.debug_image, engine, mayUse, policy });
       void containers.clean();
       return (service, instanceId) => containers.find(service, instanceId);
     },

@@ -137,7 +137,7 @@ test('a module does not start as root, or without wasmer', async (t) => {
 
 test('a module has no shell, and the driver process does not adopt it', async (t) => {
   await start(t);
-  const find = driverOf().openDebug({ rules: () => ({}), admitImage: () => Promise.resolve() });
+  const find = driverOf().openDebug({ rules: () => ({}), admitImage: () => Promise.resolve() }, () => true);
   assert.equal(await find('other', 'task'), undefined);
   const target = (await find('report', 'task')) ?? assert.fail('it is not found');
   await assert.rejects(target.start({ command: ['sh'] }, signal), /has no shell/);

@@ -318,7 +318,10 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   waiting: 'check that the agent reaches the store',
   unit_broken: 'nothing: the agent creates its container again',
   exited: ({ output, replace }) => `read ${output}; then ${replace}`,
-  not_restarted: ({ output, service }) => `read ${output}; to start it again: photoncloud-ctl rollout restart ${service}`,
+  not_restarted: ({ output, service }, { exit_code: code }) =>
+    code === 0
+      ? `read ${output}. A server must stay in the foreground; if the app is meant to exit, remove its ports and expose from the compose file`
+      : `read ${output}; to start it again: photoncloud-ctl rollout restart ${service}`,
   out_of_memory: (_, { limit }) =>
     limit === undefined
       ? `free memory on its node, or reserve some with a limit: ${memoryKeys}`

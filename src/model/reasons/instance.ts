@@ -69,7 +69,11 @@ export const instanceReasons = {
   exited: row({ exit_code: 'number?' }, ({ exit_code: code }) =>
     code === undefined ? 'the app exited; the exit code is unknown' : `the app exited with code ${code}`,
   ),
-  not_restarted: row({ exit_code: 'number' }, ({ exit_code: code }) => `the app exited with code ${code}, and run.restart_policy is never`),
+  not_restarted: row({ exit_code: 'number' }, ({ exit_code: code }) =>
+    code === 0
+      ? 'the app exited with code 0, so nothing listens at its port'
+      : `the app exited with code ${code}, and run.restart_policy is never`,
+  ),
   /** `limit`: in bytes. */
   out_of_memory: row({ limit: 'number?', ...crash }, ({ limit, output }) => withOutput(`killed: ${memoryLack(limit)}`, output)),
   crashed: row({ problem: 'text', ...crash }, ({ problem, output }) => withOutput(problem, output)),

@@ -269,6 +269,13 @@ test('in a stack, a container without a check is ready although its main port st
     assert.equal(state(after(60_000, [22], { ...own, ...other })), 'starting');
 });
 
+test('in a stack, an app that exits with 0 is completed only if it has no port', () => {
+  const { protocol: _protocol, ...worker } = assignment('a', { mesh: { mode: 'none', every_port: true } });
+  const ended = (one: typeof plain): NodeSnapshot => at({ assignments: [one], memory: new Map([['web/a', { endedWith: 0 }]]) });
+  assert.deepEqual(verdict(ended(worker), record('starting')), ['completed', undefined]);
+  assert.deepEqual(verdict(ended({ ...worker, protocol: 'tcp' }), record('starting')), ['unhealthy', 'not_restarted']);
+});
+
 test('after its node was lost, an instance can be called until its probe has failed often enough', () => {
   const lost = record('unhealthy', reasonFields(reasonOf('node_lost', { node: 'n' })));
   assert.deepEqual(verdict(at({}, probe()), lost), ['unhealthy', 'node_lost']);

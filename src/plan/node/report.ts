@@ -81,7 +81,9 @@ export function verdictOf(snapshot: NodeSnapshot, plan: NodePlan, work: LocalIns
   }
   const { endedWith, watch } = work.memory;
   if (record.state === 'draining' || watch === 'undecided') return kept;
-  if (endedWith === 0) return { state: 'completed' };
+  // A compose file that declares a port describes a server. As completed, it would replace a working one.
+  const isServer = work.assignment.mesh.every_port === true && listens(work.assignment);
+  if (endedWith === 0 && !isServer) return { state: 'completed' };
   if (endedWith !== undefined) return unhealthy(reasonOf('not_restarted', { exit_code: endedWith }));
   if (snapshot.isShuttingDown && work.outage === 'stop') return notReady(record, reasonFields(reasonOf('rebooting')));
   if (lost) return notReady(record, reasonFields(lost));

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
 import { reasonFields, reasonOf } from '#model/reasons.ts';
-import type { InstanceReport, ServiceInstance } from '#model/generated.ts';
+import type { InstanceReport, Publication, ServiceInstance } from '#model/generated.ts';
 import { timestamp } from '#model/time.ts';
 import { firstProbeState } from './health/health.ts';
 import { planAgainInMs, planNode } from './node.ts';
@@ -250,7 +250,7 @@ test('an app without a port is ready after it has run for a while, and keeps the
   assert.deepEqual(verdict(after(6000, crashed), record('unhealthy')), ['ready', undefined]);
 });
 
-test('in a stack, a container without a check is ready although its main port stays closed', () => {
+test('in a stack, a container without a check is ready although its main port stays closed, unless all published ports do', () => {
   const own = assignment('a', { mesh: { mode: 'none', every_port: true }, protocol: 'tcp', health: { type: 'image' } });
   const after = (ranMs: number, listening?: number[], one = own): NodeSnapshot => {
     const memory = new Map([['web/a', { probe: probe(), ...(listening && { listening }) }]]);
@@ -267,6 +267,13 @@ test('in a stack, a container without a check is ready although its main port st
   assert.equal(state(after(60_000, [80])), 'starting', 'it listens at its main port, and does not answer');
   for (const other of [{ mesh: { mode: 'none' } }, { health: { type: 'tcp' } }] as const)
     assert.equal(state(after(60_000, [22], { ...own, ...other })), 'starting');
+  for (const [listening, publish, expected] of [
+    [[22], [{ port: 80 }], 'starting'],
+    [undefined, [{ port: 80 }], 'starting'],
+    [[22], [{ port: 80 }, { port: 22 }], 'ready'],
+    [undefined, [{ port: 80 }, { port: 80, protocol: 'udp' }], 'ready'],
+  ] satisfies [number[] | undefined, Publication[], State][])
+    assert.equal(state(after(60_000, listening, { ...own, run: { ...own.run, publish } })), expected);
 });
 
 test('in a stack, an app that exits with 0 is completed only if it has no port', () => {

@@ -81,7 +81,7 @@ export function misplacedListener(port: number, listeners: readonly Listener[]):
   }
   const others = portsOf(seen);
   if (others.length === 0) return undefined;
-  return `its container listens on port ${others.join(', ')}, not on ${port}; correct the service's ports, or have the app listen on $PORT`;
+  return `its container listens on port ${others.join(', ')}, not on ${port}; correct the service's ports, or have the app listen on ${port}`;
 }
 
 /** The same for an app that runs as a process. `seen`: listeners of the process and its descendants. */

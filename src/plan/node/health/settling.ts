@@ -22,17 +22,20 @@ export function settlesInMs(
 
 /**
  * Milliseconds until a container of a stack is ready although nothing listens at its main port, 0 from then on; undefined if its check
- * decides. Compose files also declare ports that stay closed, such as that of a debugger.
+ * decides. Compose files also declare ports that stay closed, such as that of a debugger. But of the published ones, one must be open.
  */
 export function mainPortDueInMs(
   { assignment, memory, unit }: Pick<LocalInstance, 'assignment' | 'memory' | 'unit'>,
   nowMs: number,
 ): number | undefined {
-  const { app, health, mesh, protocol } = assignment;
+  const { app, health, mesh, protocol, run } = assignment;
   const { healthy_after: passes, interval_s: intervalS, start_period_s: startS, type } = healthOf({ health, protocol });
   const found = unit.known ? unit.value : undefined;
   const isOnlyProbed = mesh.every_port === true && protocol === 'tcp' && type === 'image' && !found?.health;
   if (!isOnlyProbed || found?.state !== 'running' || found.startedAt === undefined) return undefined;
   if (memory.listening?.some((port) => port === app?.container_port)) return undefined;
+  const published = run?.publish ?? [];
+  // Only TCP ports are observed.
+  if (published.length > 0 && published.every((one) => one.protocol !== 'udp' && !memory.listening?.includes(one.port))) return undefined;
   return Math.max(0, found.startedAt + 1000 * (memory.listening ? passes * intervalS : startS) - nowMs);
 }

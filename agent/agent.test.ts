@@ -237,6 +237,7 @@ test('a missing image gives the instance a reason and growing pauses, and its re
     assert.equal(record?.state, 'starting');
     assert.equal(record?.reason_code, 'image_missing');
     assert.match(String(record.reason_details?.['problem']), /manifest unknown/);
+    await bed.clock.until(async () => (await bed.instance('web-0'))?.reason_details?.['attempts'] === 4, 40_000, 'its last change');
     const before = bed.host.gate.counts.get('engine.ensureImage') ?? 0;
     const revision = bed.store.revision;
     await bed.clock.advance(240_000);

@@ -156,6 +156,24 @@ test('a crash loop ends each wait early, with the last output', async () => {
   }
 });
 
+test('a start that keeps failing ends the wait, unless it is of another revision, or did so before the wait', async () => {
+  const lasting = failing(reasonOf('image_missing', { problem: 'the registry has no such image', attempts: 4 }));
+  for (const [before, instance, code] of [
+    [undefined, lasting, 1],
+    [undefined, failing(reasonOf('image_missing', { problem: 'the registry is down' })), 3],
+    [undefined, { ...lasting, revision: '0'.repeat(16) }, 3],
+    [lasting, lasting, 3],
+  ] as const) {
+    const context = await cluster();
+    await put(context, next);
+    await report(context, 'shop-web', before);
+    const waiting = await apply(context, { ...next, replicas: 2 });
+    await report(context, 'shop-web', instance);
+    assert.equal(await waiting.code(), code);
+    assert.equal(context.printed.out.includes('not started after 4 attempts: image_missing: the registry has no such image'), code === 1);
+  }
+});
+
 test('an app may crash for its start period, and restarts from before the wait do not count', async () => {
   for (const [fields, before] of [
     [{ health: { start_period_s: 200 } }, 0],

@@ -2,7 +2,7 @@
 import { type ErrorCode, errorCodes } from '#model/errors.ts';
 import { row } from './row.ts';
 
-/** `problem` is the failure in words, those of foreign programs included; programs read the rest. */
+/** `problem` is the failure in words, those of foreign programs included; programs read the rest. `attempts`: only of a start that keeps failing. */
 const failure = row(
   {
     problem: 'text',
@@ -14,6 +14,7 @@ const failure = row(
     volumes: 'texts?',
     command: 'text?',
     advice: 'text?',
+    attempts: 'number?',
   },
   ({ problem }) => problem,
 );

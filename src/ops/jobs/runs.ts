@@ -2,7 +2,7 @@
 import { encodeRecord, type Entry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { JobRun, Service } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import { keyOf, prefixOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
 import { commitChange } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';
@@ -14,8 +14,10 @@ import type { Written } from '#ops/records/written.ts';
 import { checkVersions, readVersions } from '#ops/secrets/versions.ts';
 import { grantKeys, missingGrant } from '#ops/wait/grants.ts';
 import { loginPrefix, missingLogin } from '#ops/wait/logins.ts';
+import { validIn } from '#ops/wait/records.ts';
 import { replaced } from '#ops/wait/rollout-progress.ts';
 import { type Rows, type WaitEvent, type WaitResult, waitRows } from '#ops/wait/rows.ts';
+import { startChecker } from '#ops/wait/starts.ts';
 import { currentRun } from '#plan/stacks/deploy.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { runIn, runOf } from './find-run.ts';
@@ -104,7 +106,10 @@ export async function* waitRun(
   return { ...result, ...(last && { run: documentOf('job-run', last) as unknown as RunDocument }) };
 }
 
-/** The rows of a wait for runs; with `revision`, a run of another one fails. `see` gets each version of their records. */
+/**
+ * The rows of a wait for runs. `see` gets each version of their records. With `revision`, as in a deployment, a run of another one
+ * fails, and so does a run whose task keeps failing to start.
+ */
 export function runRows(
   { clusterId }: OpContext,
   runs: readonly (Pick<JobRun, 'service' | 'run_id'> & { revision?: string | undefined })[],
@@ -113,6 +118,7 @@ export function runRows(
   const keys = runs.map(({ run_id: id, service }) => keyOf(clusterId, 'job-run', service, id));
   const rows = runs.map(({ revision, run_id: id, service }, at) => {
     const key = keys[at] ?? '';
+    const checkStarts = startChecker();
     const evaluate = (mirror: Mirror) => {
       const run = runIn(clusterId, mirror, key);
       see?.(run);
@@ -123,10 +129,23 @@ export function runRows(
       const hasNotBegun = run && !isOver(run.record) && run.record.revision === undefined && run.record.desired !== 'stopped';
       const login = hasNotBegun && missingLogin(clusterId, mirror, service);
       if (login) return login;
+      const tasks = [...mirror.entries(prefixOf(clusterId, 'instance', service))].flatMap((kv) => validIn(clusterId, 'instance', kv));
+      const unstarted = checkStarts(
+        tasks.map(({ record }) => record),
+        ({ job }) => revision !== undefined && job?.run_id === id,
+      );
+      if (unstarted) return unstarted;
       // Waits while the record is invalid, until the operator fixes or deletes it.
       return run || !mirror.get(key) ? runProgress(run?.record) : { state: 'waiting' as const, text: 'its record is invalid' };
     };
     return { name: id, about: `job-run/${service}/${id}`, service, evaluate };
   });
-  return { rows, watched: [...keys, loginPrefix(clusterId), ...runs.flatMap(({ service }) => grantKeys(clusterId, service))] };
+  return {
+    rows,
+    watched: [
+      ...keys,
+      loginPrefix(clusterId),
+      ...runs.flatMap(({ service }) => [...grantKeys(clusterId, service), prefixOf(clusterId, 'instance', service)]),
+    ],
+  };
 }

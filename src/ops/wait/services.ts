@@ -14,10 +14,11 @@ import { validIn } from './records.ts';
 import { failureOf, type Observed, type Progress, progressOf, type Target } from './rollout-progress.ts';
 import { routeChecker, routePrefixes } from './routes-served.ts';
 import { type Rows, type Wait, waitRows } from './rows.ts';
+import { startChecker } from './starts.ts';
 
 /**
- * Waits until the services reach their desired state, and their routes are served. Fails with a rollout, in a crash loop, without a grant or
- * a login, or if a service is deleted or its change is replaced.
+ * Waits until the services reach their desired state, and their routes are served. Fails with a rollout, in a crash loop, after failed
+ * starts, without a grant or a login, or if a service is deleted or its change is replaced.
  */
 export function waitServices(context: OpContext, { targets, timeoutMs }: { targets: readonly Target[]; timeoutMs: number }): Wait {
   return waitRows(context, serviceRows(context, targets), timeoutMs);
@@ -30,9 +31,14 @@ export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]
   const rows = targets.map((target) => {
     const { service } = target;
     const crashLoop = crashLoopChecker(clusterId, service, names);
+    const checkStarts = startChecker();
     const evaluate = (mirror: Mirror): Progress => {
-      const progress = missingGrant(clusterId, mirror, service) ?? progressOf(target, observe(clusterId, mirror, service));
-      const failure = progress.state === 'waiting' && (missingLogin(clusterId, mirror, service) ?? crashLoop(mirror));
+      const observed = observe(clusterId, mirror, service);
+      const { instances, status } = observed;
+      const isSeen = status !== undefined && status.observed_mod_revision >= target.modRevision;
+      const unstarted = checkStarts(instances, ({ revision }) => isSeen && revision === status.revision);
+      const progress = missingGrant(clusterId, mirror, service) ?? progressOf(target, observed);
+      const failure = progress.state === 'waiting' && (missingLogin(clusterId, mirror, service) ?? unstarted ?? crashLoop(mirror));
       if (failure) return failure;
       return progress.state === 'failed' ? progress : routes(mirror, service, progress);
     };

@@ -283,6 +283,15 @@ test('in a stack, an app that exits with 0 is completed only if it has no port',
   assert.deepEqual(verdict(ended({ ...worker, protocol: 'tcp' }), record('starting')), ['unhealthy', 'not_restarted']);
 });
 
+test('a start that keeps failing reports its attempts once', () => {
+  const attempts = (code: string, failures: number): unknown => {
+    const snapshot = at({ engines: docker(), waits: new Map([['instance/web/a', { ...wait(code), failures }]]) });
+    return wholeVerdict(snapshot, record('starting')).reason_details?.['attempts'];
+  };
+  assert.deepEqual([attempts('image_missing', 3), attempts('image_missing', 4), attempts('image_missing', 9)], [undefined, 4, 4]);
+  assert.deepEqual([attempts('process_failed', 9), attempts('engine_unreachable', 9)], [7, undefined]);
+});
+
 test('after its node was lost, an instance can be called until its probe has failed often enough', () => {
   const lost = record('unhealthy', reasonFields(reasonOf('node_lost', { node: 'n' })));
   assert.deepEqual(verdict(at({}, probe()), lost), ['unhealthy', 'node_lost']);

@@ -16,11 +16,12 @@ import {
   reasonFieldsOf,
   reasonOf,
   sentenceOf,
+  withDetails,
 } from '#model/reasons.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import { timestamp } from '#model/time.ts';
 import type { Unit } from '#plan/shared/unit.ts';
-import { isTransientFailure } from '#plan/shared/backoff.ts';
+import { isTransientFailure, lastingAttempts } from '#plan/shared/backoff.ts';
 import { type ConditionView, mergeConditions } from '#plan/shared/conditions.ts';
 import { mostSources } from '#model/slot-volumes.ts';
 import { sameJson } from '#model/json.ts';
@@ -131,7 +132,9 @@ function startFailure(snapshot: NodeSnapshot, work: LocalInstance): Reason | und
   if (!wait || isTransientFailure(wait)) return undefined;
   // If the engine names no port, it means the app's published port.
   const port = wait.code === 'port_taken' ? work.assignment.app?.port : undefined;
-  return reasonOfFailure({ ...wait, facts: { ...(port !== undefined && { port }), ...wait.facts } });
+  const reason = reasonOfFailure({ ...wait, facts: { ...(port !== undefined && { port }), ...wait.facts } });
+  const attempts = lastingAttempts(wait);
+  return attempts === undefined ? reason : withDetails(reason, { attempts });
 }
 
 function whyNotRunning(snapshot: NodeSnapshot, plan: NodePlan, work: LocalInstance, record: ServiceInstance): ReasonFields | undefined {

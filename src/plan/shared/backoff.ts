@@ -63,3 +63,12 @@ export function backoffFor(code: ErrorCode): BackoffRule {
 export function isTransientFailure(failure: { code: string; failures: number }): boolean {
   return failure.code === 'port_taken' && failure.failures < portTakenAfter;
 }
+
+/** After this many attempts, a start needs a person: 15 to 35 seconds after the first failure. */
+const lastingAfter: Readonly<Record<string, number>> = { image_missing: 4, process_failed: 7 };
+
+/** Returns the attempts after which a failure counts as lasting, once it has had them. Later attempts change no report. */
+export function lastingAttempts({ code, failures }: { code: string; failures: number }): number | undefined {
+  const least = lastingAfter[code];
+  return least !== undefined && failures >= least ? least : undefined;
+}

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { revisionOf } from '#model/digest.ts';
 import type { JobRun, MTLSPolicy, Service, ServiceStatus } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import { keyOf, prefixOf, reportedKeyOf } from '#model/keys.ts';
 import type { Kind } from '#model/kinds.ts';
 import { collectBundle } from '#cli/compose-bundle.ts';
 import { localDirectories } from '#cli/local-directories.ts';
@@ -72,7 +72,7 @@ async function endRun(context: TestContext, state: 'succeeded' | 'failed'): Prom
     ...run,
     state,
     revision: revisionOf(job ?? assert.fail()),
-    ...(state === 'failed' && { message: 'it exited with code 3' }),
+    ...(state === 'failed' && { message: 'it exited with code 3', tasks: [{ index: 0, state, attempts: 1, node_id: 'n' }] }),
   };
   await putAs(context, keyOf('demo', 'job-run', run.service, run.run_id), ended);
 }
@@ -125,13 +125,25 @@ test('a deployment fails if another one replaces a service of it, or its job bef
   }
 });
 
-test('a failed job ends the wait with its reason, and the next deploy starts it again', async () => {
+test('a failed job ends the wait with its reason and its output, and the next deploy starts it again', async () => {
   const context = await cluster();
   const waiting = deploy(context, shop, ['--wait', '60s']);
   while ((await names(context)).length < 3) await context.clock.advance(10);
+  const [{ run_id, service } = assert.fail()] = await list<JobRun>(context, 'job-run', 'shop-setup');
+  const output = {
+    service,
+    run_id,
+    task: '0',
+    node_id: 'n',
+    instance_id: 'task',
+    text: 'no such column\n',
+    written_at: '2026-01-01T00:00:00Z',
+  };
+  await putAs(context, reportedKeyOf('demo', 'n', 'job-output', service, run_id, '0'), output);
   await endRun(context, 'failed');
   assert.equal(await settle(context, waiting), 1);
-  assert.match(context.printed.out, /shop-setup-\S+ +failed: it exited with code 3/);
+  assert.match(context.printed.err, /last output of task:\n {2}no such column\n/);
+  assert.match(context.printed.out, /shop-setup-\S+ +failed: 0\/1 succeeded, 1 failed: it exited with code 3/);
   assert.match(context.printed.err, /photoncloud-ctl why job-run\/shop-setup\//);
   await context.clock.advance(1000);
   assert.equal(await deploy(context, shop), 0);

@@ -58,10 +58,14 @@ function isOutputOf({ run_id: id, service, tasks = [] }: JobRun, task: number | 
 
 /** Returns the documents with the output, sorted by task. */
 export async function* readJobOutput(context: OpContext, query: OutputQuery): AsyncGenerator<RunEvent, JobOutput[]> {
-  const run = yield* findRun(context, query);
+  return outputsOf(context, yield* findRun(context, query), query.task);
+}
+
+/** Returns the same for a known run. Throws only the errors of the store. */
+export async function outputsOf(context: OpContext, run: JobRun, task?: number): Promise<JobOutput[]> {
   const found = await listKind(context, 'job-output', [run.service, run.run_id]);
   return found
-    .flatMap((one) => (one.ok && one.kind === 'job-output' && isOutputOf(run, query.task, one.entry.record) ? [one.entry] : []))
+    .flatMap((one) => (one.ok && one.kind === 'job-output' && isOutputOf(run, task, one.entry.record) ? [one.entry] : []))
     .sort((a, b) => Number(a.record.task) - Number(b.record.task))
     .map((entry) => documentOf('job-output', entry) as unknown as JobOutput);
 }

@@ -3,8 +3,12 @@
 import { logsPath, parseLogsPath } from '#api/agent-protocol.ts';
 import { desiredOf } from '#model/defaults.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
+import type { JobRun } from '#model/generated.ts';
 import { type Agents, type AgentsContext, type PlacedInstance, type Unanswered, withAgents, withTimeLimit } from '#ops/agents/context.ts';
+import { outputsOf } from '#ops/jobs/output.ts';
+import { runsOf } from '#ops/jobs/runs.ts';
 import { listKind } from '#ops/records/read.ts';
+import { lastRun } from '#plan/cluster/services/dependencies.ts';
 import { hasFailed } from '#plan/logs/subjects.ts';
 import { findGone } from './gone.ts';
 
@@ -28,12 +32,16 @@ interface Outputs {
 
 /**
  * Reads that of three instances of a service that have failed or still start. If there are none, as after a rollback, of the last one that
- * is gone. `unanswered` has the nodes that could not be asked. Throws the errors of the store, and `api_denied`.
+ * is gone. For a job whose last run has failed, reads that of its failed tasks from the store.
+ * `unanswered` has the nodes that could not be asked. Throws the errors of the store, and `api_denied`.
  */
 export async function readFailedOutput(context: AgentsContext, { service }: { service: string }): Promise<Outputs> {
   const all = (await listKind(context, 'instance', [service])).flatMap((one) =>
     one.ok && one.kind === 'instance' ? [one.entry.record] : [],
   );
+  const run = lastRun(await runsOf(context, service));
+  // A service that was a job before still has its runs.
+  if (run?.state === 'failed' && all.every(({ job }) => job)) return { outputs: await readTaskOutputs(context, run), unanswered: [] };
   const failed = all
     .filter((one) => hasFailed(one) || one.state === 'starting')
     .sort((a, b) => Number(desiredOf(b) === 'running') - Number(desiredOf(a) === 'running') || (b.restarts ?? 0) - (a.restarts ?? 0));
@@ -57,6 +65,14 @@ export async function readLastOutput(
   if (instances.length === 0) return [];
   const read = askAgents(context, patienceMs, (agents, signal) => readOutputs(agents, instances, signal));
   return (await read.catch(() => undefined))?.outputs ?? [];
+}
+
+async function readTaskOutputs(context: AgentsContext, run: JobRun): Promise<LastOutput[]> {
+  const failed = new Set(run.tasks?.flatMap(({ index, state }) => (state === 'succeeded' ? [] : String(index))));
+  return (await outputsOf(context, run))
+    .filter(({ task, text }) => failed.has(task) && text !== '')
+    .slice(0, mostInstances)
+    .map(({ instance_id, text }) => ({ instance_id, lines: text.trimEnd().split('\n').slice(-query.tail) }));
 }
 
 async function askAgents(

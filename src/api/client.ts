@@ -92,9 +92,14 @@ const untrustedCertificate = /^(UNABLE_TO_|SELF_SIGNED_|DEPTH_ZERO_|CERT_SIGNATU
 /** Node.js error codes for an address that is unreachable or has no listener. */
 const unreachableAddress = /^(ECONNREFUSED|EHOSTUNREACH|ENETUNREACH|ETIMEDOUT|ENOTFOUND)$/;
 
+/** Whether a connection has failed because the trusted roots did not issue the server's certificate. */
+export function isUntrusted(error: unknown): boolean {
+  return untrustedCertificate.test((error as NodeJS.ErrnoException | undefined)?.code ?? '');
+}
+
 function adviceOn(error: unknown): { next?: string } {
   const { code = '' } = error as NodeJS.ErrnoException;
-  if (untrustedCertificate.test(code))
+  if (isUntrusted(error))
     return { next: "The server at this address has no certificate of this cluster's CA. Check that the address is a controller's" };
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
     return { next: "Add this host to `names` in the controller's [api] section, or use a name that its certificate contains" };

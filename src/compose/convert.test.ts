@@ -753,6 +753,7 @@ test('files that include or extend themselves, or do not exist, are refused', ()
   ] as const)
     assert.match(convert({ 'compose.yaml': yaml }).lines.join('\n'), expected);
   assert.match(convert({}).lines.join(), /compose.yaml is refused: the file does not exist/);
+  assert.doesNotMatch(convert({ 'compose.yaml': 'services: [' }).lines.join(), /there are none/);
 });
 
 test('small files can not use up time and memory', () => {

@@ -78,7 +78,7 @@ interface Draft {
 
 export function convertCompose(input: ComposeInput): Conversion {
   const { findings: found, report } = collectFindings();
-  const project = loadProject(input, report);
+  const project = loadProject(input, { findings: found, report });
   const drafts = project ? draftsOf(project, input, report) : [];
   const builds = buildsOf(drafts.map(({ scope }) => scope));
   const services = drafts.map((draft) => {
@@ -114,7 +114,7 @@ export function convertCompose(input: ComposeInput): Conversion {
   };
 }
 
-function loadProject(input: ComposeInput, report: Report): Project | undefined {
+function loadProject(input: ComposeInput, { findings, report }: ReturnType<typeof collectFindings>): Project | undefined {
   const { envFiles, files, from, names, profiles } = input;
   const loader = new Loader(files, report);
   const directory = files.resolve(files.resolve(from, names[0] ?? ''), '..');
@@ -130,7 +130,9 @@ function loadProject(input: ComposeInput, report: Report): Project | undefined {
   const model = withProfiles(all, enabled);
   if (!checkModel(model, report)) return undefined;
   const services = fieldsOf(fieldsOf(model).get('services'));
-  if (services.size === 0) report('refused', model, 'services', 'there are none, or their profiles are not enabled; add --profile');
+  // A file that could not be read has no services either.
+  if (services.size === 0 && !findings.some(({ effect }) => effect === 'refused'))
+    report('refused', model, 'services', 'there are none, or their profiles are not enabled; add --profile');
   reportTopLevel(model, report);
   const conditions = [...services.values()].flatMap((service) => [...fieldsOf(fieldsOf(service).get('depends_on'))]);
   const jobs = conditions.filter(([, part]) => textOf(fieldsOf(part).get('condition')) === 'service_completed_successfully');

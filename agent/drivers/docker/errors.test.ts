@@ -10,6 +10,7 @@ describe("an engine error gets a code and a next step, and keeps the engine's me
     ['failed to set up container networking: Address already in use', 'unit_broken'],
     ['No such image: app:9', 'image_missing'],
     ['OCI runtime create failed: executable file not found in $PATH', 'process_failed'],
+    ['unable to find user app: no matching entries in passwd file', 'process_failed'],
     ["no available IPv4 addresses on this network's address pools: pc_c_n_web (1)", 'engine_failed', /max_per_node.*network_prefix/],
     ['iptables failed: iptables -t nat -I DOCKER: iptables: No chain/target/match by that name.', 'engine_failed', /Restart dockerd/],
     ['could not select device driver "" with capabilities: [[gpu]]', 'process_failed', /NVIDIA/],
@@ -110,7 +111,8 @@ test('an error about a missing program contains its name', () => {
     [`${create}exec: "/app/backup": permission denied: unknown`, undefined],
   ];
   for (const [message, command] of table) {
-    const { code, facts } = engineError({ statusCode: 400, message }, 'start');
+    const { code, facts, message: text } = engineError({ statusCode: 400, message }, 'start');
+    assert.doesNotMatch(text, /OCI|unknown/);
     assert.deepEqual([code, facts], ['process_failed', command === undefined ? {} : { command }]);
   }
 });

@@ -64,6 +64,7 @@ const meanings: readonly [RegExp, ErrorCode, string?][] = [
   [/network \S+ not found|no such (network|volume)|marked for removal/i, 'unit_broken'],
   [/no space left on device|disk quota exceeded/i, 'disk_full'],
   [/no such image|manifest (for .*)?(unknown|not found)|pull access denied|repository .* not found/i, 'image_missing'],
+  [/unable to find (user|group)/i, 'process_failed', 'Set user to a name that the image has, or to a number'],
   [
     /OCI runtime|executable file not found|exec format error|permission denied: unknown/i,
     'process_failed',
@@ -223,7 +224,9 @@ export function engineError(thrown: unknown, doing: string, known: ErrorFacts = 
   for (const [pattern, code, own] of meanings) {
     if (!pattern.test(words)) continue;
     const facts = { ...known, ...(code === 'port_taken' && boundAt(words)), ...(code === 'process_failed' && missingCommand(words)) };
-    return new PhotonError(code, `could not ${doing}: ${words}`, { cause: thrown, next: own ?? nextStep(code, {}, facts), facts });
+    // Each layer of the runtime adds a prefix.
+    const problem = words.replace(/^.*unable to start container process: (.*?)(: unknown)?$/s, '$1');
+    return new PhotonError(code, `could not ${doing}: ${problem}`, { cause: thrown, next: own ?? nextStep(code, {}, facts), facts });
   }
   return new PhotonError('engine_failed', `could not ${doing}: ${words}`, { cause: thrown });
 }

@@ -90,7 +90,7 @@ export class DockerImages implements ImageStore, PushStore {
         `could not pull ${image}: it is not on this node, and ${registry} without a port is no registry`,
         {
           facts: { image },
-          next: `Build or load the image on the node, or correct its name, for example to the id that this prints: photoncloud-ctl image push ${image}`,
+          next: `Build or load the image on the node; if a compose file builds it, add --build to stack deploy. Or correct its name, for example to the id that this prints: photoncloud-ctl image push ${image}`,
         },
       );
     }

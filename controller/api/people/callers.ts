@@ -159,7 +159,7 @@ export class Callers {
   }
 
   #unknown(request: FastifyRequest, credential: Credential | undefined): HttpError {
-    const next = 'Log in: photoncloud-ctl login URL';
+    const next = 'Log in: photoncloud-ctl login URL. For a pipeline, check PHOTONCLOUD_TOKEN, or ask an operator for a new token';
     const what = credential?.type === 'certificate' ? 'certificate' : 'token or session';
     const error = credential && this.refusal(request, credential.type, `your ${what} is unknown, expired or revoked`, next);
     // A browser needs the status 401 to show the login page.

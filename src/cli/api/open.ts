@@ -1,4 +1,5 @@
 // Opens the context of a command that works through the API.
+import { isUntrusted } from '#api/client.ts';
 import { findRoot } from '#api/find-root.ts';
 import { type ClusterAccess, controllersPath } from '#api/people-protocol.ts';
 import { PhotonError } from '#model/errors.ts';
@@ -67,7 +68,7 @@ export async function openApi(
   const learned = completeLogin(connection, given, AbortSignal.any([signal, closed.signal]));
   // With a saved login it runs beside the command, and never delays it.
   const saving = learned.then((login) => (saved ? update(env, saved.name, saved.login, login) : undefined)).catch(() => undefined);
-  const login = saved?.login ?? (await learned);
+  const login = saved?.login ?? (await learned.catch((thrown: unknown) => explainMissingCa(given, thrown)));
   connection.learn(login);
   const outside = { clock: systemClock, random: systemRandom, signal, terminal };
   const { channels, ops } = new ApiClient(connection, outside);
@@ -85,6 +86,13 @@ async function loginOfEnvironment(flags: GlobalFlags, env: Environment): Promise
   const token = env['PHOTONCLOUD_TOKEN'];
   if (!token) throw new PhotonError('invalid_config', 'PHOTONCLOUD_URL is set, but PHOTONCLOUD_TOKEN is not');
   return { url, credential: parseToken(token), ca_pem: await namedCa(url, flags, env) };
+}
+
+function explainMissingCa({ ca_pem: ca, url }: Login, thrown: unknown): never {
+  if (ca !== undefined || !(thrown instanceof PhotonError) || !isUntrusted(thrown.cause)) throw thrown;
+  throw new PhotonError('invalid_config', `this machine does not trust the certificate of ${url}`, {
+    next: 'Set PHOTONCLOUD_CA_FINGERPRINT or PHOTONCLOUD_CA_FILE. An operator prints the file with: photoncloud-ctl cert root',
+  });
 }
 
 /** Not after a logout or another login meanwhile. */

@@ -150,7 +150,8 @@ function writeRefusal(person: Person, { after, before, key }: Request & { type: 
   // A policy for a caller of another stack has an id of that stack.
   const isFree = parsed.kind === 'policy' && before === undefined && after !== undefined;
   const limited = { name: person.name, roles: stacks.map((stack) => ({ role, stack })) };
-  if (!isFree && !mayRead(limited, { key, value: before }, facts)) return `it is outside the stacks in which you are ${role}`;
+  if (!isFree && !mayRead(limited, { key, value: before }, facts))
+    return `it is outside the stacks in which you are ${role}: ${stacks.join(', ')}`;
   if (after === '') return undefined;
   const [previous, next] = [before, after].map((value) => recordIn(clusterId, key, value));
   if (after !== undefined && !next) return 'it is invalid';

@@ -49,10 +49,10 @@ test('an app on another port gets the cookie but no session, and reloads and new
 test('single sign-on logs in the browser that has begun it, and no other', async (t) => {
   const provider = await startOidcProvider({ anna: { groups: ['staff'] } }, api.url() + loginPaths.oidcCallback);
   t.after(() => provider.close());
-  const secret = { name: 'oidc', value: Buffer.from(provider.clientSecret).toString('base64') };
+  const secret = { name: '_cluster/oidc', value: Buffer.from(provider.clientSecret).toString('base64') };
   assert.equal((await api.call('setSecret', secret, { certificate: await api.certificate('admin') })).status, 200);
   const roles = [{ group: 'staff', role: 'viewer' }];
-  await api.put(keyOf('demo', 'oidc'), { issuer: provider.issuer, client_id: 'cluster', client_secret_name: 'oidc', roles });
+  await api.put(keyOf('demo', 'oidc'), { issuer: provider.issuer, client_id: 'cluster', roles });
   const [page, other] = [await browser.open(), await browser.open()];
   // The provider's own pages load fonts from the internet.
   await page.route(`${provider.issuer}/**`, (route) => route.fulfill({ contentType: 'text/html', body: '' }));

@@ -274,9 +274,9 @@ test('an idle cluster writes nothing but heartbeats', async () => {
     const { last_heartbeat: _, ...rest } = JSON.parse(value) as Record<string, unknown>;
     return text(rest);
   };
-  // Programs write repeated events and the first seen calls late, so these may describe the start.
+  // Programs write repeated events, the first seen calls and the mark of a change late, so these may describe the start.
   const isLate = ({ path, value }: { path: string; value: string }): boolean =>
-    /^reports\/[^/]+\/calls$/.test(path) ||
+    /^(reports\/[^/]+\/calls|history)$/.test(path) ||
     (/(^|\/)events\//.test(path) && value !== '' && Date.parse((JSON.parse(value) as { last_at: string }).last_at) < watchedAt);
   const before = new Map<string, string>();
   const odd = writes.filter((write) => {
@@ -288,6 +288,7 @@ test('an idle cluster writes nothing but heartbeats', async () => {
   });
   assert.deepEqual(odd, [], 'writes that are no heartbeat of a node');
   assert.ok(writes.filter(({ path }) => path.endsWith('/calls')).length <= 1, 'the seen calls are reported once');
+  assert.ok(writes.filter(({ path }) => path === 'history').length <= 1, 'the last change of the start is marked once');
   const beats = writes.filter((write) => write.path.startsWith('reports/') && !isLate(write));
   assert.ok(beats.length <= seconds / 5 / 0.8 + 1, `${beats.length} heartbeats in ${seconds} s of a node that sends one every 5 s`);
 });

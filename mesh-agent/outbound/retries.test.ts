@@ -65,13 +65,12 @@ for (const hasSidecar of [true, false]) {
 
   test(`if ${apps} exits just before a reused connection gets the request, even the last instance gets it`, async (t) => {
     const { ask, replicas, running } = await start(t, { count: 2, hasSidecar });
-    const [first] = replicas;
     const take = Reflect.get(Pool.prototype, 'take');
     t.mock.method(Pool.prototype, 'take', function (this: Pool) {
       const found = take.call(this);
-      if (found?.stream.remotePort === first?.port) first?.exit();
+      if (running() === 2) replicas.find(({ port }) => port === found?.stream.remotePort)?.exit();
       return found;
     });
-    while (running() === 2) assert.equal(await ask(), '200');
+    assert.deepEqual([await ask(), running()], ['200', 1]);
   });
 }

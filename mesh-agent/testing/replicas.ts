@@ -34,6 +34,7 @@ export async function startReplicas(t: TestContext, { count, closes, hasSidecar 
   const mesh = await Mesh.create('dev', new MeshClock());
   t.after(() => mesh.close());
   const replicas: Replica[] = [];
+  let warming = Promise.resolve();
   const timesOf = (path: string): number => replicas.flatMap(({ seen }) => seen).filter((one) => one === path).length;
   const start = async (id: string) => {
     const sockets = new Set<Socket>();
@@ -44,7 +45,7 @@ export async function startReplicas(t: TestContext, { count, closes, hasSidecar 
       if (url === '/exit-late') return response.write('half', () => replica.exit());
       if (url === '/forged') return response.writeHead(502, { 'x-photoncloud-error': 'app_unreachable' }).end();
       if (url === '/malformed') return socket.write('HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\nno size\r\n');
-      return response.writeHead(200, closes ? { connection: 'close' } : {}).end(id);
+      return warming.then(() => response.writeHead(200, closes ? { connection: 'close' } : {}).end(id));
     };
     const server: Server = isHttp2 ? createHttp2(handle as () => void) : createServer({ keepAliveTimeout: 0 }, handle);
     const exit = (): void => {
@@ -77,10 +78,18 @@ export async function startReplicas(t: TestContext, { count, closes, hasSidecar 
   await mesh.place({ name: 'caller', upstreams: [{ service: 'web', port }] });
   await mesh.start();
   /** Repeats `ask` until each replica has answered, so that all hops have connections to reuse. */
-  const warm = (ask: () => Promise<unknown>): Promise<boolean> =>
-    waitFor('each replica to answer', async () => {
-      await Promise.all(Array.from({ length: 2 * count }, ask));
-      return replicas.every(({ seen }) => seen.length > 0);
+  const warm = async (ask: () => Promise<unknown>): Promise<void> => {
+    // The clock does not advance, so a replica that has responded would seem infinitely fast, and get all further requests.
+    const { promise, resolve } = Promise.withResolvers<void>();
+    warming = promise;
+    const asked: Promise<unknown>[] = [];
+    await waitFor('each replica to get a request', () => {
+      if (replicas.every(({ seen }) => seen.length > 0)) return true;
+      asked.push(...Array.from({ length: count }, ask));
+      return false;
     });
+    resolve();
+    await Promise.all(asked);
+  };
   return { port, replicas, warm, timesOf, running: (): number => replicas.filter(({ isRunning }) => isRunning).length };
 }

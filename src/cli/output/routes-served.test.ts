@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf } from '#model/keys.ts';
+import { explain } from '#model/reasons.ts';
 import { parseManifests } from '#ops/apply/manifest.ts';
 import { type TestContext, testContext } from '#cli/testing/context.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
@@ -105,4 +106,15 @@ test('a wait for a route that no node serves times out and shows the reason', as
   const portInUse = { type: 'sidecar_problem', reason: 'port_taken', message: 'another process listens', since: '2026-12-01T00:00:00Z' };
   await serve(context, 2, { conditions: [portInUse] });
   assert.equal(await wait(context, 'a', written), 3, 'Caddy answers 503');
+});
+
+test('if the routes of a service do not fit, the wait fails', async () => {
+  const context = testContext();
+  const written = await ready(context, 'a');
+  const { details, message, reason } = explain('routes_too_large', { service: 'a', bytes: 2048, most: 1024 });
+  const conditions = [{ type: 'route_conflict', details, message, reason, since: '2026-01-01T00:00:00.000Z' }];
+  const status = { observed_mod_revision: written, desired: 1, ready: 1, updated: 1, blocked: [], conditions };
+  await putAs(context, keyOf('demo', 'service-status', 'a'), status);
+  assert.equal(await wait(context, 'a', written), 1);
+  assert.match(context.printed.out, /a gets no routes: they take 2 KiB/);
 });

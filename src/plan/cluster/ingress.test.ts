@@ -124,7 +124,7 @@ test('a route is marked as gRPC by the protocol of its own port', () => {
   );
 });
 
-test('routes that are too large for the table cost only their own stack, and other routes still change', () => {
+test('routes that are too large for the table cost only their own stack, even if another stack is larger', () => {
   const cluster = withIngress();
   const deployLarge = (stack: string, count: number): void => {
     for (let at = 10; at < 10 + count; at++) {
@@ -132,11 +132,13 @@ test('routes that are too large for the table cost only their own stack, and oth
       cluster.put('service', serviceOf(`${stack}-${at}`, { stack, routes, replicas: 0 }));
     }
   };
-  deployLarge('evil', 50);
-  deployLarge('blog', 5);
+  deployLarge('blog', 25);
+  cluster.settle();
+  deployLarge('evil', 20);
+  cluster.settle();
   deploy(cluster, 'shop-web', [{ host: 'shop.example' }]);
   assert.ok(JSON.stringify(cluster.tables.ingress.get('a')?.record).length < maxRecordBytes);
   const countOf = (stack: string): number => routesOf(cluster).filter(({ service }) => service.startsWith(stack)).length;
-  assert.deepEqual([countOf('evil'), countOf('blog'), countOf('shop')], [2 * 35, 2 * 5, 1]);
-  assert.deepEqual([reasonsOf(cluster, 'evil-10'), reasonsOf(cluster, 'evil-59')], [[], ['routes_too_large']]);
+  assert.deepEqual([countOf('evil'), countOf('blog'), countOf('shop')], [2 * 7, 2 * 25, 1]);
+  assert.deepEqual([reasonsOf(cluster, 'evil-10'), reasonsOf(cluster, 'evil-29')], [[], ['routes_too_large']]);
 });

@@ -184,3 +184,18 @@ test("a stack's own login wins, and holds for no other stack, also if that names
       assert.equal(cluster.instances(name).length, stack === 'shop' ? 1 : 0, name);
     }
 });
+
+test('the database of a stack keeps its image without a pin, until a restart is requested', () => {
+  let digest = 'postgres@sha256:one';
+  const cluster = clusterWith(() => ({ digest }));
+  const run = { image: 'postgres:17' };
+  const change = (more: object): (string | undefined)[] => {
+    cluster.put('service', serviceOf('shop-db', { stack: 'shop', run, ...more }));
+    cluster.settle();
+    return digests(cluster, 'shop-db');
+  };
+  change({});
+  digest = 'postgres@sha256:two';
+  assert.deepEqual(change({ run: { ...run, env: { TZ: 'UTC' } } }), ['postgres@sha256:one']);
+  assert.deepEqual(change({ restart: 1 }), ['postgres@sha256:two']);
+});

@@ -8,6 +8,7 @@ import { secretKey } from '#model/secrets.ts';
 import { requestGap, workloadOfService } from '#plan/access/grants.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import type { ClusterTables, ImageQuestion } from '#plan/cluster/state/snapshot.ts';
+import { holdsDatabase } from '#plan/databases/guards.ts';
 import { chooseLogin, loginIn } from '#plan/secrets/logins.ts';
 import { isImageId, isTagged, pinnedDigestOf, registryHostOf } from '#plan/shared/image.ts';
 import type { InstanceView } from './instances.ts';
@@ -54,13 +55,18 @@ export function imageOfRevision(
   return 'problem' in answer && hasTag && chosen === undefined ? { image_problem: answer.problem.slice(0, 1000) } : known;
 }
 
-/** The pinned digest, unless `update.follow` has left it: the older image must not start on newer data. */
-function pinOf(tables: ClusterTables, { name, run = {} }: Service): string | undefined {
+/**
+ * Returns the pinned digest, unless `update.follow` has left it: the older image must not start on newer data. Without a pin, the database
+ * of a stack keeps the image of its tag until a restart is requested.
+ */
+function pinOf(tables: ClusterTables, service: Service): string | undefined {
+  const { name, restart, run = {}, stack } = service;
   const pinned = pinnedDigestOf(run);
-  if (pinned === undefined) return undefined;
+  if (pinned === undefined && (stack === undefined || !holdsDatabase(service))) return undefined;
   const [last] = recordedRevisions(tables, name)
     .filter((one) => !isAbandoned(one))
     .sort((a, b) => (b.number ?? 0) - (a.number ?? 0));
+  if (pinned === undefined) return last?.spec.run.image === run.image && last?.spec.restart === restart ? last?.image_digest : undefined;
   return last && pinnedDigestOf(last.spec.run) === pinned && last.image_digest !== pinned ? undefined : pinned;
 }
 

@@ -1,7 +1,6 @@
-// Ends a wait if an instance keeps failing to start, for example without its image or its command.
-// Guarantees: a failure from before the wait never ends it. Its cause may be fixed, and the agent retries only after a pause.
-import { desiredOf } from '#model/defaults.ts';
+// Ends a wait if an instance keeps failing to start.
 import type { ServiceInstance } from '#model/generated.ts';
+import { findFailedStarts } from '#plan/cluster/services/failed-starts.ts';
 import { failureOf, type Progress } from './rollout-progress.ts';
 
 /** Returns the check for one row of a wait. It gets all instances of the service each time; `isAwaited` selects those of the change. */
@@ -11,10 +10,9 @@ export function startChecker(): (
 ) => Progress | undefined {
   let earlier: ReadonlySet<string> | undefined;
   return (instances, isAwaited) => {
-    const failing = instances.filter((one) => one.reason_details?.['attempts'] !== undefined && desiredOf(one) === 'running');
-    const ids = failing.map(({ instance_id: id }) => id);
-    earlier = new Set(ids.filter((id) => earlier?.has(id) ?? true));
-    const found = failing.find((one) => isAwaited(one) && !earlier?.has(one.instance_id));
+    const starts = findFailedStarts(instances, earlier);
+    ({ earlier } = starts);
+    const found = starts.failed.find(isAwaited);
     return found && failureOf(found, `not started after ${Number(found.reason_details?.['attempts'])} attempts`);
   };
 }

@@ -9,7 +9,7 @@ import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import type { InstalledCluster } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
-import { quote } from '#cli/machines/shell.ts';
+import { quote } from '#install/ssh/shell.ts';
 import { type Machine, onAll } from '#e2e/machines/machine.ts';
 import { type Manifest, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import { median } from '#bench/report.ts';

@@ -1,6 +1,6 @@
 // A drain takes a database along. Its nodes need disks of their own, so they are booted machines.
 // Guarantees: a failed check ends the demo, and the machines end with it.
-import { quote } from '#cli/machines/shell.ts';
+import { quote } from '#install/ssh/shell.ts';
 import { databaseImages } from '#e2e/harness/database-images.ts';
 import { patienceMs } from '#e2e/harness/scratch.ts';
 import { installCluster } from '#e2e/machines/cluster.ts';

@@ -17,7 +17,7 @@ import { type Identity, readRecord, type Stored } from '#e2e/harness/records.ts'
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import type { Manifest } from '#e2e/scenarios/support.ts';
 import { addBusyboxImage } from './images.ts';
-import { quote } from '#cli/machines/shell.ts';
+import { quote } from '#install/ssh/shell.ts';
 import { bootMachines, type Machine, onAll, type Site } from './machine.ts';
 import { installPackage } from './packages.ts';
 import type { SystemName } from './systems.ts';

@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { machine } from 'node:os';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
-import { quote } from '#cli/machines/shell.ts';
+import { quote } from '#install/ssh/shell.ts';
 import { condaProgram } from '#e2e/harness/real-parts.ts';
 import { readRecord, readStore } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';

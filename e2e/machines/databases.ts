@@ -1,6 +1,6 @@
 // Apps and commands that the tests of managed databases share. They run on the first machine of a cluster.
 import assert from 'node:assert/strict';
-import { quote } from '#cli/machines/shell.ts';
+import { quote } from '#install/ssh/shell.ts';
 import type { Output } from '#e2e/harness/cluster.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import type { InstalledCluster } from './cluster.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { dirname } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
-import { quote } from '#cli/machines/shell.ts';
+import { quote } from '#install/ssh/shell.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { installPorts } from '#model/installation.ts';
 import type { ServiceInstance, ServiceStatus } from '#model/generated.ts';

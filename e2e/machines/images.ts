@@ -2,7 +2,7 @@
 // For a variant, build on the machine: machine.must('docker build -t localhost/mine:1 -', { input: `FROM ${busyboxImage}\n…` }).
 import { dockerClient } from '#agent/drivers/docker/client.ts';
 import type { Readable } from 'node:stream';
-import { quote } from '#cli/machines/shell.ts';
+import { quote } from '#install/ssh/shell.ts';
 import { type DatabaseName, databaseImages, databaseImport } from '#e2e/harness/database-images.ts';
 import { ensureImages } from '#e2e/harness/images.ts';
 import { ensureDocker } from '#e2e/harness/servers/dockerd.ts';

@@ -5,7 +5,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { instances, type Manifest, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
 import { busyboxImage } from './images.ts';
-import { quote } from '#cli/machines/shell.ts';
+import { quote } from '#install/ssh/shell.ts';
 import type { Machine } from './machine.ts';
 
 let cluster: InstalledCluster;

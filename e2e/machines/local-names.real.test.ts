@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { revokeLease } from '#e2e/harness/records.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
-import { quote } from '#cli/machines/shell.ts';
+import { quote } from '#install/ssh/shell.ts';
 import { call, probing } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
 import { busyboxImage } from './images.ts';

@@ -1,6 +1,6 @@
 // Moves of data on booted machines, for tests and the benchmark: a service with a volume, a database under load, and the move's record.
 import assert from 'node:assert/strict';
-import { quote } from '#cli/machines/shell.ts';
+import { quote } from '#install/ssh/shell.ts';
 import { databaseImages } from '#e2e/harness/database-images.ts';
 import { readRecord, readStore } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';

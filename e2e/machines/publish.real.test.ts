@@ -8,7 +8,7 @@ import { instances, serviceOf } from '#e2e/scenarios/support.ts';
 import { openingFrame } from './attacks/frames.ts';
 import { type InstalledCluster, installCluster, type Person } from './cluster.ts';
 import { busyboxImage } from './images.ts';
-import { quote } from '#cli/machines/shell.ts';
+import { quote } from '#install/ssh/shell.ts';
 import type { Machine } from './machine.ts';
 
 let cluster: InstalledCluster;

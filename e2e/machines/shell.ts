@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { Readable } from 'node:stream';
-import { quote } from '#cli/machines/shell.ts';
+import { quote } from '#install/ssh/shell.ts';
 import type { Output } from '#e2e/harness/cluster.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { createServer, type Server } from 'node:http';
 import { after, afterEach, before, test } from 'node:test';
-import { quote } from '#cli/machines/shell.ts';
+import { quote } from '#install/ssh/shell.ts';
 import { readRecord } from '#e2e/harness/records.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { instances, policyOf } from '#e2e/scenarios/support.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { generateX25519Identity } from 'age-encryption';
-import { quote } from '#cli/machines/shell.ts';
+import { quote } from '#install/ssh/shell.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type RunningS3, s3Keys, startS3 } from '#e2e/harness/servers/s3.ts';
 import { call, serviceOf } from '#e2e/scenarios/support.ts';

@@ -10,7 +10,7 @@ import { formatVersion as format } from '#model/format.ts';
 import { version as base } from '#platform/version.ts';
 import { type InstalledCluster, installCluster, type Person } from './cluster.ts';
 import { busyboxImage } from './images.ts';
-import { quote } from '#cli/machines/shell.ts';
+import { quote } from '#install/ssh/shell.ts';
 import { type Machine, onAll } from './machine.ts';
 import { copyTo, ownDeb, trustSsh } from './packages.ts';
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { dirname } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
-import { quote } from '#cli/machines/shell.ts';
+import { quote } from '#install/ssh/shell.ts';
 import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
 import { key } from '#e2e/harness/records.ts';
 import { busyboxImage, importBusybox } from '#e2e/machines/images.ts';

@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { quote } from '#cli/machines/shell.ts';
+import { quote } from '#install/ssh/shell.ts';
 import { patienceMs } from '#e2e/harness/scratch.ts';
 import { bootMachines, type Hardware, Machine, type Site } from '#e2e/machines/machine.ts';
 import { entering, Shell, unshare } from '#e2e/machines/shell.ts';

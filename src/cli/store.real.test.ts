@@ -11,7 +11,7 @@ import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { saveAuthorities } from '#pki/ca/authority.ts';
 import { keyOf } from '#model/keys.ts';
 import { openEtcd } from '#store/etcd/client.ts';
-import { withTable } from './commands/store/client-config.ts';
+import { withTable } from '#install/store/client-config.ts';
 import { runHere, untilAnswered } from './testing/run.ts';
 
 interface Output {

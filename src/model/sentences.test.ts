@@ -24,7 +24,7 @@ const exceptions: Readonly<Record<string, string>> = {
   'mesh-agent/http2/request.ts': 'encodes a header',
   'mesh-agent/io/call-failure.ts': 'removes line breaks',
   'src/chainfire/data/disk-reserve.ts': 'errors of LMDB',
-  'src/cli/commands/upgrade/upgrade.ts': 'removes the name of the program on the other machine',
+  'src/install/upgrade/upgrade.ts': 'removes the name of the program on the other machine',
   'src/ops/doctor/known.ts': 'names a file unless the error of Node.js does',
   'src/model/errors.ts': 'removes the full stop of foreign text',
   'src/model/reasons.ts': 'removes the code before a text',

@@ -9,7 +9,7 @@ import { key, readRecord, readStore } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
-import { quote } from '#cli/machines/shell.ts';
+import { quote } from '#install/ssh/shell.ts';
 import { call, instances, type Manifest, probing, readyInstances, serviceOf, type Status } from '#e2e/scenarios/support.ts';
 
 let cluster: InstalledCluster;

@@ -7,7 +7,7 @@ import { after, afterEach, before, test } from 'node:test';
 import { createScratch, patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
-import { quote } from '#cli/machines/shell.ts';
+import { quote } from '#install/ssh/shell.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 

@@ -21,8 +21,8 @@ import { writeFirstCa } from '#ops/certificates/ca.ts';
 import type { DirectContext } from '#cli/context.ts';
 import { type CaOptions, type Generation, nextGeneration, recordFirstKeys } from './cert/ca-generation.ts';
 import { printResult, progressContext } from '#cli/output/result.ts';
-import { lacksOf } from './store/members.ts';
-import { storeFlags, withNewStore } from './store/new-store.ts';
+import { lacksOf } from '#install/store/members.ts';
+import { storeFlags, withNewStore } from '#install/store/new-store.ts';
 import { generationFields, printGeneration } from './cert/ca.ts';
 import { defaultServiceRange } from '#model/service-range.ts';
 import type { DirectAction } from '#cli/command.ts';
@@ -142,7 +142,7 @@ async function initSecured(context: DirectContext, options: InitOptions, record:
   for (const file of [writeConfig, join(dirname(configFile), `${clusterId}.key`)]) if (file !== undefined) await refuseToOverwrite(file);
   // Loaded on demand, because they need the etcd client, which is most of ctl's code.
   const [{ asAdministrator }, { prepareMembers, turnRightsOn }] = await Promise.all([
-    import('./store/admin.ts'),
+    import('#install/store/admin.ts'),
     import('./store/secure.ts'),
   ]);
   const generation = await nextGeneration(context, options, []);

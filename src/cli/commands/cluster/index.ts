@@ -7,7 +7,7 @@ import type { Action } from '#cli/command.ts';
 import { addSealCommands } from '#cli/commands/master-key.ts';
 import type { Environment } from '#cli/options.ts';
 import { printResult } from '#cli/output/result.ts';
-import type { CaPlace } from './backup.ts';
+import type { CaPlace } from '#install/backup/backup.ts';
 
 const sshUser = ['--ssh-user <user>', 'user for SSH on nodes that `node add` did not add from here'] as const;
 
@@ -32,11 +32,13 @@ export function addClusterCommands(program: Command, action: Action, env: Enviro
     .option('--passphrase-file <file>', 'with --ca-dir: file with the passphrase of the CA keys (PHOTONCLOUD_CA_PASSPHRASE)')
     .action(
       action.direct(async (context, file, options) =>
-        (await import('./backup.ts')).backUp(context, { file, target: options.target }, await placeOf(options)),
+        (await import('#install/backup/backup.ts')).backUp(context, { file, target: options.target }, await placeOf(options)),
       ),
     );
   withCa('recovery-key', 'replace the key that decrypts new backups, and print it once').action(
-    action.direct(async (context, options) => (await import('./backup.ts')).replaceRecoveryKey(context, await placeOf(options))),
+    action.direct(async (context, options) =>
+      (await import('#install/backup/backup.ts')).replaceRecoveryKey(context, await placeOf(options)),
+    ),
   );
   addSealCommands(cluster, action, stdin);
   cluster
@@ -46,7 +48,9 @@ export function addClusterCommands(program: Command, action: Action, env: Enviro
     .option('--ip <address>', 'new address of the first machine (default: the configured one)', ipAddress)
     .option(...sshUser)
     .action(
-      action.direct(async (context, hosts, options) => (await import('./reconnect.ts')).reconnect(context, hosts, { ...options, env })),
+      action.direct(async (context, hosts, options) =>
+        (await import('#install/recovery/reconnect-cluster.ts')).reconnect(context, hosts, { ...options, env }),
+      ),
     );
   cluster
     .command('confirm-restore')

@@ -5,7 +5,7 @@ import type { InstallHost } from '#cli/commands/install/command.ts';
 
 export function addControlPlaneCommands(program: Command, action: DirectAction, host: InstallHost, stdin: () => Promise<Uint8Array>): void {
   const parent = program.command('control-plane').description('run etcd and a controller on three or five machines');
-  const load = () => import('./change.ts');
+  const load = () => import('#install/control-plane/change.ts');
   const { env } = host;
   const overSsh = (name: string, description: string) =>
     parent.command(name).description(description).option('--ssh-user <user>', 'user for machines that `node add` has not added');
@@ -27,5 +27,5 @@ export function addControlPlaneCommands(program: Command, action: DirectAction, 
   parent
     .command('step', { hidden: true })
     .description('run one step on this machine as root, for the other commands')
-    .action(action(async (context) => (await import('./steps.ts')).serveStep(context, host, await stdin())));
+    .action(action(async (context) => (await import('#install/control-plane/steps.ts')).serveStep(context, host, await stdin())));
 }

@@ -14,7 +14,7 @@ import type { Node } from '#model/generated.ts';
 import type { Terminal } from '#cli/context.ts';
 import { linkToPrint } from '#cli/commands/credentials.ts';
 import { host, type Ports, reservePorts } from './ports.ts';
-import { Machine } from './processes.ts';
+import { Machine } from '#install/store/processes.ts';
 import type { GlobalFlags } from '#cli/options.ts';
 
 export interface DevOptions {

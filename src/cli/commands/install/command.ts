@@ -61,14 +61,14 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
     .option('--dry-run', 'check the machine and show the changes, write nothing', false)
     .action(async (options) => {
       refuseConnectionFlags(program);
-      ran(await (await import('./install.ts')).install(host, { ...options, cluster: program.opts().cluster }));
+      ran(await (await import('#install/installer/install.ts')).install(host, { ...options, cluster: program.opts().cluster }));
     });
   program
     .command('uninstall')
     .description('stop PhotonCloud on this machine, and remove its units, rules and containers')
     .option('--purge', 'also delete its data: volumes, store, keys and settings', false)
     .option('-y, --yes', 'do not ask', false)
-    .action(async (options) => ran(await (await import('./uninstall.ts')).uninstall(host, options)));
+    .action(async (options) => ran(await (await import('#install/installer/uninstall.ts')).uninstall(host, options)));
   addMachineCommands(program, host, action);
 }
 
@@ -88,8 +88,8 @@ function addMachineCommands(program: Command<[], GlobalFlags>, host: InstallHost
   machine
     .command('activate')
     .description("make this program's release the current one")
-    .action(async () => ran(await (await import('./activate.ts')).activate(host)));
-  const exporting = () => import('#cli/commands/upgrade/export.ts');
+    .action(async () => ran(await (await import('#install/upgrade/activate.ts')).activate(host)));
+  const exporting = () => import('#install/upgrade/export.ts');
   machine
     .command('export <file>')
     .description("export the store, with the CA of this machine's controller")
@@ -102,26 +102,31 @@ function addMachineCommands(program: Command<[], GlobalFlags>, host: InstallHost
   machine
     .command('revert')
     .description("return to this program's release, after another one did not become ready")
-    .action(async () => ran(await (await import('./activate.ts')).revert(host)));
+    .action(async () => ran(await (await import('#install/upgrade/activate.ts')).revert(host)));
   machine
     .command('prepare')
     .description('check and prepare this machine before it joins')
     .option('--ingress', 'it will serve routes', false)
     .option('--wireguard', 'its cluster has a WireGuard mesh', false)
-    .action(async ({ ingress, wireguard }) => ran(await (await import('./machine.ts')).prepare(host, ingress, wireguard)));
+    .action(async ({ ingress, wireguard }) => ran(await (await import('#install/machine/machine.ts')).prepare(host, ingress, wireguard)));
   machine
     .command('reconnect <ip>')
     .description("point this machine's programs at the first machine of the cluster")
     .option('--first', 'this is the first machine', false)
     .option('--peer <json>', "the first machine's record in the WireGuard mesh", (text) => JSON.parse(text) as Peer)
     .action(async (ip, { first, peer }) =>
-      ran(await (await import('./reconnect.ts')).reconnectMachine(host, program.opts().cluster ?? '', ip, { isFirst: first, peer })),
+      ran(
+        await (await import('#install/recovery/reconnect-machine.ts')).reconnectMachine(host, program.opts().cluster ?? '', ip, {
+          isFirst: first,
+          peer,
+        }),
+      ),
     );
   machine
     .command('save-backup-keys')
     .description('save the public half of a new recovery key, from standard input')
     .action(async () => {
       const keys = parseBackupKeys(Buffer.from(await host.stdin()).toString(), 'standard input');
-      await (await import('#cli/commands/cluster/backup-file.ts')).saveBackupKeys(installPaths.ca, keys);
+      await (await import('#install/backup/backup-file.ts')).saveBackupKeys(installPaths.ca, keys);
     });
 }

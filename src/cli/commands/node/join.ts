@@ -42,7 +42,11 @@ export function addJoinCommands(node: Command, action: Action, env: Environment,
   newNodeOptions(node.command('add <hosts...>').description('install PhotonCloud on machines over SSH, each as [USER@]HOST, and join them'))
     .option('--release <file>', 'package for machines of another architecture; may be repeated', collect)
     .option('-y, --yes', 'install missing packages without asking', false)
-    .action(action.direct(async (context, hosts, options) => (await import('./add.ts')).addNodes(context, hosts, { ...options, env })));
+    .action(
+      action.direct(async (context, hosts, options) =>
+        (await import('#install/installer/add-nodes.ts')).addNodes(context, hosts, { ...options, env }),
+      ),
+    );
   const token = node.command('token').description('manage join tokens');
   newNodeOptions(token.command('create').description('create a token, and print the command to run on the new machine'))
     .addOption(durationFlag('--ttl <duration>', 'how long the token is valid', '1h'))

@@ -12,14 +12,14 @@ import type { RoleBinding } from '#plan/access/person.ts';
 import type { StorePerson } from '#plan/access/user-changes.ts';
 import type { Write } from '#store/commit.ts';
 import { Credentials, type CredentialsOptions, deletionOf } from '#store/credentials.ts';
-import { saveCredentials } from './client-config.ts';
+import { saveCredentials } from '#install/store/client-config.ts';
 import { commitAudited } from '#ops/audit/commit.ts';
 import type { DirectContext } from '#cli/context.ts';
 import { listKind } from '#ops/records/read.ts';
 import { printResult } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
-import { asAdministrator } from './admin.ts';
-import type { CaSource, Issued } from './certificates.ts';
+import { asAdministrator } from '#install/store/admin.ts';
+import type { CaSource, Issued } from '#install/store/certificates.ts';
 
 export interface CredentialOptions {
   ca: CaSource;

@@ -3,7 +3,7 @@ import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-
 import { PhotonError } from '#model/errors.ts';
 import { personRoles } from '#plan/access/access-roles.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
-import type { CaSource } from './certificates.ts';
+import type { CaSource } from '#install/store/certificates.ts';
 import { type DirectAction, durationFlag, type StoreAction } from '#cli/command.ts';
 import type { Environment } from '#cli/options.ts';
 
@@ -48,7 +48,7 @@ export function addStoreCommands(program: Command, action: DirectAction, storeAc
 
 /** `store export`, `import` and `copy`. */
 function addMovingCommands(store: Command, action: StoreAction): void {
-  const moving = () => import('./export-import.ts');
+  const moving = () => import('#install/store/export-import.ts');
   const force = '--force';
   store
     .command('export <path>')

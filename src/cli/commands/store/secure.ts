@@ -13,10 +13,10 @@ import { commitAudited } from '#ops/audit/commit.ts';
 import type { DirectContext } from '#cli/context.ts';
 import { idsOfFound, listKind } from '#ops/records/read.ts';
 import { printResult } from '#cli/output/result.ts';
-import { type Administrator, asAdministrator, renewOperatorCredentials } from './admin.ts';
-import type { CaSource } from './certificates.ts';
+import { type Administrator, asAdministrator, renewOperatorCredentials } from '#install/store/admin.ts';
+import type { CaSource } from '#install/store/certificates.ts';
 import { type Checked, checkRights } from './verify-access.ts';
-import { flagsFor, lacksOf, writeMemberFiles } from './members.ts';
+import { flagsFor, lacksOf, writeMemberFiles } from '#install/store/members.ts';
 import { count } from '#model/count.ts';
 
 export interface SecureOptions {

@@ -16,7 +16,7 @@ export function addUpgradeCommand(program: Command, action: DirectAction, env: E
       action(async (context, files, { finish, rollback, sshUser }) => {
         if (files.length > 0 === (finish ?? rollback ?? false))
           throw new PhotonError('invalid_argument', 'upgrade needs either packages, or --rollback, or --finish');
-        const commands = await import('./upgrade.ts');
+        const commands = await import('#install/upgrade/upgrade.ts');
         const run = { ...context, env, sshUser };
         return finish ? commands.finish(run) : rollback ? commands.rollback(run) : commands.upgrade(run, files);
       }),

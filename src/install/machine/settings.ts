@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { parse } from 'smol-toml';
 import type { ClusterSection } from '#platform/config.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { withTable } from '#cli/commands/store/client-config.ts';
+import { withTable } from '#install/store/client-config.ts';
 
 /** Keeps all other lines. Ignores a file that is missing, or is for another cluster. */
 export async function changeSettings(file: string, clusterId: string, tables: Record<string, Record<string, unknown>>): Promise<void> {

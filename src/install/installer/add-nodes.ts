@@ -19,11 +19,11 @@ import {
 } from '#plan/install/remote.ts';
 import { checkFit, checkMeshFit } from '#plan/upgrade/upgrade.ts';
 import { ownRelease, type Release } from '#platform/system/release.ts';
-import { insist } from '#cli/commands/install/admin.ts';
+import { insist } from '#install/machine/admin.ts';
 import type { DirectContext } from '#cli/context.ts';
-import { rememberDestination, rememberedDestination } from '#cli/machines/destinations.ts';
-import { copyRelease, withReleases } from '#cli/machines/releases.ts';
-import { checkDestination, openShell, quote, type RootShell } from '#cli/machines/shell.ts';
+import { rememberDestination, rememberedDestination } from '#install/ssh/destinations.ts';
+import { copyRelease, withReleases } from '#install/ssh/releases.ts';
+import { checkDestination, openShell, quote, type RootShell } from '#install/ssh/shell.ts';
 import type { Environment } from '#cli/options.ts';
 import { printResult } from '#cli/output/result.ts';
 import { visible } from '#cli/output/table.ts';

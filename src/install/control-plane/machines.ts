@@ -8,8 +8,8 @@ import { installPaths } from '#model/installation.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 import { clientUrl } from '#plan/install/control-plane.ts';
 import type { DirectContext } from '#cli/context.ts';
-import { type Destinations, machineIdOf, openNodeShell } from '#cli/machines/destinations.ts';
-import { checkDestination, openShell, quote, type RootShell } from '#cli/machines/shell.ts';
+import { type Destinations, machineIdOf, openNodeShell } from '#install/ssh/destinations.ts';
+import { checkDestination, openShell, quote, type RootShell } from '#install/ssh/shell.ts';
 import type { Steps } from './steps.ts';
 
 /** The nodes whose address a controller has verified. */

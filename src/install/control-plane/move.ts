@@ -19,8 +19,8 @@ import { removeUnit, startUnit } from '#platform/system/release.ts';
 import { systemctl } from '#platform/system/systemd.ts';
 import { readState } from '#store/etcd/members.ts';
 import type { StoreOptions } from '#store/options.ts';
-import { insist } from '#cli/commands/install/admin.ts';
-import { copyBetween } from '#cli/commands/store/export-import.ts';
+import { insist } from '#install/machine/admin.ts';
+import { copyBetween } from '#install/store/export-import.ts';
 import type { DirectContext } from '#cli/context.ts';
 import { etcd, idsOf, settingsOf, withStore, writeCertificates, writeEtcdSettings } from './member-files.ts';
 

@@ -30,18 +30,25 @@ import { runProgram } from '#platform/system/exec.ts';
 import { diskFiles, makeDirectory } from '#platform/system/files.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
 import { type Release, startUnit } from '#platform/system/release.ts';
-import { endNewStore } from '#cli/commands/store/new-store.ts';
-import { type BackupHead, createRecoveryKey, recoveryKeyText, saveBackupKeys } from '#cli/commands/cluster/backup-file.ts';
-import { findSudoUser, giveAccess, hasAccess, type SudoUser } from './access.ts';
-import { insist, runAsAdmin } from './admin.ts';
-import type { InstallHost } from './command.ts';
+import { endNewStore } from '#install/store/new-store.ts';
+import { type BackupHead, createRecoveryKey, recoveryKeyText, saveBackupKeys } from '#install/backup/backup-file.ts';
+import { findSudoUser, giveAccess, hasAccess, type SudoUser } from '#install/machine/access.ts';
+import { insist, runAsAdmin } from '#install/machine/admin.ts';
+import type { InstallHost } from '#cli/commands/install/command.ts';
 import { linkToPrint } from '#cli/commands/credentials.ts';
-import { outputOf, readMachine } from './facts.ts';
-import { changeMachine, printTroubles, requireRelease, requireRoot, requireSystemd } from './machine.ts';
-import { type KnownSettings, knownSettings } from './readiness.ts';
-import { type FoundBackup, openBackup, readUnfinished, restoreCluster, type RestoreOptions, saveUnfinished } from './restore.ts';
-import { checkRerun, restoreServices } from './restore-services.ts';
-import { readOwnPlace, startWireguard } from './wireguard.ts';
+import { outputOf, readMachine } from '#install/machine/facts.ts';
+import { changeMachine, printTroubles, requireRelease, requireRoot, requireSystemd } from '#install/machine/machine.ts';
+import { type KnownSettings, knownSettings } from '#install/machine/readiness.ts';
+import {
+  type FoundBackup,
+  openBackup,
+  readUnfinished,
+  restoreCluster,
+  type RestoreOptions,
+  saveUnfinished,
+} from '#install/recovery/restore.ts';
+import { checkRerun, restoreServices } from '#install/recovery/restore-services.ts';
+import { readOwnPlace, startWireguard } from '#install/machine/wireguard.ts';
 import { defaultWireguardRange, isInRange } from '#model/wireguard.ts';
 import { apiInMesh, type MeshPlace } from '#plan/install/wireguard.ts';
 import { firstAddressOf } from '#plan/wireguard/addresses.ts';

@@ -19,16 +19,16 @@ import { diskFiles } from '#platform/system/files.ts';
 import { boundPorts } from '#platform/system/procfs.ts';
 import { removeUnit, startUnit } from '#platform/system/release.ts';
 import { addLearner, listMembers, promoteLearner, removeMember } from '#store/etcd/members.ts';
-import { insist, runAsAdmin } from '#cli/commands/install/admin.ts';
+import { insist, runAsAdmin } from '#install/machine/admin.ts';
 import type { InstallHost } from '#cli/commands/install/command.ts';
-import { outputOf } from '#cli/commands/install/facts.ts';
-import { requireRoot } from '#cli/commands/install/machine.ts';
-import type { StoreCa } from '#cli/commands/store/certificates.ts';
-import { changeSettings } from '#cli/commands/install/settings.ts';
+import { outputOf } from '#install/machine/facts.ts';
+import { requireRoot } from '#install/machine/machine.ts';
+import type { StoreCa } from '#install/store/certificates.ts';
+import { changeSettings } from '#install/machine/settings.ts';
 import type { DirectContext } from '#cli/context.ts';
 import * as files from './member-files.ts';
 import { moveStore, retireEmbeddedStore, untilHealthy } from './move.ts';
-import { readOwnMesh, readOwnPlace } from '#cli/commands/install/wireguard.ts';
+import { readOwnMesh, readOwnPlace } from '#install/machine/wireguard.ts';
 import { memberTroubles } from '#plan/install/wireguard.ts';
 
 /** `context` names the members that the step may ask. */

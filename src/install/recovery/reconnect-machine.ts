@@ -15,14 +15,14 @@ import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { removeUnit, startUnit } from '#platform/system/release.ts';
 import { testHandshake } from '#store/etcd/tls-handshake.ts';
-import { StoreCa } from '#cli/commands/store/certificates.ts';
-import { writeMemberCertificate } from '#cli/commands/store/members.ts';
-import { asUser } from './access.ts';
-import type { InstallHost } from './command.ts';
-import { askReadiness } from './readiness.ts';
-import { changeSettings } from './settings.ts';
+import { StoreCa } from '#install/store/certificates.ts';
+import { writeMemberCertificate } from '#install/store/members.ts';
+import { asUser } from '#install/machine/access.ts';
+import type { InstallHost } from '#cli/commands/install/command.ts';
+import { askReadiness } from '#install/machine/readiness.ts';
+import { changeSettings } from '#install/machine/settings.ts';
 import { apiInMesh } from '#plan/install/wireguard.ts';
-import { dialFirst, knowsPeer, readOwnPlace } from './wireguard.ts';
+import { dialFirst, knowsPeer, readOwnPlace } from '#install/machine/wireguard.ts';
 import type { Peer } from '#model/generated.ts';
 
 const [store, etcd, controller, agent] = [

@@ -20,10 +20,10 @@ import {
   votersOf,
 } from '#plan/install/control-plane.ts';
 import { listMembers } from '#store/etcd/members.ts';
-import { insist } from '#cli/commands/install/admin.ts';
-import { printTroubles } from '#cli/commands/install/machine.ts';
+import { insist } from '#install/machine/admin.ts';
+import { printTroubles } from '#install/machine/machine.ts';
 import type { DirectContext } from '#cli/context.ts';
-import type { Destinations } from '#cli/machines/destinations.ts';
+import type { Destinations } from '#install/ssh/destinations.ts';
 import { printResult } from '#cli/output/result.ts';
 import { renderTable, visible } from '#cli/output/table.ts';
 import { Machines, noNode, verifiedNodes } from './machines.ts';

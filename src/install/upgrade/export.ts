@@ -3,8 +3,8 @@ import { PhotonError } from '#model/errors.ts';
 import { installPaths, unitPrograms } from '#model/installation.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
 import { type ClusterSection, readTable } from '#platform/config.ts';
-import { asAdministrator } from '#cli/commands/store/admin.ts';
-import { exportStore } from '#cli/commands/store/export-import.ts';
+import { asAdministrator } from '#install/store/admin.ts';
+import { exportStore } from '#install/store/export-import.ts';
 import type { DirectContext } from '#cli/context.ts';
 
 const readSettings = (): Promise<{ cluster?: ClusterSection; api?: { passphrase_file?: string } }> =>

@@ -36,8 +36,8 @@ import { deleteNodeKeys } from '#store/node-keys.ts';
 import type { DirectContext } from '#cli/context.ts';
 import { visible } from '#cli/output/table.ts';
 import { showWait } from '#cli/output/wait.ts';
-import { adminEnvironment, insist } from './admin.ts';
-import type { InstallHost } from './command.ts';
+import { adminEnvironment, insist } from '#install/machine/admin.ts';
+import type { InstallHost } from '#cli/commands/install/command.ts';
 import { type FoundBackup, readUnfinished, runningAmong, saveUnfinished, type Unfinished } from './restore.ts';
 
 const servicesMs = 600_000;

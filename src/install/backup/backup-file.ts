@@ -9,8 +9,8 @@ import { PhotonError } from '#model/errors.ts';
 import { isNewerFormat, newerFormatError } from '#model/format.ts';
 import { type BackupKeys, backupKeysText, recoveryFileIn } from '#pki/ca/recovery-file.ts';
 import { diskFiles, fileError } from '#platform/system/files.ts';
-import { asUser } from '#cli/commands/install/access.ts';
-import { writeWhole } from '#cli/commands/store/export-format.ts';
+import { asUser } from '#install/machine/access.ts';
+import { writeWhole } from '#install/store/export-format.ts';
 
 export interface BackupHead {
   /** The format version. */

@@ -28,16 +28,16 @@ import { systemctl } from '#platform/system/systemd.ts';
 import { Credentials } from '#store/credentials.ts';
 import { readClusterBackups } from '#store/secrets/cluster-backups.ts';
 import { readKeys } from '#cli/commands/backup/target.ts';
-import { type BackupHead, type OpenedBackup, openBackupFile, saveBackupKeys } from '#cli/commands/cluster/backup-file.ts';
-import { asAdministrator, renewOperatorCredentials } from '#cli/commands/store/admin.ts';
-import { importStore } from '#cli/commands/store/export-import.ts';
-import { writeMemberFiles } from '#cli/commands/store/members.ts';
-import { endNewStore, withNewStore } from '#cli/commands/store/new-store.ts';
+import { type BackupHead, type OpenedBackup, openBackupFile, saveBackupKeys } from '#install/backup/backup-file.ts';
+import { asAdministrator, renewOperatorCredentials } from '#install/store/admin.ts';
+import { importStore } from '#install/store/export-import.ts';
+import { writeMemberFiles } from '#install/store/members.ts';
+import { endNewStore, withNewStore } from '#install/store/new-store.ts';
 import type { DirectContext } from '#cli/context.ts';
-import { adminEnvironment } from './admin.ts';
-import type { InstallHost } from './command.ts';
-import { enabledPrograms } from './facts.ts';
-import { pointSettings, setAside } from './reconnect.ts';
+import { adminEnvironment } from '#install/machine/admin.ts';
+import type { InstallHost } from '#cli/commands/install/command.ts';
+import { enabledPrograms } from '#install/machine/facts.ts';
+import { pointSettings, setAside } from './reconnect-machine.ts';
 
 /** Becomes the store's directory once it is complete. */
 const restoring = `${installPaths.store}.restoring`;

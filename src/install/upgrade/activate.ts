@@ -22,11 +22,11 @@ import {
   unitIn,
 } from '#platform/system/release.ts';
 import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
-import { insist } from './admin.ts';
-import type { InstallHost } from './command.ts';
-import { enabledPrograms } from './facts.ts';
-import { requireRelease, requireRoot } from './machine.ts';
-import { isOutdated, knownFormat, mainPidOf, whyUnready } from './readiness.ts';
+import { insist } from '#install/machine/admin.ts';
+import type { InstallHost } from '#cli/commands/install/command.ts';
+import { enabledPrograms } from '#install/machine/facts.ts';
+import { requireRelease, requireRoot } from '#install/machine/machine.ts';
+import { isOutdated, knownFormat, mainPidOf, whyUnready } from '#install/machine/readiness.ts';
 
 const revertService = basename(installPaths.revertUnit);
 const revertTimer = revertService.replace('.service', '.timer');

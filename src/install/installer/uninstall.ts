@@ -22,10 +22,10 @@ import { readTable } from '#platform/config.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { removeUnit, scopeDropIns, unitFileOf } from '#platform/system/release.ts';
-import { endTrial } from './activate.ts';
-import type { InstallHost } from './command.ts';
-import { outputOf } from './facts.ts';
-import { requireRelease, requireRoot } from './machine.ts';
+import { endTrial } from '#install/upgrade/activate.ts';
+import type { InstallHost } from '#cli/commands/install/command.ts';
+import { outputOf } from '#install/machine/facts.ts';
+import { requireRelease, requireRoot } from '#install/machine/machine.ts';
 
 export async function uninstall({ terminal }: InstallHost, { purge, yes }: { purge: boolean; yes: boolean }): Promise<number> {
   const release = await requireRelease();

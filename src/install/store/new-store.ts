@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { diskFiles } from '#platform/system/files.ts';
 import { PhotonError } from '#model/errors.ts';
 import { storeFiles, storeFilesDir } from '#plan/store/store-tls.ts';
-import { Machine } from '#cli/commands/dev/processes.ts';
+import { Machine } from './processes.ts';
 import type { DirectContext } from '#cli/context.ts';
 import { type CaSource, StoreCa } from './certificates.ts';
 import { writeMemberFiles } from './members.ts';

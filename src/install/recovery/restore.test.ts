@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PhotonError } from '#model/errors.ts';
-import { openBackupFile } from '#cli/commands/cluster/backup-file.ts';
+import { openBackupFile } from '#install/backup/backup-file.ts';
 import { renewTarget } from './restore-services.ts';
 
 test('if the cluster is sealed, the advice is to unseal it and to repeat the restore', async () => {

@@ -9,11 +9,11 @@ import { readMeta } from '#ops/policies/meta.ts';
 import { finishUpgrade, readUpgradeState } from '#ops/upgrade.ts';
 import * as plan from '#plan/upgrade/upgrade.ts';
 import { version } from '#platform/version.ts';
-import { insist } from '#cli/commands/install/admin.ts';
+import { insist } from '#install/machine/admin.ts';
 import type { DirectContext } from '#cli/context.ts';
-import { openNodeShell } from '#cli/machines/destinations.ts';
-import { copyRelease, withReleases } from '#cli/machines/releases.ts';
-import type { RootShell } from '#cli/machines/shell.ts';
+import { openNodeShell } from '#install/ssh/destinations.ts';
+import { copyRelease, withReleases } from '#install/ssh/releases.ts';
+import type { RootShell } from '#install/ssh/shell.ts';
 import type { Environment } from '#cli/options.ts';
 import { printResult } from '#cli/output/result.ts';
 

@@ -13,12 +13,12 @@ import { readTable } from '#platform/config.ts';
 import { findProgram, runProgram } from '#platform/system/exec.ts';
 import { diskFiles, makeDirectory } from '#platform/system/files.ts';
 import { readUnitState } from '#platform/system/systemd.ts';
-import { readMachine } from '#cli/commands/install/facts.ts';
-import { createUsers } from '#cli/commands/install/install.ts';
-import { changeMachine, requireRelease } from '#cli/commands/install/machine.ts';
-import { type Administrator, asAdministrator } from '#cli/commands/store/admin.ts';
-import type { StoreCa } from '#cli/commands/store/certificates.ts';
-import { writeMemberFiles } from '#cli/commands/store/members.ts';
+import { readMachine } from '#install/machine/facts.ts';
+import { createUsers } from '#install/installer/install.ts';
+import { changeMachine, requireRelease } from '#install/machine/machine.ts';
+import { type Administrator, asAdministrator } from '#install/store/admin.ts';
+import type { StoreCa } from '#install/store/certificates.ts';
+import { writeMemberFiles } from '#install/store/members.ts';
 import type { DirectContext } from '#cli/context.ts';
 
 export const etcd = unitPrograms['photoncloud-etcd'];

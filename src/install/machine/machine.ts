@@ -11,7 +11,7 @@ import { linkRelease, ownRelease, type Release } from '#platform/system/release.
 import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
 import type { Terminal } from '#cli/context.ts';
 import { paint, visible } from '#cli/output/table.ts';
-import type { InstallHost } from './command.ts';
+import type { InstallHost } from '#cli/commands/install/command.ts';
 import { askDocker, readMachine } from './facts.ts';
 
 const byHand = 'docs/install.md#install-by-hand';

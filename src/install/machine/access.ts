@@ -4,10 +4,10 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { installPaths } from '#model/installation.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { saveCredentials } from '#cli/commands/store/client-config.ts';
+import { saveCredentials } from '#install/store/client-config.ts';
 import type { Environment } from '#cli/options.ts';
 import { runAsAdmin } from './admin.ts';
-import type { InstallHost } from './command.ts';
+import type { InstallHost } from '#cli/commands/install/command.ts';
 import { outputOf } from './facts.ts';
 
 export interface SudoUser {

@@ -38,7 +38,9 @@ const source = await compile(
   },
 );
 emit('src/model/generated.ts', source);
-emit('schemas/api/operations.json', describeOperations(files, Object.keys(shared)));
+const operations = describeOperations(files, Object.keys(shared));
+emit('schemas/api/operations.json', operations.schemas);
+emit('schemas/api/rules.json', operations.rules);
 
 function emit(file: string, text: string): void {
   const path = `${here}/../${file}`;

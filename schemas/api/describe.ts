@@ -1,5 +1,6 @@
-// Derives the JSON Schemas of operations from their types and docstrings, as the compiler sees them.
-// Guarantees: an input has no unknown field and no unbounded value. Results refer to the schemas of records, and may gain fields.
+// Derives the JSON Schemas and the rules of operations from their types and docstrings, as the compiler sees them.
+// Guarantees: an operation has exactly one role, and an input has no unknown field and no unbounded value. Results refer to the schemas
+// of records, and may gain fields.
 import { readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { API, type Project, SignatureKind, type Symbol as Declared, SymbolFlags, type Type, TypeFlags } from 'typescript/unstable/sync';
@@ -40,7 +41,21 @@ class Describer {
     return checker.getExportsOfModule(found(checker.getSymbolAtLocation(found(program.getSourceFile(join(root, file))))));
   }
 
-  operation(symbol: Declared): Json {
+  /** Reads the tag `@role` of an operation. Throws if it is missing or malformed. */
+  rule(symbol: Declared): Json {
+    const { checker } = this.#project;
+    const tags = checker.getAliasedSymbol(symbol).getJsDocTags(checker);
+    const text = tags.flatMap((tag) => (tag.name === 'role' ? [tag.text?.trim()] : [])).join();
+    const [, role, forStacks, changes, isSecret] =
+      /^(viewer|deployer|operator|admin)( for stacks)?(, changes)?(, secret)?$/.exec(text) ?? [];
+    if (!role)
+      throw new Error(
+        `the operation ${symbol.name} has no valid role: end its docstring with @role ROLE[ for stacks][, changes][, secret]`,
+      );
+    return { role, ...(forStacks && { forStacks: true }), ...(changes && { changes: true }), ...(isSecret && { isSecret: true }) };
+  }
+
+  operation(symbol: Declared): Json & { properties: Json } {
     const { checker } = this.#project;
     const signature = found(checker.getSignaturesOfType(found(checker.getTypeOfSymbol(symbol)), SignatureKind.Call)[0]);
     const parameter = signature.getParameters()[1];
@@ -147,8 +162,11 @@ function print(value: unknown, indent = ''): string {
   return `${isList ? '[' : '{'}\n${lines.join(',\n')}\n${indent}${isList ? ']' : '}'}`;
 }
 
-/** The text of operations.json. `titles`: the files of records by their title; `shared`: the definitions of common.json. */
-export function describeOperations(titles: Readonly<Record<string, string>>, shared: readonly string[]): string {
+/** Returns the texts of operations.json and rules.json. `titles`: the files of records by their title; `shared`: the definitions of common.json. */
+export function describeOperations(
+  titles: Readonly<Record<string, string>>,
+  shared: readonly string[],
+): { schemas: string; rules: string } {
   const records = new Map([
     ...Object.entries(titles).map(([title, file]): [string, string] => [title, `../${file}`]),
     ...shared.map((name): [string, string] => [pascal(name), `../common.json#/$defs/${name}`]),
@@ -161,21 +179,25 @@ export function describeOperations(titles: Readonly<Record<string, string>>, sha
       for (const symbol of describer.exportsOf(file))
         if (names.includes(symbol.name)) describer.schema(project.checker.getDeclaredTypeOfSymbol(symbol));
     const groups = [...readFileSync(join(root, index), 'utf8').matchAll(/^\/\/ (.+)\n(export[^]*?)(?=\n\n|$(?!\n))/gm)];
+    const rules: Json = {};
     const operations = describer
       .exportsOf(index)
       .toSorted((a, b) => (a.name < b.name ? -1 : 1))
       .map((symbol): [string, Json] => {
         const title = groups.find((group) => group[2]?.includes(` ${symbol.name},`) || group[2]?.includes(` ${symbol.name} }`))?.[1];
         if (title === undefined) throw new Error(`${index} exports ${symbol.name} outside a group: put it below a comment`);
-        return [symbol.name, { title, ...describer.operation(symbol) }];
+        const operation = describer.operation(symbol);
+        rules[symbol.name] = { ...describer.rule(symbol), ...('progress' in operation.properties && { hasProgress: true }) };
+        return [symbol.name, { title, ...operation }];
       });
-    return `${print({
+    const schemas = print({
       $schema: 'https://json-schema.org/draft/2020-12/schema',
       $id: 'api/operations.json',
       description: 'Generated from src/ops by `make generate`. Do not edit. The title of an operation is its group.',
       properties: Object.fromEntries(operations),
       $defs: sorted(describer.defs),
-    })}\n`;
+    });
+    return { schemas: `${schemas}\n`, rules: `${print(rules)}\n` };
   } finally {
     api.close();
   }

@@ -29,7 +29,7 @@ export interface ListedAlertChannel extends Omit<AlertChannel, 'test_id' | 'url_
   failure?: NonNullable<AlertState['failure']>;
 }
 
-/** Replaces a channel of the same name, which keeps its open alerts. Throws `invalid_argument`. */
+/** Replaces a channel of the same name, which keeps its open alerts. Throws `invalid_argument`. @role operator, changes, secret */
 export async function addAlertChannel(context: SecretsContext, input: NewAlertChannel): Promise<{ name: string; host: string }> {
   const { delayS = 60, format, from, name, to = [] } = input;
   const url = URL.parse(input.url);
@@ -46,7 +46,7 @@ export async function addAlertChannel(context: SecretsContext, input: NewAlertCh
   return { name, host: url.host };
 }
 
-/** Deletes its URL too. Throws `not_found`. */
+/** Deletes its URL too. Throws `not_found`. @role operator, changes */
 export async function deleteAlertChannel(context: SecretsContext, input: { name: string }): Promise<{ name: string }> {
   const name = idOf('alert-channel', input.name);
   const secret = alertSecret(name);
@@ -56,6 +56,7 @@ export async function deleteAlertChannel(context: SecretsContext, input: { name:
   return { name };
 }
 
+/** @role viewer */
 export async function listAlertChannels(context: OpContext): Promise<ListedAlertChannel[]> {
   await checkExists(context);
   const channels = (await listKind(context, 'alert-channel')).flatMap(
@@ -77,7 +78,10 @@ async function stateOf(context: OpContext, name: string): Promise<AlertState | u
 const testTimeoutMs = 120_000;
 const progressEveryMs = 10_000;
 
-/** Lets the leading controller send a test, as it sends alerts. Throws `not_found`, `timeout`, and `api_unreachable` if the test fails. */
+/**
+ * Lets the leading controller send a test, as it sends alerts. Throws `not_found`, `timeout`, and `api_unreachable` if the test fails.
+ * @role operator, changes
+ */
 export async function* testAlertChannel(context: OpContext, input: { name: string }): AsyncGenerator<MessageEvent, { name: string }> {
   const { clock, clusterId, random, signal, store } = context;
   const [name, id] = [idOf('alert-channel', input.name), random.hex(16)];

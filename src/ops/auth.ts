@@ -5,13 +5,13 @@ import { keyOf } from '#model/keys.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { refusalOf } from '#plan/access/authorize.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
-import { type OperationRule, operationRules } from '#plan/access/operations.ts';
+import { type OperationRule, operationRules } from '#model/access/operation-rules.ts';
 import type { Person } from '#plan/access/person.ts';
 import type { OpContext } from './context.ts';
 import { checkExists } from './records/read.ts';
 import { testWrite } from './records/write-access.ts';
 
-/** The caller's name in the audit, and roles. With direct access, the role is what the store allows. */
+/** The caller's name in the audit, and roles. With direct access, the role is what the store allows. @role viewer for stacks */
 export async function whoAmI(context: OpContext): Promise<Person> {
   return context.person ?? { name: context.operator, roles: [{ role: await roleInStore(context) }] };
 }
@@ -43,7 +43,10 @@ export interface CanIInput {
   stack?: string | undefined;
 }
 
-/** Whether the caller's roles allow an operation. What it writes can still be refused. Throws `invalid_argument` for an unknown one. */
+/**
+ * Whether the caller's roles allow an operation. What it writes can still be refused. Throws `invalid_argument` for an unknown one.
+ * @role viewer for stacks
+ */
 export async function canI(context: OpContext, { operation, stack }: CanIInput): Promise<{ allowed: boolean; reason?: string }> {
   const name = operation.replaceAll(/-([a-z])/g, (_, letter: string) => letter.toUpperCase());
   const rule = ownField(operationRules, name) as OperationRule | undefined;

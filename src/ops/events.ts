@@ -74,7 +74,10 @@ function eventDocument({ entry }: FoundEvent): EventDocument {
   return documentOf('event', entry) as unknown as EventDocument;
 }
 
-/** Recent events, newest last. Throws `invalid_argument` for a malformed subject, or if the cluster does not exist. */
+/**
+ * Recent events, newest last. Throws `invalid_argument` for a malformed subject, or if the cluster does not exist.
+ * @role viewer for stacks
+ */
 export async function listEvents(context: OpContext, { subject }: EventFilter): Promise<EventDocument[]> {
   const found = await readEvents(context, subject === undefined ? undefined : parseSubject(context.clusterId, subject));
   if (found.length === 0) await checkExists(context);
@@ -87,7 +90,10 @@ export interface EventBatch {
   events: EventDocument[];
 }
 
-/** Yields the recent events, then new and repeated ones, until the signal fires. Throws `invalid_argument` for a malformed subject. */
+/**
+ * Yields the recent events, then new and repeated ones, until the signal fires. Throws `invalid_argument` for a malformed subject.
+ * @role viewer for stacks
+ */
 export async function* followEvents(context: OpContext, filter: EventFilter): AsyncGenerator<EventBatch | StoreEvent, void> {
   const { clusterId } = context;
   const subject = filter.subject === undefined ? undefined : parseSubject(clusterId, filter.subject);

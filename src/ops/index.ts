@@ -1,5 +1,6 @@
 // Every operation on a cluster: `(context, input) => Promise<Result>`, or an async generator that yields progress and returns the result.
 // Input, progress and results are plain data. An operation never prints, knows no exit code and reads no local file.
+// Its docstring ends with `@role ROLE[ for stacks][, changes][, secret]`: see `OperationRule`.
 
 // Writing records
 export { applyDocuments, diffDocuments, putRecord } from './apply/apply.ts';

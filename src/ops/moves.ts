@@ -70,6 +70,7 @@ export interface MoveStarted extends Changed {
 /**
  * Moves a volume, or the data of `SERVICE/SLOT`, with all that shares it. If it is on its way to that node, changes nothing. Throws
  * `not_found`, and `invalid_argument` or `unsupported` with the reason if it can't move there.
+ * @role operator, changes
  */
 export async function moveVolume(context: OpContext, input: MoveVolumeInput): Promise<MoveStarted> {
   const to = idOf('node', input.to);
@@ -118,7 +119,10 @@ export interface MarkedCopyInput {
   node: string;
 }
 
-/** Makes a marked copy current, and the current one outdated. Throws `not_found`, and `unsupported` with the reason. */
+/**
+ * Makes a marked copy current, and the current one outdated. Throws `not_found`, and `unsupported` with the reason.
+ * @role operator, changes
+ */
 export async function chooseVolume(context: OpContext, input: MarkedCopyInput): Promise<MoveStarted> {
   const { snapshot } = await readSnapshot(context);
   const { tables } = snapshot;
@@ -140,7 +144,7 @@ export async function chooseVolume(context: OpContext, input: MarkedCopyInput): 
   return createMove(context, { ...slot, from, to, slots: [...group.slots], volumes: [...group.volumes], trigger: 'choose' });
 }
 
-/** Copies a marked copy into the new volume `as` on its node. Throws `not_found` and `invalid_argument`. */
+/** Copies a marked copy into the new volume `as` on its node. Throws `not_found` and `invalid_argument`. @role operator, changes */
 export async function copyVolume(context: OpContext, { as, name, node }: MarkedCopyInput & { as: string }): Promise<MoveStarted> {
   const { tables } = (await readSnapshot(context)).snapshot;
   const { service, slot } = ownerOfCopy(tables, { name, node });
@@ -192,6 +196,7 @@ function recordNamed(tables: ClusterTables, name: string): Volume {
 /**
  * Cancels the last move of a volume or of `SERVICE/SLOT`. A failed move is then no longer a problem, and a drain does not repeat it. Throws
  * `not_found`, and `unsupported` after the switch.
+ * @role operator, changes
  */
 export async function cancelMove(context: OpContext, { name }: { name: string }): Promise<Changed> {
   const { tables } = (await readSnapshot(context)).snapshot;
@@ -214,7 +219,7 @@ export async function cancelMove(context: OpContext, { name }: { name: string })
   });
 }
 
-/** The moves that are under way, and those of the last day; the newest first. */
+/** The moves that are under way, and those of the last day; the newest first. @role viewer for stacks */
 export async function listMoves(context: OpContext): Promise<MoveView[]> {
   const prefixes = movePrefixes(context);
   const lists = await Promise.all(prefixes.map((prefix) => context.store.list(prefix)));
@@ -229,7 +234,10 @@ export function movePrefixes({ clusterId }: OpContext): string[] {
   return [prefixOf(clusterId, 'move'), prefixOf(clusterId, 'volume-order')];
 }
 
-/** Waits until the move `SERVICE/MOVE_ID` has ended; without `timeoutMs`, for any time. The outcome is `done` only if all data has moved. */
+/**
+ * Waits until the move `SERVICE/MOVE_ID` has ended; without `timeoutMs`, for any time. The outcome is `done` only if all data has moved.
+ * @role viewer for stacks
+ */
 export function waitMove(context: OpContext, { move, timeoutMs = forEverMs }: { move: string; timeoutMs?: number | undefined }): Wait {
   return waitRows(context, moveRows(context, [move]), timeoutMs);
 }

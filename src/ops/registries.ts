@@ -15,7 +15,10 @@ export interface LoginName {
   stack?: string | undefined;
 }
 
-/** Throws `invalid_argument` if the registry refuses the login. `unchecked`: why the controller could not try it. */
+/**
+ * Throws `invalid_argument` if the registry refuses the login. `unchecked`: why the controller could not try it.
+ * @role deployer for stacks, changes, secret
+ */
 export async function loginRegistry(
   context: SecretsContext,
   { password, username, ...name }: LoginName & RegistryPassword,
@@ -28,7 +31,7 @@ export async function loginRegistry(
   return { ...name, ...stored };
 }
 
-/** Throws `not_found`. Running instances continue. */
+/** Throws `not_found`. Running instances continue. @role deployer for stacks, changes */
 export async function logoutRegistry(context: SecretsContext, name: LoginName): Promise<LoginName> {
   const id = idOf(name);
   if (!(await readOne(context, 'secret', [id.scope, id.name])))
@@ -37,7 +40,7 @@ export async function logoutRegistry(context: SecretsContext, name: LoginName): 
   return name;
 }
 
-/** Those for all services first, then by stack. */
+/** Those for all services first, then by stack. @role viewer for stacks */
 export async function listLogins(context: OpContext): Promise<(LoginName & { updated_at: string; updated_by: string })[]> {
   await checkExists(context);
   return (await listKind(context, 'secret')).flatMap((found) => {

@@ -8,7 +8,7 @@ import { type Changed, changeRecord, readValid } from './records/change.ts';
 import { idOf } from './records/kinds.ts';
 import { entryOf, listKind } from './records/read.ts';
 
-/** The records to compare with the nodes. `restore`: absent unless a restore waits for its confirmation. */
+/** The records to compare with the nodes. `restore`: absent unless a restore waits for its confirmation. @role viewer */
 export async function readRestore(context: OpContext): Promise<Restored & { restore?: Restore }> {
   const all = async <K extends Kind>(kind: K): Promise<RecordByKind[K][]> =>
     (await listKind(context, kind)).flatMap((found) => (entryOf(found)?.record as RecordByKind[K] | undefined) ?? []);
@@ -17,7 +17,10 @@ export async function readRestore(context: OpContext): Promise<Restored & { rest
   return { nodes, assignments, volumes, ...(restore?.confirmed === false && { restore }) };
 }
 
-/** Lets a restored cluster continue: instances that its backup does not know are then stopped. Throws `not_found` without a restore. */
+/**
+ * Lets a restored cluster continue: instances that its backup does not know are then stopped. Throws `not_found` without a restore.
+ * @role operator, changes
+ */
 export function confirmRestore(context: OpContext): Promise<Changed> {
   return changeRecord(context, 'cluster', [], (meta) => {
     const { epoch, restore } = meta;
@@ -27,7 +30,7 @@ export function confirmRestore(context: OpContext): Promise<Changed> {
   });
 }
 
-/** Enters the new address of a node. */
+/** Enters the new address of a node. @role operator, changes */
 export async function setNodeAddress(context: OpContext, { ip, node }: { node: string; ip: string }): Promise<Changed> {
   return changeRecord(context, 'node', [idOf('node', node)], (record) => atAddress(record, ip));
 }

@@ -66,12 +66,12 @@ function withPause(service: Service, paused: boolean): Service {
   return Object.keys(update).length === 0 ? others : { ...others, update };
 }
 
-/** Stops replacing instances; those that run stay. */
+/** Stops replacing instances; those that run stay. @role deployer for stacks, changes */
 export function pauseRollout(context: OpContext, { service: name }: OfService): Promise<Changed> {
   return changeService(context, name, (service) => (updateOf(service).paused ? service : withPause(service, true)));
 }
 
-/** Continues a paused rollout. Throws `GrantNeeded`, and `conflict` if it waits for a promotion. */
+/** Continues a paused rollout. Throws `GrantNeeded`, and `conflict` if it waits for a promotion. @role deployer for stacks, changes */
 export async function resumeRollout(context: OpContext, { service: name }: OfService): Promise<Changed> {
   await checkMayStart(context, name);
   const waits = (await statusOf(context, name))?.rollout?.canary?.ready_at !== undefined;
@@ -86,6 +86,7 @@ export async function resumeRollout(context: OpContext, { service: name }: OfSer
 /**
  * Lets the revision of the canaries replace all instances, and ends a pause. `revision`: only if it is this one. Throws `GrantNeeded`, and
  * `conflict` if the service has no canaries, or requests another revision by now.
+ * @role deployer for stacks, changes
  */
 export async function promoteRollout(context: OpContext, input: OfService & { revision?: string | undefined }): Promise<Changed> {
   const { service: name } = input;
@@ -117,6 +118,7 @@ export function pausedError(name: string): PhotonError {
  * Replaces every instance with a new one of the same spec, in a rollout. It runs what its tag names now, unless `keepsPin`. Only an
  * operator's restart lets a granted service follow its tag.
  * Throws `GrantNeeded`, and `conflict` if the rollout is paused or during a mass loss.
+ * @role deployer for stacks, changes
  */
 export async function restartService(
   context: OpContext,
@@ -219,6 +221,7 @@ export interface Undone extends Changed {
 /**
  * Writes the spec of a previous revision into the service, and resumes a paused rollout. Throws `GrantNeeded`, and as `undoTarget` and
  * `checkVersions`.
+ * @role deployer for stacks, changes
  */
 export async function undoRollout(context: OpContext, input: OfService & Consent & { toRevision?: string | undefined }): Promise<Undone> {
   const { service: name, toRevision } = input;
@@ -268,7 +271,7 @@ export async function currentRevision(context: OpContext, service: Service): Pro
   return (returned ? rollout?.from_revision : undefined) ?? requested;
 }
 
-/** The recorded revisions, newest first. `current`: new instances get this one. */
+/** The recorded revisions, newest first. `current`: new instances get this one. @role viewer for stacks */
 export async function rolloutHistory(
   context: OpContext,
   { service: name }: OfService,
@@ -288,7 +291,7 @@ export interface ComparedRevision extends Omit<ServiceRevision, 'spec'> {
   to_return: Difference[];
 }
 
-/** As `rolloutHistory`, with differences. */
+/** As `rolloutHistory`, with differences. @role viewer for stacks */
 export async function compareRevisions(context: OpContext, input: OfService): Promise<ComparedRevision[]> {
   const [history, { record }] = await Promise.all([rolloutHistory(context, input), readValid(context, 'service', [input.service])]);
   return history.map((one, at) => {
@@ -310,7 +313,7 @@ export interface RolloutStatus extends Partial<Pick<ServiceStatus, 'desired' | '
   obstacle?: string;
 }
 
-/** The progress of the newest rollout. */
+/** The progress of the newest rollout. @role viewer for stacks */
 export async function rolloutStatus(context: OpContext, { service }: OfService): Promise<RolloutStatus> {
   const { record, modRevision } = await readValid(context, 'service', [service]);
   checkRollsOut(record);

@@ -16,7 +16,10 @@ export interface Scaled extends Changed {
 const apart =
   'replicas on different machines do not share a volume; to keep them together, set placement (deploy.placement in a compose file)';
 
-/** `replicas`: by service. Starts a stopped service too. Checks all before it writes one; throws `not_found` and `invalid_*`. */
+/**
+ * `replicas`: by service. Starts a stopped service too. Checks all before it writes one; throws `not_found` and `invalid_*`.
+ * @role deployer for stacks, changes
+ */
 export async function scaleServices(context: OpContext, { replicas }: { replicas: Record<string, number> }): Promise<Scaled[]> {
   const requests = Object.entries(replicas);
   const notes = new Map<string, string | undefined>();

@@ -16,7 +16,7 @@ export interface UpgradeState {
   versions: VersionInUse[];
 }
 
-/** Throws `invalid_record` if a node's record is invalid: its machine would be left out. */
+/** Throws `invalid_record` if a node's record is invalid: its machine would be left out. @role viewer */
 export async function readUpgradeState(context: OpContext): Promise<UpgradeState> {
   const { format = 1 } = await readMeta(context);
   const [liveness, controllers] = [await listKind(context, 'liveness'), await listKind(context, 'controller')];
@@ -39,6 +39,7 @@ export async function readUpgradeState(context: OpContext): Promise<UpgradeState
 /**
  * Raises the cluster's format to that of this program, whose `version` every agent and controller must report. Throws `conflict` otherwise.
  * The caller's store must allow this change: see `withFormatGuard`.
+ * @role admin, changes
  */
 export async function finishUpgrade(context: OpContext, { version }: { version: string }): Promise<{ format: number; changed: boolean }> {
   const { nodes, versions } = await readUpgradeState(context);

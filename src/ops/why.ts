@@ -18,6 +18,7 @@ import { readSnapshot } from './records/snapshot.ts';
 /**
  * Explains a service, instance, node or run, such as `web` or `node/node-1`. Throws `not_found`, and `invalid_argument` for a malformed
  * subject or if the cluster does not exist.
+ * @role viewer for stacks
  */
 export async function explainSubject(context: OpContext, input: { subject: string }): Promise<Explanation> {
   const [{ all, snapshot, events, leader }, access] = await Promise.all([

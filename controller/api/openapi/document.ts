@@ -1,11 +1,11 @@
-// The OpenAPI document of the API for people, from schemas/ and the table of roles.
+// The OpenAPI document of the API for people, from schemas/.
 // Guarantees: it refers to no other file, and holds nothing of the cluster.
 import { mediaTypes, nextCursorHeader, operationPath, sessionKeyHeader } from '#api/people-protocol.ts';
 import { kinds } from '#model/kinds.ts';
 import { operationSchemas } from '#model/validation/operation-schemas.ts';
 import { openSchemas } from '#model/validation/schema.ts';
 import packageJson from '#package.json' with { type: 'json' };
-import { type OperationRule, operationRules } from '#plan/access/operations.ts';
+import { type OperationRule, operationRules } from '#model/access/operation-rules.ts';
 import {
   type ApiSchema,
   body,

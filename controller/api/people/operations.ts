@@ -9,7 +9,7 @@ import type { CallerPorts } from '#ops/caller.ts';
 import * as operations from '#ops/index.ts';
 import type { OperationName } from '#ops/types.ts';
 import { refusalOf } from '#plan/access/authorize.ts';
-import { type OperationRule, operationRules } from '#plan/access/operations.ts';
+import { operationRules } from '#model/access/operation-rules.ts';
 import type { Log } from '#platform/ports.ts';
 import type { Callers } from './callers.ts';
 import { contextFor, type ContextParts, giveWay, type PersonContext } from './context.ts';
@@ -115,7 +115,7 @@ async function answer(
   options: OperationsOptions,
   { onProgress, ports }: { onProgress: (progress: unknown) => Promise<void>; ports?: CallerPorts<unknown> },
 ): Promise<unknown> {
-  const { changes, isSecret }: OperationRule = operationRules[name];
+  const { changes, isSecret } = operationRules[name];
   const caller = options.callers.of(request);
   const context = { ...contextFor(options, caller), ...ports };
   const input = request.body === undefined ? {} : request.body;

@@ -15,7 +15,7 @@ import { timestamp } from '#model/time.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { type PersonRole, personRoles } from '#plan/access/access-roles.ts';
-import { type OperationRule, operationRules } from '#plan/access/operations.ts';
+import { type OperationRule, operationRules } from '#model/access/operation-rules.ts';
 import type { RoleBinding } from '#plan/access/person.ts';
 import { serviceOf } from '#plan/cluster/testing/model-cluster.ts';
 

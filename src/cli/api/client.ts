@@ -9,7 +9,7 @@ import { tunnelPath } from '#api/tunnel-protocol.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Channels } from '#ops/agents/context.ts';
 import type { OperationName } from '#ops/types.ts';
-import { operationRules } from '#plan/access/operations.ts';
+import { operationRules } from '#model/access/operation-rules.ts';
 import type { Context } from '#cli/context.ts';
 import type { Operations, Ports } from '#cli/operations.ts';
 import { follow } from '#cli/output/result.ts';
@@ -44,7 +44,7 @@ export class ApiClient {
       (input: object = {}, { signal = options.signal, ...ports }: Ports = {}) => {
         const resumption = rows[name]?.(input, { clock: options.clock, ops: this.ops });
         const running = this.#run({ name, input, ports, signal }, resumption ?? once());
-        return resumption ? running : follow(running, () => undefined);
+        return operationRules[name].hasProgress ? running : follow(running, () => undefined);
       };
     const names = Object.keys(operationRules) as OperationName[];
     this.ops = Object.fromEntries(names.map((name) => [name, operation(name)])) as unknown as Operations;
@@ -110,7 +110,7 @@ export class ApiClient {
         }
       } catch (thrown) {
         // After an error of the store, a change may have been written.
-        const mayRepeat = 'changes' in operationRules[call.name] ? thrown instanceof NoAnswer : isUnanswered(thrown);
+        const mayRepeat = operationRules[call.name].changes ? thrown instanceof NoAnswer : isUnanswered(thrown);
         if (call.signal.aborted || hasEvents || !mayRepeat) throw thrown;
         first ??= thrown;
       } finally {

@@ -4,7 +4,9 @@ import { test } from 'node:test';
 import type { JobRun } from '#model/generated.ts';
 import type { EventDocument } from '#ops/events.ts';
 import { testContext } from '#cli/testing/context.ts';
-import { resumptions } from './resume.ts';
+import { resumptions as rows } from './resume.ts';
+
+const resumptions = rows as Required<typeof rows>;
 
 test('a wait continues with the rest of its time, and times out without a controller', async () => {
   const context = testContext();

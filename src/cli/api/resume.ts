@@ -1,4 +1,4 @@
-// How each operation with progress continues at another controller, and what it returns after an interrupt.
+// How a wait or a stream continues at another controller, and what it returns after an interrupt.
 // Guarantees: a stream that continues does not repeat what it has yielded.
 import { PhotonError } from '#model/errors.ts';
 import { newOutput } from '#ops/jobs/progress.ts';
@@ -145,7 +145,8 @@ const rebootNodes: Resume<'rebootNodes'> = (input, { clock }) => {
 /** The controller deletes the job. */
 const runOnce = () => ({ interrupted: () => undefined });
 
-export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [never] ? never : N]: Resume<N> } = {
+/** An operation without a row runs `once`. */
+export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [never] ? never : N]?: Resume<N> } = {
   watchRecords,
   followEvents,
   followJobOutput,
@@ -164,29 +165,4 @@ export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [neve
   waitRebalanced: wait,
   waitRun: wait,
   waitServices: wait,
-  convertBundle: once,
-  deleteStack: once,
-  deployStack: once,
-  diffStack: once,
-  findCertificates: once,
-  listCertificates: once,
-  listVolumes: once,
-  pullStack: once,
-  pushImage: once,
-  readJobOutput: once,
-  renewCertificates: once,
-  restartStack: once,
-  revokeCertificates: once,
-  rollbackStack: once,
-  rotateDatabases: once,
-  rotateKey: once,
-  selectServices: once,
-  showVolume: once,
-  stackStatus: once,
-  stackVariables: once,
-  startStack: once,
-  stopStack: once,
-  testAlertChannel: once,
-  upgradeDatabaseServer: once,
-  verifyCertificate: once,
 };

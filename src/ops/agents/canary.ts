@@ -15,7 +15,10 @@ export interface CanaryCalls {
   unanswered: Unanswered[];
 }
 
-/** The calls of the last five minutes for each revision; none unless the rollout has canaries. Throws `not_found`, `invalid_record` and `api_denied`. */
+/**
+ * The calls of the last five minutes for each revision; none unless the rollout has canaries. Throws `not_found`, `invalid_record` and `api_denied`.
+ * @role viewer for stacks
+ */
 export async function compareCanary(context: AgentsContext, input: { service: string }): Promise<CanaryCalls> {
   const { name } = (await readValid(context, 'service', [idOf('service', input.service)])).record;
   const status = await readOne(context, 'service-status', [name]);

@@ -6,7 +6,10 @@ import { parseIds } from '#ops/records/kinds.ts';
 import { findRecords } from '#ops/records/read.ts';
 import { type ChannelsContext, type PlacedInstance, withAgents } from './context.ts';
 
-/** `subject`: an instance, or a service with a single one. Throws `not_found`, and `invalid_argument` if there are several. */
+/**
+ * `subject`: an instance, or a service with a single one. Throws `not_found`, and `invalid_argument` if there are several.
+ * @role viewer for stacks
+ */
 export async function findDebugInstance(context: OpContext, { subject }: { subject: string }): Promise<PlacedInstance> {
   const { found } = await findRecords(context, 'instance', parseIds('instance', subject));
   const records = found.flatMap((one) => (one.ok && one.kind === 'instance' ? [one.entry.record] : []));
@@ -17,7 +20,10 @@ export async function findDebugInstance(context: OpContext, { subject }: { subje
   });
 }
 
-/** The instances of a service that are not ending, by slot, or one instance. `index`: only those of this replica, from 1. Throws `not_found`. */
+/**
+ * The instances of a service that are not ending, by slot, or one instance. `index`: only those of this replica, from 1. Throws `not_found`.
+ * @role viewer for stacks
+ */
 export async function findRunningInstances(
   context: OpContext,
   { index, subject }: { subject: string; index?: number | undefined },

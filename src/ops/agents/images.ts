@@ -58,6 +58,7 @@ const reportPollMs = 100;
 /**
  * Sends an image to the named nodes; by default to all that accept it. Throws as `findImage`, `not_found` for a node, `unsupported` if
  * no node accepts it, and `api_denied`.
+ * @role deployer for stacks, changes
  */
 export async function* pushImage(
   context: ImagesContext,

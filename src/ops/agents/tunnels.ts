@@ -29,7 +29,10 @@ export interface TunnelInput {
   ports: readonly { local?: number; remote?: number }[];
 }
 
-/** Throws `not_found`, and `invalid_argument` for an invalid port, for several instances, or if the service lacks a port that is needed. */
+/**
+ * Throws `not_found`, and `invalid_argument` for an invalid port, for several instances, or if the service lacks a port that is needed.
+ * @role viewer for stacks
+ */
 export async function findTunnelDestination(context: OpContext, { ports, subject }: TunnelInput): Promise<TunnelDestination> {
   for (const { remote = 1 } of ports)
     if (!Number.isInteger(remote) || remote < 1 || remote > highestPort)

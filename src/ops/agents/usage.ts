@@ -31,7 +31,10 @@ export interface UsageQuery {
   node?: string | undefined;
 }
 
-/** The usage of services, nodes or instances, the busiest first; empty if the signal fires. Throws `invalid_argument` and `api_denied`. */
+/**
+ * The usage of services, nodes or instances, the busiest first; empty if the signal fires. Throws `invalid_argument` and `api_denied`.
+ * @role viewer for stacks
+ */
 export async function* listUsage(context: AgentsContext, query: UsageQuery): AsyncGenerator<UnansweredEvent, Row[]> {
   for await (const { rows, unanswered } of measure(context, query, answerMs)) {
     for (const node of unanswered) yield { type: 'unanswered', ...node };
@@ -40,7 +43,7 @@ export async function* listUsage(context: AgentsContext, query: UsageQuery): Asy
   return [];
 }
 
-/** Yields the usage every two seconds, until the signal fires. Throws as `listUsage`. */
+/** Yields the usage every two seconds, until the signal fires. Throws as `listUsage`. @role viewer for stacks */
 export function watchUsage(context: AgentsContext, { subject }: { subject: Subject }): AsyncGenerator<UsageEvent, void> {
   return measure(context, { subject }, frameMs);
 }
@@ -51,7 +54,10 @@ export interface UsageHistory {
   unanswered: Unanswered[];
 }
 
-/** The usage of all instances of a service together in the last hour. Throws `not_found`, `invalid_record` and `api_denied`. */
+/**
+ * The usage of all instances of a service together in the last hour. Throws `not_found`, `invalid_record` and `api_denied`.
+ * @role viewer for stacks
+ */
 export async function usageHistory(context: AgentsContext, input: { service: string }): Promise<UsageHistory> {
   const { name } = (await readValid(context, 'service', [idOf('service', input.service)])).record;
   // Also the nodes that its instances have left.

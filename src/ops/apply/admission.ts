@@ -9,9 +9,11 @@ import { nextStep } from '#model/reasons/advice.ts';
 import type { OpContext } from '#ops/context.ts';
 import { refuseScaledServer } from '#ops/databases/guards.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
-import { mostRecords } from '#plan/access/operations.ts';
 import { changeBeyondQuota } from '#plan/cluster/services/quotas.ts';
 import { changeBeyondSize } from '#plan/cluster/services/sizes.ts';
+
+/** In one request to the API. Its checks compare records with each other, and each two services on a network have two policies. */
+const mostRecords = 5000;
 
 interface Planned {
   kind: Kind;

@@ -35,6 +35,7 @@ async function plan(context: OpContext, manifests: readonly Manifest[], whole = 
 /**
  * Creates or updates the record of each document. A failed write does not stop the others: see `error` in the result. A document of a secret
  * needs a controller, and also updates the other services that use it.
+ * @role deployer for stacks, changes
  */
 export async function applyDocuments(context: SecretsContext, { sources, ...consent }: Documents): Promise<Written[]> {
   const { jobs, writeShared, ...records } = await readDocuments(context, sources);
@@ -80,7 +81,7 @@ async function write(context: SecretsContext, { contents, manifests }: Records, 
   );
 }
 
-/** What `applyDocuments` would change, and the controller's next actions. Writes nothing. */
+/** What `applyDocuments` would change, and the controller's next actions. Writes nothing. @role viewer for stacks */
 export async function diffDocuments(context: SecretsContext, { sources, ...consent }: Documents): Promise<Preview> {
   const { contents, manifests } = await readDocuments(context, sources);
   if (contents.length === 0) return previewChanges(context, await plan(context, manifests), consent);
@@ -98,7 +99,10 @@ export interface PutInput extends Documents {
   force?: boolean;
 }
 
-/** Writes the only document of the sources; the result has one entry. Without `force`, throws `unsupported` for a kind of a program. */
+/**
+ * Writes the only document of the sources; the result has one entry. Without `force`, throws `unsupported` for a kind of a program.
+ * @role deployer for stacks, changes
+ */
 export async function putRecord(context: OpContext, { expect, force, id, sources, ...input }: PutInput): Promise<Written[]> {
   const kind = writableKind(input.kind, force, 'write');
   if (expect !== undefined && !(Number.isSafeInteger(expect) && expect >= 0))

@@ -53,7 +53,10 @@ function parseTarget({ force, id, kind: name }: EditTarget): { kind: Kind; ids: 
   return { kind, ids: id === undefined && kind === 'cluster' ? [] : parseWholeIds(kind, id ?? '') };
 }
 
-/** Reads a record, also an invalid one. Throws `not_found`, `unsupported`, and `store_denied` if the operator may not write it back. */
+/**
+ * Reads a record, also an invalid one. Throws `not_found`, `unsupported`, and `store_denied` if the operator may not write it back.
+ * @role viewer for stacks
+ */
 export async function readForEdit(context: OpContext, target: EditTarget): Promise<Editable> {
   const { kind, ids } = parseTarget(target);
   const found = await readOne(context, kind, ids);
@@ -78,6 +81,7 @@ export async function readForEdit(context: OpContext, target: EditTarget): Promi
 /**
  * Writes the fields in which `source` differs from `base`, the record of `readForEdit`; without `base`, all of them. Throws
  * `invalid_record`, and `conflict` if the record was deleted, or changed in the same fields; `GrantNeeded`, and as `pinVersions`.
+ * @role deployer for stacks, changes
  */
 export async function writeEdit(
   context: OpContext,

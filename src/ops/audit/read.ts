@@ -23,6 +23,7 @@ export interface AuditFilter {
 /**
  * The documents of the records of all chains, oldest first; invalid records come before all others. Throws `invalid_argument` for a
  * malformed filter, or if the cluster does not exist.
+ * @role viewer for stacks
  */
 export async function listAudit(context: OpContext, filter: AuditFilter): Promise<Record<string, unknown>[]> {
   const { since, actor, subject, action, limit } = filter;
@@ -99,7 +100,10 @@ export interface AuditVerification {
   findings: AuditFault[];
 }
 
-/** Checks that no record of any chain was removed, changed or reordered. Throws `invalid_argument` if the cluster does not exist. */
+/**
+ * Checks that no record of any chain was removed, changed or reordered. Throws `invalid_argument` if the cluster does not exist.
+ * @role viewer
+ */
 export async function verifyAudit(context: OpContext): Promise<AuditVerification> {
   const chains = await readChains(context);
   if (chains.length === 0) await checkExists(context);

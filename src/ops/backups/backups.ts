@@ -35,7 +35,10 @@ export async function slotsNamed(context: OpContext, text: string): Promise<{ se
   return { service: await completeName(context, { name }), ...(slot !== undefined && { slot }) };
 }
 
-/** `slots`: `SERVICE` or `SERVICE/SLOT`, also of a deleted service; absent: all. Asks no node. Throws `not_found`. */
+/**
+ * `slots`: `SERVICE` or `SERVICE/SLOT`, also of a deleted service; absent: all. Asks no node. Throws `not_found`.
+ * @role viewer for stacks
+ */
 export async function listBackups(context: OpContext, { slots }: { slots?: string | undefined }): Promise<ListedBackups[]> {
   await checkExists(context);
   const only = slots === undefined ? undefined : await slotsNamed(context, slots);
@@ -53,7 +56,10 @@ export interface BackupAccess {
   password: string;
 }
 
-/** What restic needs to open a repository, besides the keys of its target. The read is audited. Throws `not_found`. */
+/**
+ * What restic needs to open a repository, besides the keys of its target. The read is audited. Throws `not_found`.
+ * @role operator, secret
+ */
 export async function readBackupAccess(
   context: SecretsContext,
   input: { slots: string; target?: string | undefined },
@@ -77,7 +83,10 @@ export interface BackupRun {
   snapshot?: string | undefined;
 }
 
-/** Requests a backup or a verification now. `request` is for `waitBackup`. Throws `not_found` and `invalid_argument`. */
+/**
+ * Requests a backup or a verification now. `request` is for `waitBackup`. Throws `not_found` and `invalid_argument`.
+ * @role deployer for stacks, changes
+ */
 export async function runBackup(context: OpContext, { slots, snapshot, task = 'backup' }: BackupRun): Promise<{ request: string }> {
   const { clock, clusterId, random } = context;
   const named = await slotsNamed(context, slots);
@@ -99,7 +108,7 @@ export async function runBackup(context: OpContext, { slots, snapshot, task = 'b
   return { request: `${record.service}/${record.request_id}` };
 }
 
-/** Waits until each slot of a request has a result; without `timeoutMs`, for any time. */
+/** Waits until each slot of a request has a result; without `timeoutMs`, for any time. @role viewer for stacks */
 export function waitBackup(
   context: OpContext,
   { request, timeoutMs = forEverMs }: { request: string; timeoutMs?: number | undefined },

@@ -12,6 +12,7 @@ import { dataOf } from '#plan/backups/subject.ts';
  * Includes or excludes the volume or bind mount of this name, or else all those of the service of this name. Throws `not_found`,
  * `invalid_argument` for a single file or a network file system, and `conflict` if the settings of a service prevent the change from
  * taking effect.
+ * @role operator, changes
  */
 export async function includeInBackups(context: OpContext, input: { name: string; isIncluded: boolean }): Promise<{ sources: string[] }> {
   await checkExists(context);

@@ -50,7 +50,10 @@ export interface RestoreRevisionInput extends Omit<RestoreInput, 'as' | 'snapsho
   toRevision: string;
 }
 
-/** If the same restore is under way, changes nothing. Throws `not_found`, `invalid_argument`, and `unsupported` with what to do. */
+/**
+ * If the same restore is under way, changes nothing. Throws `not_found`, `invalid_argument`, and `unsupported` with what to do.
+ * @role operator, changes
+ */
 export async function restoreBackup(context: OpContext, input: RestoreInput): Promise<RestoreStarted> {
   const { moves, service } = await startRestore(context, input);
   return { service, moves };
@@ -59,6 +62,7 @@ export async function restoreBackup(context: OpContext, input: RestoreInput): Pr
 /**
  * Restores all slots of a service, returns it to a revision, and waits until it runs. If it is interrupted before that return,
  * restored slots stay stopped until the same call completes it. Throws as `restoreBackup` and `undoRollout`.
+ * @role operator, changes
  */
 export async function* restoreRevision(context: OpContext, input: RestoreRevisionInput): Wait {
   const { moves, revision, service } = await startRestore(context, input, input);

@@ -17,7 +17,7 @@ import { createContext } from '#plan/cluster/context.ts';
 import { type AuthorityRecord, caAuditEntries, isRotating, nextCa, signingCa, withGeneration } from '#plan/security/ca-record.ts';
 import type { Write } from '#store/commit.ts';
 
-/** Call it before creating keys for `addFirstCa`. Throws `already_exists` if the cluster has a CA. */
+/** Call it before creating keys for `addFirstCa`. Throws `already_exists` if the cluster has a CA. @role operator */
 export async function checkNoCa({ store, clusterId }: OpContext): Promise<void> {
   const { kv } = await store.get(keyOf(clusterId, 'ca'));
   if (!kv) return;
@@ -30,7 +30,7 @@ export async function checkNoCa({ store, clusterId }: OpContext): Promise<void> 
 /** `master_key_id`: of the cluster's first master key, unless it has one. */
 export type FirstKeys = GenerationFacts & { master_key_id?: string };
 
-/** Records the first CA, which signs at once. Throws `invalid_argument`, and `conflict` if the cluster has a CA. */
+/** Records the first CA, which signs at once. Throws `invalid_argument`, and `conflict` if the cluster has a CA. @role admin, changes */
 export async function addFirstCa(context: OpContext, generation: FirstKeys): Promise<{ warnings: string[] }> {
   const { store, clusterId } = context;
   // Read first: a caller removes the keys if this operation fails.
@@ -67,6 +67,7 @@ function checkedRecord(record: CertificateAuthorities): CertificateAuthorities {
  * Call it before creating keys for `startCaRotation`, with the name of the CA directory and the ids of its issuing CAs. Returns the recorded
  * CAs. Throws as `startCaRotation`, and `invalid_argument` if a controller has the signing CA and the directory lacks it: that controller
  * would never find the new CA. If no controller has it, the signing CA is lost, and any directory can replace it.
+ * @role operator
  */
 export async function checkCaRotation(
   context: OpContext,
@@ -89,6 +90,7 @@ export async function checkCaRotation(
 /**
  * Publishes the next CA; the leading controller then continues the rotation. Throws `invalid_argument`, `not_found`, `invalid_record`, and
  * `conflict` if a rotation is in progress.
+ * @role admin, changes
  */
 export async function startCaRotation(context: OpContext, generation: GenerationFacts): Promise<{ mod_revision: number }> {
   const entry = await readWithoutRotation(context);
@@ -125,7 +127,7 @@ export interface CaStatus {
   };
 }
 
-/** The signing CA, and what a rotation waits for. Throws `not_found` and `invalid_record`. */
+/** The signing CA, and what a rotation waits for. Throws `not_found` and `invalid_record`. @role viewer */
 export async function caRotationStatus(context: OpContext): Promise<CaStatus> {
   const { entry, rotation } = await readRotation(context, false);
   return statusOf(entry.record, rotation);
@@ -134,6 +136,7 @@ export async function caRotationStatus(context: OpContext): Promise<CaStatus> {
 /**
  * Takes the next step of a rotation without waiting for lost nodes. `blocked`: nothing changed, because live nodes are not ready yet. Throws
  * `not_found`, `invalid_record` and `conflict`.
+ * @role operator, changes
  */
 export async function advanceCaRotation(context: OpContext): Promise<CaStatus & { blocked: boolean }> {
   const { entry, rotation } = await readRotation(context, true);

@@ -52,6 +52,7 @@ const yearsMs = 10 * 365 * 86_400_000;
 /**
  * Revokes certificates now. `reissue`: their owners get new ones. Throws `invalid_argument`, and `not_found` if no valid certificate or
  * several fingerprints match.
+ * @role operator, changes
  */
 export function revokeCertificates(
   context: OpContext,
@@ -103,6 +104,7 @@ function changedOf(found: RevokedCertificate[], writes: readonly Write[]): Revok
 /**
  * Makes the owners replace their certificates. Services that a revocation without reissue excluded can get certificates again. Throws
  * `invalid_argument`, and `not_found` if no valid certificate matches or no controller signs.
+ * @role operator, changes
  */
 export function renewCertificates(
   context: OpContext,

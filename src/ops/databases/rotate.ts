@@ -31,7 +31,10 @@ import { newPassword, readLogins } from './provide.ts';
 import { readServer } from './servers.ts';
 import { checkWritten, type Steps, toContinue, waitFor, writeJobs } from './steps.ts';
 
-/** Without `database`, all of the server. Returns their names. Throws `not_found`, `process_failed`, `aborted`, and as `setSecret`. */
+/**
+ * Without `database`, all of the server. Returns their names. Throws `not_found`, `process_failed`, `aborted`, and as `setSecret`.
+ * @role deployer for stacks, changes
+ */
 export async function* rotateDatabases(
   context: SecretsContext,
   { database: only, server: name, ...consent }: Consent & { server: string; database?: string | undefined },

@@ -48,7 +48,10 @@ export function unknownImage(image: string): PhotonError {
   });
 }
 
-/** Returns the secrets, then the service. Throws `invalid_argument`, `already_exists`, and as `writeSecrets`. */
+/**
+ * Returns the secrets, then the service. Throws `invalid_argument`, `already_exists`, and as `writeSecrets`.
+ * @role deployer for stacks, changes
+ */
 export async function createDatabaseServer(
   context: SecretsContext,
   { image, resources, stack, volume, ...input }: ServerInput,
@@ -105,6 +108,7 @@ export async function readServer(context: OpContext, name: string): Promise<Serv
 /**
  * Lets the deployers of a stack create databases on a server, or ends that; the databases that the stack has stay usable. Throws as
  * `readServer` and `changeRecord`.
+ * @role deployer for stacks, changes
  */
 export async function allowDatabases(
   context: OpContext,
@@ -128,7 +132,7 @@ export interface ListedServer {
   databases: { database: string; job: string; services: string[] }[];
 }
 
-/** Needs no controller. */
+/** Needs no controller. @role viewer for stacks */
 export async function listDatabases(context: OpContext): Promise<ListedServer[]> {
   await checkExists(context);
   const [services, found, runs] = await Promise.all([

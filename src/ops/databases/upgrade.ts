@@ -31,7 +31,10 @@ export interface Upgraded {
   previous_volume?: string;
 }
 
-/** Throws `invalid_argument`, `conflict`, `aborted`, and `process_failed` after it has returned to the previous version. */
+/**
+ * Throws `invalid_argument`, `conflict`, `aborted`, and `process_failed` after it has returned to the previous version.
+ * @role deployer for stacks, changes
+ */
 export async function* upgradeDatabaseServer(
   context: OpContext,
   { server: name, ...input }: { server: string; image: string },

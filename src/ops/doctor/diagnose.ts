@@ -37,6 +37,7 @@ const noMachine: LocalFacts = {
  * without them, the machine and the routes are reported as not checked.
  * `nodes` limits the topics `network` and `os`. Throws `invalid_argument` for an unknown topic, and `not_found` for an unknown node;
  * an error of the store becomes a finding.
+ * @role viewer
  */
 export async function diagnoseCluster(
   context: DoctorContext,

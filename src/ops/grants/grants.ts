@@ -47,7 +47,7 @@ async function listedGrant(records: GrantRecords, found: Found): Promise<ListedG
   return { ...grant, ...(gap ? { state: 'outdated', lacks: gap.lacks } : { state: 'covers' }), ...common };
 }
 
-/** All grants, by service. Throws `invalid_argument` if the cluster does not exist. */
+/** All grants, by service. Throws `invalid_argument` if the cluster does not exist. @role viewer for stacks */
 export async function listGrants(context: OpContext): Promise<ListedGrant[]> {
   const records = new GrantRecords(context);
   const found = await records.stored('grant');
@@ -58,6 +58,7 @@ export async function listGrants(context: OpContext): Promise<ListedGrant[]> {
 /**
  * Grants stored services what they ask for; the result has no grant if nothing is missing. Throws `GrantNeeded` until the request is
  * confirmed, `not_found` and `invalid_record`.
+ * @role operator, changes
  */
 export async function addGrant(
   context: OpContext,
@@ -79,14 +80,17 @@ async function findGrant(context: OpContext, service: string): Promise<Found> {
   throw notFound(context, 'grant', [service], others);
 }
 
-/** The grant that `revokeGrant` would delete, with the instances that then stop. Throws `not_found`, and `store_denied` for a deployer. */
+/**
+ * The grant that `revokeGrant` would delete, with the instances that then stop. Throws `not_found`, and `store_denied` for a deployer.
+ * @role viewer
+ */
 export async function readForRevocation(context: OpContext, { service }: { service: string }): Promise<ListedGrant> {
   const found = await findGrant(context, service);
   await testWrite(context.store, [keyOf(context.clusterId, 'grant', service)]);
   return listedGrant(new GrantRecords(context), found);
 }
 
-/** Deletes a grant; the controller then stops what uses it. Throws `not_found`. */
+/** Deletes a grant; the controller then stops what uses it. Throws `not_found`. @role operator, changes */
 export async function revokeGrant(context: OpContext, { service }: { service: string }): Promise<Written[]> {
   return [await deleteFound(context, await findGrant(context, service))];
 }

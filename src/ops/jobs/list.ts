@@ -16,7 +16,7 @@ export interface JobSummary extends Pick<Service, 'schedule'>, Pick<ServiceStatu
   last_run?: JobRun;
 }
 
-/** All jobs, sorted by name. Throws `invalid_argument` if the cluster does not exist. */
+/** All jobs, sorted by name. Throws `invalid_argument` if the cluster does not exist. @role viewer for stacks */
 export async function listJobs(context: OpContext): Promise<JobSummary[]> {
   const [services, statuses, runs] = await Promise.all([
     listKind(context, 'service'),
@@ -46,7 +46,10 @@ export async function listJobs(context: OpContext): Promise<JobSummary[]> {
 /** A run, or the document of an invalid record. */
 export type ListedRun = RunDocument | { invalid: true; key: string };
 
-/** The runs of a job, newest first. Throws `not_found`, `invalid_record`, and `unsupported` if the service is not a job. */
+/**
+ * The runs of a job, newest first. Throws `not_found`, `invalid_record`, and `unsupported` if the service is not a job.
+ * @role viewer for stacks
+ */
 export async function listRuns(context: OpContext, { job }: { job: string }): Promise<ListedRun[]> {
   const { record: service } = await readValid(context, 'service', [job]);
   if (service.kind !== 'job') throw new PhotonError('unsupported', 'is not a job', { where: `service/${job}` });

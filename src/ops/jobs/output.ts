@@ -56,7 +56,7 @@ function isOutputOf({ run_id: id, service, tasks = [] }: JobRun, task: number | 
   return output.service === service && output.run_id === id && output.node_id === node;
 }
 
-/** Returns the documents with the output, sorted by task. */
+/** Returns the documents with the output, sorted by task. @role viewer for stacks */
 export async function* readJobOutput(context: OpContext, query: OutputQuery): AsyncGenerator<RunEvent, JobOutput[]> {
   return outputsOf(context, yield* findRun(context, query), query.task);
 }
@@ -70,7 +70,7 @@ export async function outputsOf(context: OpContext, run: JobRun, task?: number):
     .map((entry) => documentOf('job-output', entry) as unknown as JobOutput);
 }
 
-/** Yields existing and new output, until the run ends or is deleted, or the signal fires. */
+/** Yields existing and new output, until the run ends or is deleted, or the signal fires. @role viewer for stacks */
 export async function* followJobOutput(context: OpContext, query: OutputQuery): AsyncGenerator<RunEvent | OutputEvent | StoreEvent, void> {
   const { clusterId } = context;
   const run = yield* findRun(context, query);

@@ -32,6 +32,7 @@ export const forEverMs = 2 ** 31 - 1;
 /**
  * Starts a run; `id` in the result is `JOB/RUN`. Throws `not_found`, `invalid_record`, `GrantNeeded`, `unsupported` if the service is not a
  * job, and as `checkVersions`.
+ * @role deployer for stacks, changes
  */
 export async function runJob(context: OpContext, { job }: { job: string }): Promise<Changed> {
   const { record: service } = await readValid(context, 'service', [job]);
@@ -82,7 +83,7 @@ export async function runsOf(context: OpContext, job: string): Promise<JobRun[]>
     .flatMap(({ createRevision, record }) => (createRevision > since ? [record as JobRun] : []));
 }
 
-/** Requests the end of the run `RUN` or `JOB/RUN`, unless it has ended. Throws as `runOf`. */
+/** Requests the end of the run `RUN` or `JOB/RUN`, unless it has ended. Throws as `runOf`. @role deployer for stacks, changes */
 export async function stopRun(context: OpContext, { run }: { run: string }): Promise<Changed> {
   const { service, run_id: id } = (await runOf(context, run)).record;
   return changeRecord(context, 'job-run', [service, id], (record) => (isOver(record) ? record : { ...record, desired: 'stopped' }));
@@ -94,7 +95,10 @@ export interface RunWaitResult extends WaitResult {
   run?: RunDocument;
 }
 
-/** Waits until the run `JOB/RUN` has ended; without `timeoutMs`, for any time. Throws `invalid_argument` for an incomplete id. */
+/**
+ * Waits until the run `JOB/RUN` has ended; without `timeoutMs`, for any time. Throws `invalid_argument` for an incomplete id.
+ * @role viewer for stacks
+ */
 export async function* waitRun(
   context: OpContext,
   { run, timeoutMs = forEverMs }: { run: string; timeoutMs?: number | undefined },

@@ -35,6 +35,7 @@ export interface NodeDeleted {
 /**
  * Deletes a node. Throws `invalid_argument`, `not_found`, and without `force` `unsupported` if the node has instances or data, or if its
  * agent runs and it is not draining.
+ * @role operator, changes
  */
 export async function deleteNode(context: OpContext, { node, force }: { node: string; force?: boolean }): Promise<NodeDeleted> {
   return retryOnConflict(() => deleteOnce(context, idOf('node', node), { force: force === true, action: 'node_deleted' }));
@@ -45,7 +46,7 @@ export type LeaveEvent = ({ type: 'draining' } & DrainStarted) | WaitEvent;
 /** Without the outcome `done`, the node still exists and still drains. */
 export type NodeLeft = (NodeDeleted & { outcome: 'done' }) | (WaitResult & { outcome: Exclude<WaitResult['outcome'], 'done'> });
 
-/** Drains a node, waits until it is empty, and deletes it. Throws as `drainNode` and `deleteNode`. */
+/** Drains a node, waits until it is empty, and deletes it. Throws as `drainNode` and `deleteNode`. @role operator, changes */
 export async function* leaveNode(context: OpContext, input: { node: string; timeoutMs: number }): AsyncGenerator<LeaveEvent, NodeLeft> {
   const started = await startDrain(context, input);
   yield { type: 'draining', ...started };

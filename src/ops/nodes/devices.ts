@@ -24,7 +24,10 @@ export interface AddedDevice {
   ingress: string[];
 }
 
-/** Throws `unsupported` without a mesh, `invalid_argument`, `already_exists`, and `not_found` if no controller runs on a node. */
+/**
+ * Throws `unsupported` without a mesh, `invalid_argument`, `already_exists`, and `not_found` if no controller runs on a node.
+ * @role operator, changes
+ */
 export async function addDevice(context: OpContext, { name, publicKey }: { name: string; publicKey: string }): Promise<AddedDevice> {
   const range = wireguardRangeOf((await readValid(context, 'cluster', [])).record);
   if (range === undefined)
@@ -53,7 +56,7 @@ export async function addDevice(context: OpContext, { name, publicKey }: { name:
   });
 }
 
-/** Throws `not_found`. */
+/** Throws `not_found`. @role operator, changes */
 export async function deleteDevice(context: OpContext, { name }: { name: string }): Promise<{ name: string; address: string }> {
   return retryOnConflict(async () => {
     const found = peersIn(await listKind(context, 'peer')).valid.find(({ record }) => record.type === 'device' && record.name === name);

@@ -37,17 +37,17 @@ export function withIntent({ reboot: _cancelled, ...node }: Node, intent: Intent
   return intentOf(node) === intent && next.state === node.state ? node : next;
 }
 
-/** Keeps new instances away from a node; running ones stay. */
+/** Keeps new instances away from a node; running ones stay. @role operator, changes */
 export async function cordonNode(context: OpContext, { node }: { node: string }): Promise<Changed> {
   return changeRecord(context, 'node', [idOf('node', node)], (record) => withIntent(record, 'cordoned'));
 }
 
-/** Ends a cordon or a drain. */
+/** Ends a cordon or a drain. @role operator, changes */
 export async function uncordonNode(context: OpContext, { node }: { node: string }): Promise<Changed> {
   return changeRecord(context, 'node', [idOf('node', node)], (record) => withIntent(record, 'active'));
 }
 
-/** Lets a node write to the store again after the controller has suspended it. */
+/** Lets a node write to the store again after the controller has suspended it. @role operator, changes */
 export async function resumeNode(context: OpContext, { node }: { node: string }): Promise<Changed> {
   return changeRecord(context, 'node', [idOf('node', node)], (record) =>
     suspensionOf(record) ? { ...record, conditions: (record.conditions ?? []).filter(({ type }) => type !== suspended) } : record,
@@ -62,6 +62,7 @@ export interface DrainStarted extends Changed {
 /**
  * Makes the controller move the instances of a node elsewhere, with their data unless `leaveData` is set. Moves that failed or were cancelled
  * start again. `waitDrained` waits for the end. Throws `conflict` during a mass loss, unless forced.
+ * @role operator, changes
  */
 export async function drainNode(
   context: OpContext,
@@ -104,7 +105,7 @@ export async function startDrain(
   return { ...changed, ...(warnings.length > 0 && { warnings }) };
 }
 
-/** Waits until a draining node is empty. Fails if the drain is cancelled or the node is deleted. */
+/** Waits until a draining node is empty. Fails if the drain is cancelled or the node is deleted. @role viewer */
 export function waitDrained(context: OpContext, input: { node: string; timeoutMs: number }): Wait {
   const node = idOf('node', input.node);
   const { clusterId } = context;

@@ -33,7 +33,7 @@ export interface RebalanceSteps extends RebalancePlan {
   under_way: boolean;
 }
 
-/** The steps that `startRebalance` would write. Throws `not_found`, `invalid_argument`, and `conflict` during a mass loss. */
+/** The steps that `startRebalance` would write. Throws `not_found`, `invalid_argument`, and `conflict` during a mass loss. @role viewer */
 export async function previewRebalance(context: OpContext, input: RebalanceInput): Promise<RebalanceSteps> {
   return (await prepare(context, input)).result;
 }
@@ -56,7 +56,10 @@ async function prepare(context: OpContext, input: RebalanceInput): Promise<{ res
   return { result: { ...plan, under_way: false }, tables };
 }
 
-/** Makes the controller move instances to nodes that suit them better. Without steps, writes nothing. Throws as `previewRebalance`. */
+/**
+ * Makes the controller move instances to nodes that suit them better. Without steps, writes nothing. Throws as `previewRebalance`.
+ * @role operator, changes
+ */
 export function startRebalance(context: OpContext, input: RebalanceInput): Promise<RebalanceSteps> {
   return retryOnConflict(async () => {
     const { result, tables } = await prepare(context, input);
@@ -70,14 +73,17 @@ export function startRebalance(context: OpContext, input: RebalanceInput): Promi
   });
 }
 
-/** Ends a rebalance: instances that have moved stay on their new nodes. `changed` is false if none is under way, or it is cancelled. */
+/**
+ * Ends a rebalance: instances that have moved stay on their new nodes. `changed` is false if none is under way, or it is cancelled.
+ * @role operator, changes
+ */
 export async function cancelRebalance(context: OpContext): Promise<{ changed: boolean }> {
   if (!(await readOne(context, 'rebalance', []))) return { changed: false };
   const { changed } = await changeRecord(context, 'rebalance', [], (one) => (one.steps.some(isOpen) ? { ...one, cancelled: true } : one));
   return { changed };
 }
 
-/** Waits until the last rebalance has ended. The outcome is `done` only if all its steps are done. */
+/** Waits until the last rebalance has ended. The outcome is `done` only if all its steps are done. @role viewer */
 export function waitRebalanced(context: OpContext, { timeoutMs }: { timeoutMs: number }): Wait {
   const watched = [keyOf(context.clusterId, 'rebalance'), ...movePrefixes(context)];
   const read = tableReader(context.clusterId, watched);

@@ -27,6 +27,7 @@ const retryMs = 2000;
 /**
  * The steps for `rebootNodes`: of the named nodes, or else of all. `machine`: the id of the caller's machine, which comes last.
  * Writes nothing. Throws `not_found`, `invalid_record`, `conflict`, `policy_refused` and `unsupported`.
+ * @role viewer
  */
 export async function previewReboot(
   context: AgentsContext,
@@ -42,7 +43,10 @@ export async function previewReboot(
   return planReboot(snapshot, { nodes, isAll: input.nodes === undefined, systems, voters, machine: input.machine });
 }
 
-/** Drains each node without its data, reboots it, and waits for its services. Stops at the first that fails, or needs more than `timeoutMs`. */
+/**
+ * Drains each node without its data, reboots it, and waits for its services. Stops at the first that fails, or needs more than `timeoutMs`.
+ * @role operator, changes
+ */
 export async function* rebootNodes(context: OpContext, { steps, timeoutMs }: { steps: readonly RebootStep[]; timeoutMs: number }): Wait {
   const rows = steps.map(({ node_id: id }): Progress & { name: string } => ({ name: idOf('node', id), state: 'waiting', text: 'queued' }));
   for (const [at, step] of steps.entries()) {

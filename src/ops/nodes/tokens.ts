@@ -35,7 +35,7 @@ export interface CreatedToken {
   warnings?: string[];
 }
 
-/** Creates a join token. Throws `invalid_argument`, and as `findJoinTarget`. */
+/** Creates a join token. Throws `invalid_argument`, and as `findJoinTarget`. @role operator, changes, secret */
 export async function createToken(context: OpContext, options: TokenOptions): Promise<CreatedToken> {
   const { clusterId, clock, operator, random } = context;
   const { node, replace = false, ttlMs, uses } = options;
@@ -89,7 +89,10 @@ async function warningsAbout(context: OpContext, node: string, replace: boolean)
   return warnings;
 }
 
-/** Revokes the token with this id, so that no more machines can join with it. Throws `invalid_argument`, `not_found` and `invalid_record`. */
+/**
+ * Revokes the token with this id, so that no more machines can join with it. Throws `invalid_argument`, `not_found` and `invalid_record`.
+ * @role operator, changes
+ */
 export async function revokeToken(context: OpContext, { token }: { token: string }): Promise<Changed> {
   const { clock } = context;
   const id = idOf('join-token', token);

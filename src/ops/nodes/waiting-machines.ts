@@ -17,6 +17,7 @@ import { idOf } from '#ops/records/kinds.ts';
 /**
  * The documents of the machines that can still join: undecided ones, and approved ones that have not joined yet. `match`: only machines
  * whose id, host name, address or key begins with it.
+ * @role viewer
  */
 export async function listPendingMachines(
   context: OpContext,
@@ -33,6 +34,7 @@ export async function listPendingMachines(
 /**
  * Approves a machine under the id `node_id`, and creates the node's record if there is none. Throws `invalid_argument`, `not_found`,
  * `invalid_record`, `already_exists` if the machine has joined, and `identity_taken`.
+ * @role operator, changes
  */
 export async function approveMachine(
   context: OpContext,
@@ -71,7 +73,10 @@ export async function approveMachine(
   });
 }
 
-/** Rejects a machine. Throws `invalid_argument`, `not_found`, `invalid_record`, and `already_exists` if it has joined. */
+/**
+ * Rejects a machine. Throws `invalid_argument`, `not_found`, `invalid_record`, and `already_exists` if it has joined.
+ * @role operator, changes
+ */
 export async function rejectMachine(context: OpContext, input: { machine: string }): Promise<Changed> {
   const { clock, operator } = context;
   const machineId = idOf('waiting-machine', input.machine);

@@ -20,7 +20,10 @@ export interface StackCall {
   allowing?: MTLSPolicy & { kind: string };
 }
 
-/** The calls from and to a stack that nodes have reported, or that a service declares as an upstream or a dependency. */
+/**
+ * The calls from and to a stack that nodes have reported, or that a service declares as an upstream or a dependency.
+ * @role viewer for stacks
+ */
 export async function listCalls(context: OpContext, { stack }: { stack: string }): Promise<StackCall[]> {
   const [found, reports, policies] = await Promise.all([
     listKind(context, 'service'),

@@ -47,6 +47,7 @@ export interface CallExplanation extends AccessExplanation, Pick<Resolved, 'mode
 /**
  * Evaluates the policies for a call. The source `*` is a caller without an identity. For `port-forward` only access is explained: agents
  * always secure the connections of people. Throws `invalid_argument` for a malformed name, and `not_found` without a valid meta record.
+ * @role viewer for stacks
  */
 export async function explainPolicy(
   context: OpContext,

@@ -12,7 +12,10 @@ import { type Changed, readValid, validated } from './change.ts';
 import { idOf, parseWholeIds } from './kinds.ts';
 import { readOne } from './read.ts';
 
-/** Lets `SERVICE/SLOT` start on this node only. Throws `not_found`, and `invalid_argument` if it is bound already or has no volume. */
+/**
+ * Lets `SERVICE/SLOT` start on this node only. Throws `not_found`, and `invalid_argument` if it is bound already or has no volume.
+ * @role operator for stacks, changes
+ */
 export async function bindVolume(context: OpContext, input: { slot: string; node: string }): Promise<Changed> {
   const [id, node] = [input.slot, idOf('node', input.node)];
   const [service = '', slot = ''] = parseWholeIds('volume', id);

@@ -27,6 +27,7 @@ export interface DeleteInput {
 /**
  * Deletes records of one kind; `notes` in the result name data that remains. Looks up all of them first, and deletes none if it throws:
  * `not_found`, `invalid_argument`, or `unsupported` for a volume and for a record that the cluster needs.
+ * @role deployer for stacks, changes
  */
 export async function deleteRecords(context: OpContext, { force, ids: args, ...input }: DeleteInput): Promise<Written[]> {
   const kind = kindOf(input.kind);

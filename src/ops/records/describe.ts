@@ -15,7 +15,10 @@ export interface Description extends ListedRecord {
   related: ListedRecord[];
 }
 
-/** The selected records with their status, events and related records. Throws `invalid_argument`, or `not_found` if an id matches none. */
+/**
+ * The selected records with their status, events and related records. Throws `invalid_argument`, or `not_found` if an id matches none.
+ * @role viewer for stacks
+ */
 export async function describeRecords(context: OpContext, { kind: name, ids = [] }: Selection): Promise<Description[]> {
   const kind = kindOf(name);
   const found: Found[] = ids.length === 0 ? await listKind(context, kind) : [];

@@ -14,6 +14,7 @@ const noVolumes = 'No slot in this cluster has data on a node yet';
 /**
  * Lets the next instance of each `SERVICE/SLOT` start on any node, without its data; `notes` in the result say where the data stays. Looks
  * up all slots first, and releases none if it throws: `invalid_argument` or `not_found`.
+ * @role operator for stacks, changes
  */
 export async function releaseVolumes(context: OpContext, { slots }: { slots: readonly string[] }): Promise<Written[]> {
   const named = new Map(slots.map((slot) => parseWholeIds('volume', slot)).map((ids) => [ids.join('/'), ids]));

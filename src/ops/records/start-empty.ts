@@ -27,6 +27,7 @@ export interface StartedEmpty {
 /**
  * `slots`: `SERVICE`, `SERVICE/SLOT`, or a path that `install --restore` has listed. Throws `invalid_argument` unless that path, or the data
  * of exactly one of these slots, is missing.
+ * @role operator, changes
  */
 export async function startEmpty(context: OpContext, { slots }: { slots: string }): Promise<StartedEmpty> {
   if (slots.startsWith('/')) return abandonPath(context, slots);

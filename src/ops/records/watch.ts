@@ -49,6 +49,7 @@ const statusKinds: Partial<Record<Kind, Kind>> = { service: 'service-status', no
 /**
  * Yields the selected records as `present`, then each change. `withStatus`: a change of a service's status or a node's liveness counts as
  * a change of its record. Throws `invalid_argument` for an unknown kind, or malformed or overlapping ids.
+ * @role viewer for stacks
  */
 export async function* watchRecords(
   context: OpContext,

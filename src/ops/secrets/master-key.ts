@@ -19,7 +19,7 @@ async function liveControllers(context: OpContext): Promise<Controller[]> {
   return (await listKind(context, 'controller')).flatMap((found) => (entryOf(found)?.record as Controller | undefined) ?? []);
 }
 
-/** The shares of a new key, which has no effect until `rotateKey` gets them. Throws as `rotateKey`. */
+/** The shares of a new key, which has no effect until `rotateKey` gets them. Throws as `rotateKey`. @role operator, secret */
 export async function splitNewKey(context: KeysContext, input: Pick<KeyRequest, 'is_lost'>): Promise<{ key_id: string; shares: string[] }> {
   const { key_id: id = '', shares = [] } = await context.askAboutKey({ ...input, action: 'split' });
   return { key_id: id, shares };
@@ -29,6 +29,7 @@ export async function splitNewKey(context: KeysContext, input: Pick<KeyRequest, 
  * Replaces the master key: by the key of `shares`, which no controller saves, or else by a new one on disk. Yields each step, and returns when
  * no live controller has the previous key. With `is_stolen`, it then replaces the cluster's own keys.
  * Throws `invalid_argument`, `conflict` if another rotation replaces this one, and `timeout`.
+ * @role operator, changes, secret
  */
 export async function* rotateKey(
   context: KeysContext,
@@ -55,7 +56,10 @@ export async function* rotateKey(
   }
 }
 
-/** Gives shares to all live controllers, which keep them until they have enough. Without shares, it only asks. Throws `invalid_argument`. */
+/**
+ * Gives shares to all live controllers, which keep them until they have enough. Without shares, it only asks. Throws `invalid_argument`.
+ * @role operator, changes, secret
+ */
 export async function unsealKey(
   context: KeysContext,
   { shares }: { shares: string[] },

@@ -34,7 +34,10 @@ export interface SetInput extends SecretName, Consent {
 /** What a new version does to a service. `later`: only new instances get it. */
 export type Effect = 'restart' | 'paused' | 'signal' | 'file' | 'later';
 
-/** Makes a value the current version, also in the services that use the secret. Returns the secret, then them. Throws `GrantNeeded`. */
+/**
+ * Makes a value the current version, also in the services that use the secret. Returns the secret, then them. Throws `GrantNeeded`.
+ * @role deployer for stacks, changes, secret
+ */
 export async function setSecret(context: SecretsContext, input: SetInput): Promise<(Written & { effect?: Effect })[]> {
   const id = parseSecretId(input);
   await checkExists(context);
@@ -90,7 +93,7 @@ async function readUses(context: OpContext): Promise<(id: SecretId, version?: st
   };
 }
 
-/** The secrets that services can use; with `stack`, only its own. Needs no controller. */
+/** The secrets that services can use; with `stack`, only its own. Needs no controller. @role viewer for stacks */
 export async function listSecrets(context: OpContext, { stack: only }: Pick<SecretName, 'stack'>): Promise<ListedSecret[]> {
   await checkExists(context);
   const [found, servicesOf] = await Promise.all([listKind(context, 'secret'), readUses(context)]);
@@ -103,7 +106,7 @@ export async function listSecrets(context: OpContext, { stack: only }: Pick<Secr
   });
 }
 
-/** The kept versions, the current one first. Needs no controller. Throws `not_found`. */
+/** The kept versions, the current one first. Needs no controller. Throws `not_found`. @role viewer for stacks */
 export async function secretHistory(context: OpContext, input: SecretName): Promise<ListedVersion[]> {
   const id = parseSecretId(input);
   if (!(await readOne(context, 'secret', [id.scope, id.name])))
@@ -112,7 +115,7 @@ export async function secretHistory(context: OpContext, input: SecretName): Prom
   return record.versions.map((one) => ({ ...one, services: servicesOf(id, one.version) }));
 }
 
-/** A value, by default the current one. The read is audited. */
+/** A value, by default the current one. The read is audited. @role deployer for stacks, secret */
 export async function showSecret(
   context: SecretsContext,
   input: SecretName & { version?: string | undefined },
@@ -122,7 +125,10 @@ export async function showSecret(
   return { version, value: value.toString('base64') };
 }
 
-/** Deletes all versions, with a note for each service that loses a rollback. Throws `conflict` if the secret is in use. */
+/**
+ * Deletes all versions, with a note for each service that loses a rollback. Throws `conflict` if the secret is in use.
+ * @role deployer for stacks, changes
+ */
 export async function deleteSecret(context: SecretsContext, input: SecretName): Promise<Written[]> {
   const id = parseSecretId(input);
   const revisions = (await findUsers(context, id.scope, [id.name])).filter(({ kind }) => kind === 'revision');
@@ -133,7 +139,7 @@ export async function deleteSecret(context: SecretsContext, input: SecretName): 
   return [{ ...recordOfSecret(context, id), action: 'deleted', ...(notes.length > 0 && { notes }) }];
 }
 
-/** The key to which the values of manifests are encrypted. */
+/** The key to which the values of manifests are encrypted. @role viewer for stacks */
 export async function readPublicKey(context: SecretsContext): Promise<{ public_key: string }> {
   return { public_key: await withSecrets(context, (secrets) => secrets.publicKey()) };
 }

@@ -77,7 +77,10 @@ export function checkStackName(name: string): void {
   });
 }
 
-/** Returns documents for `applyDocuments`. Needs no cluster, so the context may be empty. Throws as `convertRecords`. */
+/**
+ * Returns documents for `applyDocuments`. Needs no cluster, so the context may be empty. Throws as `convertRecords`.
+ * @role viewer for stacks
+ */
 export async function* convertBundle(
   context: Partial<OpContext>,
   input: ConvertInput,

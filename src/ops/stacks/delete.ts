@@ -20,7 +20,10 @@ export interface KeptVolume extends Pick<Volume, 'node_id' | 'sources'> {
   action: 'kept';
 }
 
-/** Returns the deleted records, then the data that stays. Throws `not_found`, and without `force` an `invalid_argument` that lists the services. */
+/**
+ * Returns the deleted records, then the data that stays. Throws `not_found`, and without `force` an `invalid_argument` that lists the services.
+ * @role deployer for stacks, changes
+ */
 export async function* deleteStack(
   context: SecretsContext,
   { force, stack }: { stack: string; force?: boolean },

@@ -134,7 +134,10 @@ async function* planStack(
   };
 }
 
-/** What `deployStack` would change, and the controller's next actions. Writes nothing, and throws as `deployStack`. */
+/**
+ * What `deployStack` would change, and the controller's next actions. Writes nothing, and throws as `deployStack`.
+ * @role viewer for stacks
+ */
 export async function* diffStack(context: StackContext, input: DeployInput): AsyncGenerator<StackEvent, Preview & { warnings: string[] }> {
   const { changes, left } = yield* planStack(context, input);
   const warnings = describeLeftovers(left, input.prune === true ? 'deploying deletes them' : toPrune);
@@ -148,6 +151,7 @@ export async function* diffStack(context: StackContext, input: DeployInput): Asy
  * Throws `invalid_record` after the findings if a key is refused, `invalid_argument` if a record belongs to another stack or to none,
  * `GrantNeeded`, and as `findExisting`, `protectValues`, `planPulls`, `refuseRenames`, `refuseSecondWriters` and `checkLeftData`. For a
  * bundle with built images, it needs an `ImagesContext`, and throws as `sendBuiltImages`.
+ * @role deployer for stacks, changes
  */
 export async function* deployStack(
   context: StackContext | (StackContext & ImagesContext),
@@ -197,6 +201,7 @@ export async function* deployStack(
 /**
  * Updates services to the images that their tags name now, also databases and services with a grant. A changed job runs again if a
  * service waits for it. Returns as `deployStack`. Throws `GrantNeeded`, and as `selectServices` and `planPulls`.
+ * @role deployer for stacks, changes
  */
 export async function* pullStack(
   context: SecretsContext,
@@ -323,7 +328,10 @@ function describeLeftovers({ services }: Leftovers, next: string): string[] {
   return [`${count(services.length, 'service')} of the stack ${are} not in the compose files any more: ${names}; ${next}`];
 }
 
-/** Waits until the runs in the result of `deployStack` have succeeded, and its services are ready. Fails if one of them does. */
+/**
+ * Waits until the runs in the result of `deployStack` have succeeded, and its services are ready. Fails if one of them does.
+ * @role viewer for stacks
+ */
 export async function* waitDeployed(
   context: OpContext,
   { deployed, timeoutMs }: { deployed: readonly Written[]; timeoutMs: number },

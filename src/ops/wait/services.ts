@@ -19,6 +19,7 @@ import { startChecker } from './starts.ts';
 /**
  * Waits until the services reach their desired state, and their routes are served. Fails with a rollout, in a crash loop, after failed
  * starts, without a grant or a login, or if a service is deleted or its change is replaced.
+ * @role viewer for stacks
  */
 export function waitServices(context: OpContext, { targets, timeoutMs }: { targets: readonly Target[]; timeoutMs: number }): Wait {
   return waitRows(context, serviceRows(context, targets), timeoutMs);
@@ -68,7 +69,7 @@ function crashLoopChecker(clusterId: string, name: string, changed: ReadonlySet<
   };
 }
 
-/** Waits until no instance of the deleted services is left. Fails if a service is created again. */
+/** Waits until no instance of the deleted services is left. Fails if a service is created again. @role viewer for stacks */
 export function waitGone(context: OpContext, { services, timeoutMs }: { services: readonly string[]; timeoutMs: number }): Wait {
   const { clusterId } = context;
   const rows = services.map((service) => ({ name: service, evaluate: (mirror: Mirror) => goneProgress(clusterId, mirror, service) }));

@@ -10,7 +10,7 @@ import { isInstanceIdOf } from '#plan/cluster/services/instances.ts';
 import { secretRefusal } from '#plan/secrets/access.ts';
 import { isAllowed, type PersonRole, roleToWrite, storeRoles } from './access-roles.ts';
 import { type ApiFunction, roleForFunction } from './api-access.ts';
-import type { OperationRule } from './operations.ts';
+import type { OperationRule } from '#model/access/operation-rules.ts';
 import { Owners } from './owners.ts';
 import { hasRole, type Person, roleIn, stacksWith } from './person.ts';
 import { type RecordRule, recordRules } from './record-rules.ts';

@@ -34,6 +34,7 @@ interface Outputs {
  * Reads that of three instances of a service that have failed or still start. If there are none, as after a rollback, of the last one that
  * is gone. For a job whose last run has failed, reads that of its failed tasks from the store.
  * `unanswered` has the nodes that could not be asked. Throws the errors of the store, and `api_denied`.
+ * @role viewer for stacks
  */
 export async function readFailedOutput(context: AgentsContext, { service }: { service: string }): Promise<Outputs> {
   const all = (await listKind(context, 'instance', [service])).flatMap((one) =>
@@ -54,7 +55,10 @@ export async function readFailedOutput(context: AgentsContext, { service }: { se
   });
 }
 
-/** Of the first three of these instances, without what can't be read within seconds. Throws only `invalid_argument`, for an invalid id. */
+/**
+ * Of the first three of these instances, without what can't be read within seconds. Throws only `invalid_argument`, for an invalid id.
+ * @role viewer for stacks
+ */
 export async function readLastOutput(
   context: AgentsContext,
   { instances }: { instances: readonly PlacedInstance[] },

@@ -33,6 +33,7 @@ export interface LogsInput {
 /**
  * Yields lines merged by time, and reads them no faster than the caller iterates. `failed`: an event has reported missing output.
  * Throws `invalid_argument`, `not_found` and `api_denied`; for a node, all errors of `Agents`.
+ * @role viewer for stacks
  */
 export async function* readLogs(context: AgentsContext, input: LogsInput): AsyncGenerator<LogEvent, { failed: boolean }> {
   const query = queryOf(input);

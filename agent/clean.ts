@@ -2,7 +2,6 @@
 // Guarantees: touches only what belongs to this node. The packet filter protects apps until they have ended. Volumes stay unless named.
 import { existsSync } from 'node:fs';
 import { defaultServiceRange } from '#model/service-range.ts';
-import { unitTableOf } from '#plan/node/packet-filter/confined.ts';
 import { hostsAfter } from '#plan/node/packet-filter/hosts-file.ts';
 import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
 import { pullTableOf } from '#plan/node/packet-filter/pulls.ts';
@@ -59,7 +58,7 @@ async function removeRules(table: string): Promise<void> {
   const filter = createPacketFilter(table);
   const hosts = await filter.readHosts();
   if (hostsAfter(hosts, table, []) !== hosts) await filter.writeHosts(hostsAfter(hosts, table, []));
-  for (const other of [pullTableOf(table), unitTableOf(table)]) await removeTable(other);
+  await removeTable(pullTableOf(table));
   if ((await listTable(table)) === undefined) return;
   // The store may be unreachable, so the range of services is that local route which the rules name.
   const rules = (await runTool('nft', ['list', 'table', 'inet', table])).out;

@@ -1,15 +1,13 @@
-// The cgroups by which the packet filter knows confined processes, and containers on the machine's network. They are in the hierarchy of
+// The cgroups by which the packet filter knows containers on the machine's network. They are in the hierarchy of
 // version 2, which machines with controllers of version 1 have too.
 // Guarantees: no cgroup is removed, because rules that name a missing one can't be written again. They end with the machine's next boot.
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { PhotonError } from '#model/errors.ts';
-import { confinedEnding, sliceOf } from '#plan/node/packet-filter/confined.ts';
 import { cgroupPrefixOf, inCgroup } from '#plan/node/packet-filter/host-network.ts';
 import type { Cgroup } from '#plan/node/packet-filter/view.ts';
 import { runTool } from '#platform/system/exec.ts';
-import { hasSystemd } from '#platform/system/systemd.ts';
 
 /** `nft` reads paths from here. */
 const mounts = '/sys/fs/cgroup';
@@ -50,10 +48,7 @@ export class FilterCgroups {
     for (const name of (await readdir(join(mounts, hierarchy))).filter((one) => one.startsWith(this.#prefix))) {
       const path = join(hierarchy, name);
       await this.#checkSupport(path);
-      const slice = name.endsWith(confinedEnding) && hasSystemd() ? join(hierarchy, sliceOf(name)) : undefined;
-      // systemd uses a directory that exists, so the rules are there before the first unit.
-      if (slice !== undefined) await mkdir(join(mounts, slice), { recursive: true });
-      found.set(name, { ...(await cgroupAt(path)), ...(slice !== undefined && { slice: await cgroupAt(slice) }) });
+      found.set(name, await cgroupAt(path));
     }
     return found;
   }

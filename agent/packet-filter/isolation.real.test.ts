@@ -265,8 +265,7 @@ test('a user who takes the port of a sidecar or app that is not running, or a vi
 test('the table and the route are written once, and the rules of others stay', async () => {
   const before = await foreignRules();
   await write();
-  const { firstClientPort: _, ...seen } = await view();
-  assert.deepEqual(seen, { table: 'current', written: { rules: tableText(facts), range }, isLocal: true });
+  assert.deepEqual(await view(), { table: 'current', written: { rules: tableText(facts), range }, isLocal: true });
   assert.equal(await foreignRules(), before);
   const { names, control, app, ownControl, wide } = ports;
   await peers.root.ask({ do: 'listen', host: '0.0.0.0', port: names });
@@ -301,33 +300,6 @@ test('at the fixed port of a process, no other program accepts connections, not 
 const sidecarUid = 4003;
 const writeWith = (change: Partial<FilterFacts>): Promise<unknown> =>
   peers.root.ask({ do: 'write', rules: tableText({ ...facts, sidecarUid, ...change }), range });
-
-test('a connection that waits for a process reaches no other program after the rules for its port have gone', async (t) => {
-  t.after(write);
-  const program = new Peer(machine.netns);
-  const callers = [
-    { caller: new Peer(machine.netns), kind: 'fixedPorts', port: 8001 },
-    { caller: new Peer(machine.netns, sidecarUid), kind: 'calledPorts', port: 8002 },
-  ];
-  for (const { caller, kind, port } of callers) {
-    await program.ask({ do: 'listen', host: '127.0.0.1', port });
-    await writeWith({ [kind]: [{ address: '127.0.0.1', port, uid: worker.uid }] });
-    // Without a result if the test ends the caller first.
-    caller.ask({ do: 'open', to: { host: '127.0.0.1', port, silentMs: patienceMs } }).catch(() => undefined);
-    const attempts = async (): Promise<number> => {
-      const socket = await inNet(machine.netns, 'ss', '-Htni', `dport = ${port}`);
-      assert.doesNotMatch(socket, /ESTAB/, kind);
-      return Number(/segs_out:(\d+)/.exec(socket)?.[1] ?? 0);
-    };
-    const failure = (more: number) => waitFor('its attempts', () => attempts().then((count) => count >= more && 'none', String));
-    assert.equal(await failure(1), 'none');
-    await writeWith({});
-    assert.equal(await failure((await attempts()) + 2), 'none');
-    caller.kill();
-    assert.equal(await peers.root.dial('127.0.0.1', port), '127.0.0.1 < 127.0.0.1', 'a new connection');
-  }
-  program.kill();
-});
 
 test('an answer with a SYN cookie passes for no app and no control port, but other machines still reach a flooded app', async (t) => {
   const cookies = (mode: number) => inNet(machine.netns, 'sysctl', '-qw', `net.ipv4.tcp_syncookies=${mode}`);

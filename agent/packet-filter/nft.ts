@@ -1,12 +1,11 @@
 // The agent's table in the packet filter, and the route that makes virtual addresses local.
-// Guarantees: changes only the tables of this agent, in one transaction, so that open connections continue, and its one rule in Docker's
+// Guarantees: changes only the table of this agent, in one transaction, so that open connections continue, and its one rule in Docker's
 // chain, and restores Docker's chains. A network of this machine is never taken over as virtual addresses.
 import { constants } from 'node:fs';
 import { open, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { addressOfNumber } from '#model/address.ts';
 import { parseServiceRange } from '#model/service-range.ts';
-import { unitTableOf } from '#plan/node/packet-filter/confined.ts';
 import { seenSet } from '#plan/node/packet-filter/local-rules.ts';
 import type { Cgroup, FilterView } from '#plan/node/packet-filter/view.ts';
 import type { PacketFilter } from '#platform/ports.ts';
@@ -81,7 +80,6 @@ class NftTable implements PacketFilter {
     const forwarding = chain ?? (this.#isPodman || (await hasDockerRules()) ? 'open' : undefined);
     const conflict = isLocal ? undefined : await conflictWith(range);
     const uplinks = await uplinkBridges();
-    const clientPorts = await diskFiles.read('/proc/sys/net/ipv4/ip_local_port_range');
     return {
       table: listing === undefined ? 'absent' : listing === own ? 'current' : 'changed',
       ...(this.#written && { written: this.#written }),
@@ -92,7 +90,6 @@ class NftTable implements PacketFilter {
       ...(this.#isPodman && { hasPodman: true }),
       ...((chain !== this.#dockerChain || this.#isHalfRestored || this.#isPodmanFlushed) && { isDockerFlushed: true }),
       ...(uplinks.length > 0 && { uplinkBridges: uplinks }),
-      ...(clientPorts !== undefined && { firstClientPort: Number.parseInt(clientPorts) }),
     };
   }
 
@@ -116,7 +113,6 @@ class NftTable implements PacketFilter {
   }
 
   async remove(range: string): Promise<void> {
-    await removeTable(unitTableOf(this.#table));
     this.#hasTable = false;
     await removeTable(this.#table);
     await removeLocalRange(range, this.#table);

@@ -9,7 +9,6 @@ import { commandLine } from '#agent/debug/command-line.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { appJournal } from '#model/installation.ts';
-import { sliceOf } from '#plan/node/packet-filter/confined.ts';
 import type { Clock, Launch, ProcessSpec } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { kernelProcess } from '#platform/system/procfs.ts';
@@ -63,7 +62,7 @@ export function isAgentUnit(): boolean {
   return isUnit && process.getuid?.() === 0 && hasSystemd();
 }
 
-type Named = Pick<ProcessSpec, 'cgroup' | 'name'>;
+type Named = Pick<ProcessSpec, 'name'>;
 
 /** How one run of a unit has ended. */
 interface UnitEnd {
@@ -192,7 +191,7 @@ export class TransientUnits {
   }
 
   #group(hierarchy: string, spec: Named): string {
-    return join(cgroupRoot, hierarchy, sliceFor(spec), this.unitOf(spec.name));
+    return join(cgroupRoot, hierarchy, 'system.slice', this.unitOf(spec.name));
   }
 
   #properties(spec: ProcessSpec): string[] {
@@ -202,7 +201,6 @@ export class TransientUnits {
     return [
       `Description=PhotonCloud ${name}`,
       `SyslogIdentifier=${name}`,
-      `Slice=${sliceFor(spec)}`,
       `LoadCredential=start:${this.#file(name, 'start')}`,
       `ExecStopPost=-/bin/sh ${this.#file(name, 'stop')}`,
       `LimitNOFILE=${openFiles}`,
@@ -274,8 +272,4 @@ export class TransientUnits {
       throw spec.confinement ? confinementFailure(name, problem) : new PhotonError('process_failed', `could not start ${name}: ${problem}`);
     }
   }
-}
-
-function sliceFor({ cgroup }: Named): string {
-  return cgroup === undefined ? 'system.slice' : sliceOf(cgroup);
 }

@@ -11,10 +11,9 @@ import { appliedRevision } from '#plan/node/caddy.ts';
 import { newPortsOf } from '#plan/node/new-ports.ts';
 import { needsMesh, portOf } from '#plan/node/service-addresses.ts';
 import { mayHaveNames, namesOf, tableOf } from '#plan/node/packet-filter/packet-filter.ts';
-import { confinedCgroupOf } from '#plan/node/packet-filter/confined.ts';
 import { cgroupNameOf } from '#plan/node/packet-filter/host-network.ts';
 import type { PacketFilterSnapshot } from '#plan/node/packet-filter/view.ts';
-import { isConfined, userOf } from '#plan/node/process-users.ts';
+import { userOf } from '#plan/node/process-users.ts';
 import { remember } from '#plan/node/memory.ts';
 import { isMeshPending } from '#plan/node/mesh.ts';
 import {
@@ -195,10 +194,8 @@ export class SnapshotMaker {
     const users = assignments.flatMap((one) => userOf(processUsers, one) ?? []);
     const table = tableOf(config.cluster.cluster_id, config.node.node_id);
     const cgroups = assignments.filter(({ run }) => run?.network === 'host').map(({ service }) => cgroupNameOf(table, service));
-    const confinedUids = this.#context.users.ownRange();
-    const confined = confinedUids ? assignments.filter((one) => isConfined({ confinedUids }, one)) : [];
     return filter.observe({
-      cgroups: [...cgroups, ...confined.map(({ service }) => confinedCgroupOf(table, service))],
+      cgroups,
       users,
       networks: networks.known ? networks.value : undefined,
       hasNftablesBackend: Object.values(interfaces.engines).some((engine) => engine?.hasNftablesBackend?.()),

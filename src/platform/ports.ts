@@ -244,8 +244,6 @@ export interface ProcessSpec {
   isApp?: boolean;
   /** Only for an app with `uid` and `gid`: of the machine's files it sees only the programs, and the paths of these volumes. */
   confinement?: { volumes: string[]; isOffline?: boolean };
-  /** An existing cgroup of version 2, directly below the root, by which the packet filter knows the process. */
-  cgroup?: string;
   labels?: Record<string, string>;
   cpuMillicores?: number;
   memoryBytes?: number;

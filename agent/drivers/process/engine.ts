@@ -275,7 +275,6 @@ async function processSpec(spec: UnitSpec): Promise<ProcessSpec> {
     labels: { ...spec.labels },
     isApp: true,
     ...(spec.isConfined && { confinement: { volumes: spec.volumes.map(({ source }) => normalizePath(source)) } }),
-    ...(spec.cgroup !== undefined && { cgroup: spec.cgroup }),
     ...(spec.once ? { keepExit: true } : {}),
     // The agent may have been started in a directory that this user can't read.
     ...(spec.user === undefined ? {} : { cwd: '/', ...(await resolveUser(spec.user)) }),

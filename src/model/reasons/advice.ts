@@ -274,8 +274,6 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   },
   internal_open:
     'install nftables on the node and turn on mesh.packet_filter, or remove run.internal of the service: in a compose file, internal of its network',
-  confinement_off:
-    "install nftables on the node and turn on mesh.packet_filter, or let its processes run unconfined: set process.user in the agent's configuration",
   users_used_up: "set a larger process.uid_range in the agent's configuration and restart the agent, or set run.user of the service",
   caddy_off: "set caddy.mode in the agent's configuration, or remove the role ingress from the node",
   caddy_unreachable: "check that Caddy runs on the node, and its admin address in the agent's configuration",

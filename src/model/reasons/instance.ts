@@ -38,7 +38,6 @@ export const instanceReasons = {
       : `the data of ${volume} is ${state === 'leaving' ? 'leaving' : 'arriving at'} its node`,
   ),
   internal_open: row({ problem: 'text' }, ({ problem }) => `its node cannot keep the container from other networks: ${problem}`),
-  confinement_off: row({ problem: 'text' }, ({ problem }) => `its node cannot keep the process from the ports of the machine: ${problem}`),
   users_used_up: row({}, () => 'all users that the agent may give to processes belong to other services'),
   /** `address`: where the port was to be opened; `problem`: the failure in words, if there was one. */
   port_taken: row(

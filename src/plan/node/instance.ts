@@ -5,7 +5,6 @@
 import { imageKey } from './images/view.ts';
 import {
   areNamesUnproven,
-  confinementGate,
   internalGate,
   isFilterPending,
   metadataGate,
@@ -14,7 +13,6 @@ import {
   isSidecarStarting,
   tableOf,
 } from './packet-filter/packet-filter.ts';
-import { confinedCgroupOf } from './packet-filter/confined.ts';
 import { cgroupNameOf } from './packet-filter/host-network.ts';
 import { capabilitiesOf, containerOptionsOf, type ResolvedRun, resolveRun, runOfSlot } from '#model/defaults.ts';
 import { abilitiesOf, driverOf } from '#model/drivers.ts';
@@ -247,7 +245,7 @@ function isBroken({ snapshot, work }: Position): boolean {
 
 /** Every start waits for the rules that confine the app. */
 function filterGate({ snapshot, work: { assignment } }: Position): Reason | undefined {
-  return confinementGate(snapshot, assignment) ?? internalGate(snapshot, assignment) ?? metadataGate(snapshot, assignment);
+  return internalGate(snapshot, assignment) ?? metadataGate(snapshot, assignment);
 }
 
 /**
@@ -418,7 +416,7 @@ function unitSpecOf(
     ...(run.env_file !== undefined && { envFile: run.env_file }),
     ...(run.secrets && { secrets: unitSecretsOf(run, directoryOf(snapshot.secrets.root, name)) }),
     ...(run.user !== undefined && { user: run.user }),
-    ...(isConfined(snapshot, assignment) && { isConfined: true, cgroup: confinedCgroupOf(table, service) }),
+    ...(isConfined(snapshot, assignment) && { isConfined: true }),
     volumes: volumesOf(run, assignment),
     ...(run.image_volumes !== undefined && {
       imageVolumes: { prefix: run.image_volumes, slot: assignment.slot ?? 0 },

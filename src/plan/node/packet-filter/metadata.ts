@@ -12,7 +12,7 @@ export const toMetadata = [
 ];
 
 /** Refuses the packets to these addresses. A rule of the machine may have translated the address, as for a proxy of that service. */
-export const metadataRefusals = toMetadata.map(
+const metadataRefusals = toMetadata.map(
   (to) => `meta l4proto { tcp, udp } th dport != { 53, 123 } ct direction original ct original ${to} reject`,
 );
 

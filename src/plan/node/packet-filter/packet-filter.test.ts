@@ -246,15 +246,6 @@ test('while a process runs, only its user accepts connections at its fixed port'
   assert.deepEqual([users('running'), users('exited')], [[`1000 . ${tool.app?.port}`], []]);
 });
 
-test("in any state of a process, only its user accepts the sidecars at its ports, except at the cluster's", () => {
-  const extra = [5432, 2379].map((port) => ({ protocol: 'tcp', mesh_port: 1, port, app_port: port, host_port: port }) as const);
-  const tool = { ...process('tool-0', 'tool', 'app'), extra_ports: extra };
-  const users = (filter: Partial<PacketFilterSnapshot>): string[] =>
-    elementsOf('called_users', rulesIn(node({}, filter, { assignments: [tool], ownPorts: new Map([[2379, 'the store']]) })));
-  assert.deepEqual(users({ sidecarUid: 901 }), [`1000 . ${tool.app?.port}`, '1000 . 5432']);
-  assert.deepEqual(users({}), [], 'the sidecars are root, like other clients');
-});
-
 test('the sidecar gets the port of a process only if the process has started there', () => {
   const certificate = { fingerprint: 'f1', state: 'good', notAfter: 2e12, certFile: '/c', keyFile: '/k' } as const;
   const mesh = { ...nodeState().mesh, certificates: new Map([['tool', certificate]]) };
@@ -266,20 +257,6 @@ test('the sidecar gets the port of a process only if the process has started the
   };
   assert.deepEqual([isListed(), isListed('created'), isListed('exited', 'port_taken')], [false, false, false]);
   assert.deepEqual([isListed('running'), isListed('exited')], [true, true]);
-});
-
-test('the port of a process that has left stays closed to the sidecars until they have forgotten it', () => {
-  const [tool, filter] = [process('tool-0', 'tool', 'app'), { sidecarUid: 901 }];
-  const first = rulesIn(node({}, filter, { assignments: [tool] }));
-  const setsWith = (mesh: Partial<NodeSnapshot['mesh']>): string[][] => {
-    const rules = rulesIn(node(afterWrite(first), filter, { assignments: [], mesh: { ...nodeState().mesh, ...mesh } }));
-    return [elementsOf('called_ports', rules), elementsOf('called_users', rules)];
-  };
-  const closed = [[`${tool.app?.addr} . ${tool.app?.port}`], []];
-  assert.deepEqual(setsWith({ files: new Map([['tool', `app_addr = "${tool.app?.addr}:${tool.app?.port}"`]]) }), closed);
-  const behind = { configDigest: 'old', instances: [], fingerprintSha256: '', trusts: [], problems: [], taken: [] };
-  assert.deepEqual(setsWith({ served: new Map([['tool', behind]]) }), closed);
-  assert.deepEqual(setsWith({}), [[], []]);
 });
 
 test('an instance that has ended leaves the file of its sidecar, also while other changes of it wait', () => {
@@ -301,13 +278,14 @@ test('an instance that has ended leaves the file of its sidecar, also while othe
   assert.equal(written(['tool-0', 'tool-1'], expired), undefined);
 });
 
-test('the upstream of a process gets only rules that know both ends, also while its port closes', () => {
+test('the upstream of a process is only for its user, and stays private while its port closes', () => {
   const tool = process('tool-0', 'tool', 'app');
   const first = rulesIn(node({}, {}, { assignments: [{ ...tool, mesh: { ...tool.mesh, upstreams: [{ service: 'db', bind: 7600 }] } }] }));
   const mesh = { ...nodeState().mesh, files: new Map([['tool', '"127.0.0.11:7600"']]) };
   const closing = rulesIn(node(afterWrite(first), {}, { assignments: [tool], mesh }));
   const setsWithPort = (rules = ''): string[] => [...rules.matchAll(/set (\w+) .* 7600/g)].map(([, name = '']) => name);
-  assert.deepEqual([setsWithPort(first), setsWithPort(closing)], [['upstream_ports', 'upstream_users'], ['upstream_ports']]);
+  assert.deepEqual(setsWithPort(first), ['sidecar_ports', 'private_ports', 'port_users']);
+  assert.deepEqual(setsWithPort(closing), ['sidecar_ports', 'private_ports']);
 });
 
 test('the extra ports of a process are private like its main one, unless they are fixed', () => {

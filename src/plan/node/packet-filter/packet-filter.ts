@@ -1,11 +1,10 @@
 // Plans the packet filter of a node: who reaches which bridge and port, and the way of connections to virtual addresses. Pure.
 // Guarantees: what is unknown keeps its rules. Without a trusted store the rules stay as they are, and are restored if another program
 // removes them. They are removed only after the node was, and when nothing of it runs any more. A private port has its rules before a
-// sidecar opens it, and until the sidecar has closed it. The rules of confined processes follow the saved state in any case, those
-// of local calls the containers that run.
+// sidecar opens it, and until the sidecar has closed it. The rules of local calls follow the containers that run.
 import { parseCalledName } from '#model/address.ts';
 import { hostPortsOf } from '#model/defaults.ts';
-import { appAbilitiesOf, driverOf, driverOfRun } from '#model/drivers.ts';
+import { appAbilitiesOf, driverOf } from '#model/drivers.ts';
 import { knownUnits } from '#plan/node/engines.ts';
 import type { Assignment } from '#model/generated.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
@@ -15,7 +14,7 @@ import { shortened } from '#model/unit-names.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import { sha256Hex } from '#model/digest.ts';
 import type { Steps } from '#plan/node/local-instances.ts';
-import { isConfined, userOf } from '#plan/node/process-users.ts';
+import { userOf } from '#plan/node/process-users.ts';
 import type { UnitNetwork } from '#plan/shared/unit.ts';
 import { containerNetworkOf, hostPort, needsMesh, networkOf, ownPortOf } from '#plan/node/service-addresses.ts';
 import {
@@ -28,7 +27,6 @@ import {
   type NodeSnapshot,
 } from '#plan/node/snapshot.ts';
 import { cgroupNameOf, type HostService } from './host-network.ts';
-import { confinedEnding, confinedHeading, confinedText } from './confined.ts';
 import { hostsAfter } from './hosts-file.ts';
 import { internalRule } from './internal.ts';
 import { localCallsText, planDockerRule } from './local-calls.ts';
@@ -39,19 +37,15 @@ import {
   type LocalCaller,
   type NamedPort,
   type PrivatePort,
-  calledPortsIn,
   closedSidecarPortsIn,
   type SidecarPort,
   tableText,
-  type UpstreamPort,
 } from './rules.ts';
 import type { FilterView, PacketFilterSnapshot } from './view.ts';
 import { addressesInUse, appPortsOf, isConfigured, localPortsOf } from '#plan/node/new-ports.ts';
 
 export const packetFilterKey = 'packet-filter';
 const hostsKey = 'hosts-file';
-/** Begins a script that has created the table only for confined processes. */
-const noOtherRules = '# no other rules yet\n';
 
 /** Start of the tables of all agents. */
 export const tablePrefix = 'photoncloud_';
@@ -113,11 +107,7 @@ export function arePortsPending(snapshot: NodeSnapshot, service: string): boolea
     .map(addressOf)
     .filter((address) => !isConfigured(snapshot, service, address));
   if (added.length === 0) return false;
-  const closed = new Set(
-    closedSidecarPortsIn(filter.written?.rules ?? '')
-      .flat()
-      .map(addressOf),
-  );
+  const closed = new Set(closedSidecarPortsIn(filter.written?.rules ?? '').map(addressOf));
   return added.some((address) => !closed.has(address));
 }
 
@@ -144,19 +134,6 @@ export function isSidecarStarting({ mesh, waits }: NodeSnapshot, service: string
   const process = meshProcessOf(mesh.isolation, service);
   const isDown = (mesh.processes.value.get(process)?.failures ?? 0) >= downAfterExits;
   return !isDown && !waits.has(`process/${process}`) && !waits.has(meshKey(service));
-}
-
-/** Why a confined process must not start: without its rules, it would reach every port of the machine. */
-export function confinementGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
-  if (!isConfined(snapshot, assignment)) return undefined;
-  const { clusterId, nodeId, packetFilter, waits } = snapshot;
-  if (!packetFilter) return reasonOf('confinement_off', { problem: 'mesh.packet_filter is false' });
-  if (!packetFilter.view.known) return reasonOf('confinement_off', { problem: packetFilter.view.reason });
-  if (packetFilter.cgroups?.known === false) return reasonOf('confinement_off', { problem: packetFilter.cgroups.reason });
-  const { table, written } = packetFilter.view.value;
-  if (table !== 'absent' && written?.rules.endsWith(confinedText(snapshot, packetFilter, tableOf(clusterId, nodeId)))) return undefined;
-  const failed = waits.get(packetFilterKey);
-  return failed ? reasonOf('confinement_off', { problem: failed.message }) : reasonOf('network_pending', { service: assignment.service });
 }
 
 /** Why a container with `run.internal` must not start: without its rule, it would reach other networks. */
@@ -217,18 +194,18 @@ export function planPacketFilter(snapshot: NodeSnapshot): Steps {
 function stepsOfRules(snapshot: NodeSnapshot, packetFilter: PacketFilterSnapshot): NodeAction[] {
   if (!packetFilter.view.known) return [];
   const { isLocal, table, written } = packetFilter.view.value;
-  const [previous = table === 'absent' ? noOtherRules : ''] = written?.rules.split(new RegExp(`${localHeading}|${confinedHeading}`)) ?? [];
+  const [previous = ''] = written?.rules.split(localHeading) ?? [];
   // Rules from the saved desired state are better than none.
-  const mayChange = snapshot.trustLevel === 'trusted' || snapshot.isFromLastBoot || previous === noOtherRules;
+  const mayChange = snapshot.trustLevel === 'trusted' || snapshot.isFromLastBoot || (table === 'absent' && previous === '');
   const others = (mayChange ? rulesOf(snapshot, packetFilter) : undefined) ?? previous;
-  // Confined processes also start without the store and without Docker. The table may then have the other rules of a previous agent.
-  const isPartial = others === '' || others === noOtherRules;
+  // The table may have the other rules of a previous agent.
+  const isPartial = others === '';
   const range = isPartial ? undefined : rangeOf(packetFilter);
   const name = tableOf(snapshot.clusterId, snapshot.nodeId);
   // Only the other rules make a bridge prove its service.
   const networks = (networksOf(snapshot) ?? []).filter(({ bridge }) => others.includes(`"${bridge}"`));
   const local = localCallsText(snapshot, packetFilter, { table: name, networks, hasNames: range !== undefined });
-  const rules = others + local + confinedText(snapshot, packetFilter, name);
+  const rules = others + local;
   const isIntact = table === 'current' || (others === '' && table === 'changed');
   if ((isPartial && rules === others) || (isIntact && rules === written?.rules && (range === undefined || isLocal))) return [];
   const reason =
@@ -285,10 +262,8 @@ function rulesOf(observed: NodeSnapshot, packetFilter: PacketFilterSnapshot): st
   });
   const users = ownUsers(snapshot);
   const others = range !== undefined && snapshot.mesh.isolation === 'node' ? portOfService('') : undefined;
-  const [closing = [], closingUpstreams = []] = closingPortsOf(snapshot, packetFilter);
+  const closing = closingPortsOf(snapshot, packetFilter);
   const privatePorts = [...privatePortsOf(snapshot, packetFilter, users), ...closing.map((port) => ({ ...port, isApp: false }))];
-  const upstreams = [...processes(snapshot).flatMap((one) => upstreamPortsOf(snapshot, one)), ...closingUpstreams];
-  const called = [...snapshot.assignments, ...snapshot.leaving].flatMap((one) => calledPortsOf(snapshot, packetFilter, one));
   return tableText({
     table: tableOf(clusterId, nodeId),
     agentUid: packetFilter.agentUid,
@@ -297,9 +272,6 @@ function rulesOf(observed: NodeSnapshot, packetFilter: PacketFilterSnapshot): st
     bridges,
     privatePorts,
     sidecarPorts: [...withSidecar(snapshot).flatMap((one) => exclusivePortsOf(snapshot, one)), ...closing],
-    // A service gets no rule for the private port of another one by claiming it.
-    upstreamPorts: upstreams.filter((one) => !privatePorts.some((other) => addressOf(other) === addressOf(one))),
-    calledPorts: [...called, ...endedPortsOf(snapshot, packetFilter, called)],
     fixedPorts: [...snapshot.assignments, ...snapshot.leaving].flatMap((one) => fixedPortsOf(snapshot, one, users)),
     extraPorts: range === undefined ? [] : extraPortsOf(packetFilter.addresses),
     exactAddresses: packetFilter.exactAddresses ?? [],
@@ -389,67 +361,26 @@ function fixedPortsOf(snapshot: NodeSnapshot, assignment: Assignment, users: Rea
   return isRunning ? ports.map((port) => ({ ...port, uid })) : [];
 }
 
-/**
- * In any state of the process, so that a crash leaves no gap. Not if the sidecars share their user: the rules would also refuse the other
- * clients of a program there. A process of root may listen as any user.
- */
-function calledPortsOf(snapshot: NodeSnapshot, { agentUid, sidecarUid = agentUid }: PacketFilterSnapshot, one: Assignment): FixedPort[] {
-  const uid = appAbilitiesOf(one)?.usesMachineUsers ? uidOf(snapshot, one) : undefined;
-  if (uid === undefined || uid === 0 || sidecarUid === agentUid) return [];
-  // The sidecars must still reach the store.
-  const ports = [...appPortsOf(one, true), ...appPortsOf(one, false)].filter(({ port }) => !snapshot.ownPorts?.has(port));
-  return ports.map((port) => ({ ...port, uid }));
-}
-
-/** The ports of processes that have left, as long as a sidecar may still call them. */
-function endedPortsOf(snapshot: NodeSnapshot, { view }: PacketFilterSnapshot, called: readonly SidecarPort[]): SidecarPort[] {
-  const { assignments, mesh } = snapshot;
-  // An app that has not started may never get its port.
-  const hasPorts = (one: Assignment): boolean =>
-    !one.managed ||
-    // Only its engine knows the user of an existing unit.
-    (one.run?.unit !== undefined && snapshot.engines[driverOfRun(one.run)]?.known === false) ||
-    knownUnits(snapshot, driverOf(one)).some(({ labels, state }) => labels.instance === one.instance_id && state === 'running');
-  const others = assignments.filter(hasPorts).flatMap((one) => [...appPortsOf(one, true), ...appPortsOf(one, false)]);
-  const assigned = new Set([...called, ...others].map(addressOf));
-  const ended = calledPortsIn((view.known && view.value.written?.rules) || '').filter((port) => !assigned.has(addressOf(port)));
-  const isNamed = (port: SidecarPort): boolean => [...mesh.files.values()].some((file) => file.includes(`app_addr = "${addressOf(port)}"`));
-  return ended.length > 0 && isSidecarBehind(mesh) ? ended : ended.filter(isNamed);
-}
-
 function isSidecarBehind({ files, served }: NodeSnapshot['mesh']): boolean {
   return [...served].some(([service, { configDigest }]) => configDigest !== sha256Hex(files.get(service) ?? ''));
 }
 
 /** The ports of `closedSidecarPortsIn` for the last rules at which a sidecar may still listen. */
-function closingPortsOf(snapshot: NodeSnapshot, { view }: PacketFilterSnapshot): SidecarPort[][] {
+function closingPortsOf(snapshot: NodeSnapshot, { view }: PacketFilterSnapshot): SidecarPort[] {
   const { mesh } = snapshot;
-  const lists = closedSidecarPortsIn((view.known && view.value.written?.rules) || '');
-  if (lists.flat().length === 0) return [];
+  const ports = closedSidecarPortsIn((view.known && view.value.written?.rules) || '');
+  if (ports.length === 0) return [];
   const isBehind = isSidecarBehind(mesh);
   const files = [...mesh.files.values()].join();
   const foreign = new Set(withSidecar(snapshot).flatMap((one) => foreignBindsOf(snapshot, one).map(addressOf)));
   const mayListen = (address: string): boolean => !foreign.has(address) && (isBehind || files.includes(`"${address}"`));
-  return lists.map((ports) => ports.filter((port) => mayListen(addressOf(port))));
+  return ports.filter((port) => mayListen(addressOf(port)));
 }
 
-/** The ports of a process's `upstreams`. A deployer chooses them, so a program of the machine may already listen there. */
-function upstreamPortsOf(snapshot: NodeSnapshot, assignment: Assignment): UpstreamPort[] {
-  if (!appAbilitiesOf(assignment)?.usesMachineUsers) return [];
-  const uid = uidOf(snapshot, assignment);
-  const binds = new Set(assignment.mesh.upstreams?.map(({ bind }) => bind));
-  // No packet has a wildcard as its address.
-  const ports = sidecarPortsOf(snapshot, assignment).filter(({ address, port }) => binds.has(port) && !['0.0.0.0', '::'].includes(address));
-  const served = snapshot.mesh.served.get(assignment.service);
-  const isOpen = (address: string): boolean =>
-    isConfigured(snapshot, assignment.service, address) && served?.taken.includes(address) === false;
-  return ports.map((port) => ({ ...port, ...(uid !== undefined && { uid }), isOpen: isOpen(addressOf(port)) }));
-}
-
-/** The other ports of its sidecar: no other program may use these. */
+/** Returns the ports of its sidecar that no other program may use. */
 function exclusivePortsOf(snapshot: NodeSnapshot, assignment: Assignment): SidecarPort[] {
-  const upstreams = [...upstreamPortsOf(snapshot, assignment), ...foreignBindsOf(snapshot, assignment)];
-  return sidecarPortsOf(snapshot, assignment).filter(({ port }) => !upstreams.some((one) => one.port === port));
+  const foreign = foreignBindsOf(snapshot, assignment);
+  return sidecarPortsOf(snapshot, assignment).filter(({ port }) => !foreign.some((one) => one.port === port));
 }
 
 /** The `upstreams` of a container at which a program of the machine may listen: the container has no bridge, or the port is taken. */
@@ -479,7 +410,6 @@ function hostServicesOf(
   const onHost = withSidecar(snapshot).filter(({ run }) => run?.network === 'host');
   const byCgroup = Map.groupBy(onHost, ({ service }) => cgroupNameOf(table, service));
   return [...(cgroups?.known ? cgroups.value : [])]
-    .filter(([name]) => !name.endsWith(confinedEnding))
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, cgroup]) => {
       const own = byCgroup.get(name) ?? [];

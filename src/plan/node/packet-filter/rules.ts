@@ -5,8 +5,6 @@
 // Addresses of the callers are rewritten before the sidecar sees them, so that no user can choose one.
 import { numberOfAddress } from '#model/address.ts';
 import { dnsAddressOf, dnsQueryRate, dnsQueueOf } from '#model/service-range.ts';
-import { chosenPortRules, notTheAppRule, strangerRules, translatedRule } from './chosen-ports.ts';
-import { misledAnswerRule } from './dns-answers.ts';
 import { hostInputRules, hostMarkRules, hostOutputRules, type HostService, hostSourceRules, inCgroup } from './host-network.ts';
 import { internalRules } from './internal.ts';
 import { metadataRules } from './metadata.ts';
@@ -47,13 +45,6 @@ export interface FixedPort extends SidecarPort {
   uid: number;
 }
 
-/** A port of a process's `upstreams`. There, only its user reaches the sidecar, and reaches no other user but root. */
-export interface UpstreamPort extends SidecarPort {
-  uid?: number;
-  /** Whether the sidecar reports that it listens there. */
-  isOpen?: boolean;
-}
-
 /** An extra port at the virtual address of a service. The sidecar sees only an address: each such port has its own. */
 export interface NamedPort extends SidecarPort {
   to: string;
@@ -80,9 +71,6 @@ export interface FilterFacts {
   privatePorts: readonly PrivatePort[];
   sidecarPorts: readonly SidecarPort[];
   fixedPorts: readonly FixedPort[];
-  /** Ports of processes at which only their user accepts the sidecars' connections; without a user, no program does. */
-  calledPorts?: readonly (SidecarPort & { uid?: number })[];
-  upstreamPorts?: readonly UpstreamPort[];
   callers: readonly LocalCaller[];
   extraPorts: readonly NamedPort[];
   /** Virtual addresses that refuse the ports which `extraPorts` does not have. */
@@ -117,15 +105,9 @@ export function tableText(facts: FilterFacts): string {
   return `add table inet ${table}\ndelete table inet ${table}\ntable inet ${table} {\n${body.join('\n')}\n}\n`;
 }
 
-/** The ports of sidecars that a result of `tableText` closes to other users: as private ports, and as those of `upstreams`. */
-export function closedSidecarPortsIn(rules: string): [privatePorts: SidecarPort[], upstreamPorts: SidecarPort[]] {
-  const [ofApps, ofSidecars] = [elementsOf(rules, 'private_ports'), elementsOf(rules, 'sidecar_ports')];
-  return [portsOf(ofApps.intersection(ofSidecars)), portsOf(elementsOf(rules, 'upstream_ports'))];
-}
-
-/** The `calledPorts` of a result of `tableText`, without their users. */
-export function calledPortsIn(rules: string): SidecarPort[] {
-  return portsOf(elementsOf(rules, 'called_ports'));
+/** Returns the ports of sidecars that a result of `tableText` closes to other users. */
+export function closedSidecarPortsIn(rules: string): SidecarPort[] {
+  return portsOf(elementsOf(rules, 'private_ports').intersection(elementsOf(rules, 'sidecar_ports')));
 }
 
 function elementsOf(rules: string, name: string): Set<string> {
@@ -213,14 +195,13 @@ function bridgeSets(bridges: readonly FilteredBridge[]): string[] {
 
 const at = ({ address, port }: SidecarPort): string => `${address} . ${port}`;
 
-/** The sets `NAME_ports`, `NAME_ports6` and `NAME_users`. */
-function portSets(name: string, ports: readonly UpstreamPort[] = []): string[] {
+function fixedSets(ports: readonly FixedPort[]): string[] {
   const [four, six] = byFamily(ports);
-  const users = ports.flatMap(({ port, uid }) => (uid === undefined ? [] : [`${uid} . ${port}`]));
+  const users = ports.map(({ port, uid }) => `${uid} . ${port}`);
   return [
-    set(`${name}_ports`, 'ipv4_addr . inet_service', four.map(at)),
-    set(`${name}_ports6`, 'ipv6_addr . inet_service', six.map(at)),
-    set(`${name}_users`, 'uid . inet_service', users),
+    set('fixed_ports', 'ipv4_addr . inet_service', four.map(at)),
+    set('fixed_ports6', 'ipv6_addr . inet_service', six.map(at)),
+    set('fixed_users', 'uid . inet_service', users),
   ];
 }
 
@@ -228,7 +209,6 @@ function setsOf(facts: FilterFacts): string[] {
   const { agentUid, bridges, privatePorts, sidecarUid = agentUid } = facts;
   const [four, six] = byFamily(privatePorts);
   const [sidecars, sidecars6] = byFamily(facts.sidecarPorts);
-  const [opened, opened6] = byFamily((facts.upstreamPorts ?? []).filter(({ isOpen }) => isOpen));
   const apps = privatePorts.filter(({ address, isApp }) => isApp || address === '0.0.0.0' || address === '::');
   const [owned, owned6] = byFamily(apps.filter(({ uid }) => uid !== undefined));
   const owners = (ports: readonly PrivatePort[]): string[] =>
@@ -253,11 +233,7 @@ function setsOf(facts: FilterFacts): string[] {
     set('private_ports6', 'ipv6_addr . inet_service', six.map(at)),
     set('owned_apps', 'ipv4_addr . inet_service', owned.map(at)),
     set('owned_apps6', 'ipv6_addr . inet_service', owned6.map(at)),
-    ...portSets('fixed', facts.fixedPorts),
-    ...portSets('called', facts.calledPorts),
-    ...portSets('upstream', facts.upstreamPorts),
-    set('opened_ports', 'ipv4_addr . inet_service', opened.map(at)),
-    set('opened_ports6', 'ipv6_addr . inet_service', opened6.map(at)),
+    ...fixedSets(facts.fixedPorts),
     set('port_users', 'uid . ipv4_addr . inet_service', owners(four)),
     set('port_users6', 'uid . ipv6_addr . inet_service', owners(six)),
     set('exact_addresses', 'ipv4_addr', facts.exactAddresses ?? []),
@@ -324,7 +300,6 @@ function impostorRules(range: string | undefined): string[] {
   // A listener with a full queue answers with a SYN cookie. That has no user, and so matches no condition on users.
   const onlyTrusted = (answers: string): string[] => [`${answers} meta skuid @${trustedUsers} accept`, `${answers} drop`];
   return [
-    notTheAppRule,
     // Also of root: otherwise the sidecar would publish a program of the machine that took the port after the app had started.
     // Cookies for other machines pass, so that an app keeps its clients during a SYN flood.
     ...from('fixed_ports').map((answers) => `${answers} meta skuid . tcp sport != @fixed_users drop`),
@@ -356,7 +331,6 @@ function strangersChain(): string {
     'ip6 daddr @gateways6 reject',
     'ip daddr . tcp dport @private_ports reject with tcp reset',
     'ip6 daddr . tcp dport @private_ports6 reject with tcp reset',
-    ...strangerRules,
     `oifname "lo" tcp dport @app_ports meta mark set meta mark | ${strangerMark}`,
   ];
   return [`  chain ${strangers} {`, ...rules.map((rule) => `    ${rule}`), '  }'].join('\n');
@@ -364,7 +338,7 @@ function strangersChain(): string {
 
 /** The ports at which `impostorRules` trusts some users. */
 function guardedPorts(range: string | undefined): string[] {
-  const sets = ['sidecar_ports', 'upstream_ports', 'owned_apps'];
+  const sets = ['sidecar_ports', 'owned_apps'];
   const ofNames = range === undefined ? [] : [`ip daddr ${range}`, 'meta l4proto { tcp, udp } th dport @names_ports'];
   return [...sets.flatMap((name) => [`ip daddr . tcp dport @${name}`, `ip6 daddr . tcp dport @${name}6`]), ...ofNames];
 }
@@ -408,7 +382,7 @@ function sourcesChain(bridges: readonly FilteredBridge[], range: string | undefi
 }
 
 /** The condition for packets to a bridge that has only containers and virtual machines of this machine. */
-export function toLocalBridge(uplinks: readonly string[] = []): string {
+function toLocalBridge(uplinks: readonly string[] = []): string {
   return `meta oifkind "bridge"${uplinks.length === 0 ? '' : ` oifname != { ${uplinks.map(quoted).sort().join(', ')} }`}`;
 }
 
@@ -423,7 +397,6 @@ function isolationChains(facts: FilterFacts): string[] {
     framesChain(),
     sourcesChain(bridges, range),
     chain('input', 'filter hook input priority -1', [
-      misledAnswerRule,
       open,
       ...(range === undefined
         ? []
@@ -438,7 +411,6 @@ function isolationChains(facts: FilterFacts): string[] {
       ...(range === undefined ? [] : [`iifname != @bridges ip daddr ${range} meta l4proto { tcp, udp } th dport @names_ports drop`]),
       'ip daddr @gateways iifname . ip daddr != @own_gateway drop',
       'ip6 daddr @gateways6 iifname . ip6 daddr != @own_gateway6 drop',
-      ...strangerRules,
       'ip daddr . tcp dport @private_ports drop',
       'ip6 daddr . tcp dport @private_ports6 drop',
       'tcp dport @app_ports socket wildcard 1 drop',
@@ -464,11 +436,9 @@ function isolationChains(facts: FilterFacts): string[] {
       ),
     ]),
     chain('way_out', `nat hook postrouting priority ${natPriority.wayOut}`, ['iifname @bridges oifname != @bridges masquerade']),
-    chain('chosen_ports', 'filter hook output priority mangle', chosenPortRules(sidecarUid, trustedUsers)),
     chain('output', 'filter hook output priority -1', [
       ...impostorRules(range),
       open,
-      translatedRule,
       ...hostOutputRules(hostServices, sidecarUid, strangers),
       `meta skuid @${trustedUsers} accept`,
       'oifname @bridges ct status dnat accept',

@@ -14,8 +14,6 @@ export interface FilterView {
   conflict?: string;
   /** Bridges that lead to other machines. */
   uplinkBridges?: readonly string[];
-  /** The lowest port that the kernel gives to a socket that names none. */
-  firstClientPort?: number;
   /** `closed`: Docker's chain lacks the rule for calls between its bridges. Absent if no engine has rules, and with `cannotForward`. */
   forwarding?: 'closed' | 'open';
   /** This machine cannot forward such calls, or cannot list them. */
@@ -34,8 +32,6 @@ export interface Cgroup {
   path: string;
   /** Changes if the cgroup is created again. */
   id: string;
-  /** For that of confined processes, on a machine with systemd: the slice of their units. */
-  slice?: Cgroup;
 }
 
 /** Everything that `planPacketFilter` reads besides the instances. */
@@ -53,7 +49,7 @@ export interface PacketFilterSnapshot {
   lastNetworks?: readonly UnitNetwork[];
   /** Users of processes: `run.user` → uid. */
   users: ReadonlyMap<string, number>;
-  /** The cgroups of confined processes and of containers on the machine's network, by name; unknown if the packet filter can't use them. Absent: none. */
+  /** The cgroups of containers on the machine's network, by name; unknown if the packet filter can't use them. Absent: none. */
   cgroups?: { known: true; value: ReadonlyMap<string, Cgroup> } | { known: false; reason: string };
   /** Virtual addresses by service, and by extra port of a service (`back:9443`). */
   addresses: ReadonlyMap<string, string>;

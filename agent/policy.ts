@@ -4,7 +4,7 @@ import { createPublicKey, type KeyObject } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { PhotonError } from '#model/errors.ts';
 import type { NodePolicy } from '#model/generated.ts';
-import type { MissingSignature } from '#model/reasons/instance.ts';
+import type { MissingSignature } from '#model/access/reasons.ts';
 import { checkSignatures } from '#registry/cosign.ts';
 import type { PolicyRefusal } from '#plan/access/node-policy.ts';
 import { registryHostOf } from '#plan/shared/image.ts';

@@ -15,9 +15,7 @@ const rewordedRow = fileURLToPath(import.meta.resolve('#model/testing/reworded-r
 const rewordReasons: Plugin = {
   name: 'reword-reasons',
   setup(build) {
-    build.onResolve({ filter: /(^\.|reasons)\/row\.ts$/ }, ({ importer }) =>
-      importer === rewordedRow ? undefined : { path: rewordedRow },
-    );
+    build.onResolve({ filter: /\/reason-row\.ts$/ }, ({ importer }) => (importer === rewordedRow ? undefined : { path: rewordedRow }));
   },
 };
 

@@ -1,41 +1,52 @@
-// Why something is as it is, as data: a closed set of codes, each with typed details and one sentence.
+// Why something is as it is, as data: a closed set of codes, each with typed details and one row in its subject.
 // Guarantees: programs compare codes and read details, never a sentence; a code that this version does not know is shown as it is;
 // details that `reasonOf` made fit into a record.
 import type { ErrorFacts } from './errors.ts';
 import type { Condition, ReasonDetails, ServiceInstance } from './generated.ts';
-import { backupReasons } from './reasons/backup.ts';
-import { clusterReasons } from './reasons/cluster.ts';
-import { diagnosisReasons } from './reasons/diagnosis.ts';
-import { eventReasons } from './reasons/event.ts';
-import { failureReasons } from './reasons/failure.ts';
-import { instanceReasons } from './reasons/instance.ts';
-import { jobReasons } from './reasons/job.ts';
-import { moveReasons } from './reasons/move.ts';
-import { nodeReasons } from './reasons/node.ts';
-import { observedReasons } from './reasons/observed.ts';
-import { placementReasons } from './reasons/placement.ts';
-import { type Details, fits, type Row, type Shape } from './reasons/row.ts';
-import { serviceReasons } from './reasons/service.ts';
-import { storeReasons } from './reasons/store.ts';
+import { accessReasons } from '#model/access/reasons.ts';
+import { appReasons } from '#model/apps/reasons.ts';
+import { backupReasons } from '#model/backups/reasons.ts';
+import { certificateReasons } from '#model/certificates/reasons.ts';
+import { failureReasons } from '#model/core/failures.ts';
+import { type Details, fits, type Row, type Shape } from '#model/core/reason-row.ts';
+import { recordReasons } from '#model/core/reasons.ts';
+import { alertReasons } from '#model/explain/alert-reasons.ts';
+import { imageReasons } from '#model/images/reasons.ts';
+import { ingressReasons } from '#model/ingress/reasons.ts';
+import { installReasons } from '#model/install/reasons.ts';
+import { jobReasons } from '#model/jobs/reasons.ts';
+import { moveReasons } from '#model/moves/reasons.ts';
+import { networkReasons } from '#model/network/reasons.ts';
+import { nodeReasons } from '#model/nodes/reasons.ts';
+import { placementReasons } from '#model/placement/reasons.ts';
+import { secretReasons } from '#model/secrets/reasons.ts';
+import { distrustReasons, storeReasons } from '#model/store/reasons.ts';
+import { volumeReasons } from '#model/volumes/reasons.ts';
 
 const reasons = {
   ...failureReasons,
-  ...observedReasons,
-  ...diagnosisReasons,
-  ...eventReasons,
+  ...recordReasons,
+  ...distrustReasons,
   ...storeReasons,
-  ...clusterReasons,
+  ...certificateReasons,
+  ...secretReasons,
+  ...accessReasons,
+  ...imageReasons,
+  ...volumeReasons,
+  ...networkReasons,
+  ...ingressReasons,
   ...nodeReasons,
-  ...serviceReasons,
   ...placementReasons,
-  ...moveReasons,
-  ...instanceReasons,
+  ...appReasons,
   ...jobReasons,
+  ...moveReasons,
   ...backupReasons,
+  ...installReasons,
+  ...alertReasons,
 } as const;
 
 export type ReasonCode = keyof typeof reasons;
-export type DetailsOf<C extends ReasonCode> = Parameters<(typeof reasons)[C]['sentence']>[0];
+type DetailsOf<C extends ReasonCode> = Parameters<(typeof reasons)[C]['sentence']>[0];
 /** A code with its details. */
 export type Reason<C extends ReasonCode = ReasonCode> = { [K in C]: { readonly code: K; readonly details: DetailsOf<K> } }[C];
 /** Details may be left out if the code has none that it needs. */
@@ -79,11 +90,16 @@ export function sentenceOf({ code, details }: Reason): string {
 
 /** A reason as a record carries it; undefined if this version does not know the code, or if the details are not those of the code. */
 export function readReason(code: string | undefined, details: Readonly<Record<string, unknown>> = {}): Reason | undefined {
-  if (code === undefined || !Object.hasOwn(reasons, code)) return undefined;
-  return fits(rowOf(code as ReasonCode).shape, details) ? ({ code, details } as unknown as Reason) : undefined;
+  return isReasonCode(code) && fits(rowOf(code).shape, details) ? ({ code, details } as unknown as Reason) : undefined;
 }
 
-function rowOf(code: ReasonCode): Row<Shape> {
+/** Whether this version knows the code. */
+export function isReasonCode(code: string | undefined): code is ReasonCode {
+  return code !== undefined && Object.hasOwn(reasons, code);
+}
+
+/** Returns the row of a code, without the types of its details. */
+export function rowOf(code: ReasonCode): Row<Shape> {
   return reasons[code] as unknown as Row<Shape>;
 }
 

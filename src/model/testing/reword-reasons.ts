@@ -2,7 +2,7 @@
 import { registerHooks } from 'node:module';
 
 const reworded = new URL('reworded-row.ts', import.meta.url).href;
-const original = import.meta.resolve('#model/reasons/row.ts');
+const original = import.meta.resolve('#model/core/reason-row.ts');
 
 registerHooks({
   resolve: (specifier, context, next) => {

@@ -1,9 +1,9 @@
 // A row of the catalogue whose sentence consists of random words. Guarantees: the same details give the same sentence in every process, as
 // a sentence that changes is written again.
 import { sha256Hex } from '#model/digest.ts';
-import type { Details, Row, Shape } from '#model/reasons/row.ts';
+import * as original from '#model/core/reason-row.ts';
 
-export * from '#model/reasons/row.ts';
+export * from '#model/core/reason-row.ts';
 
 /** Some look like what programs could be tempted to read from a sentence. */
 const words = [
@@ -21,18 +21,16 @@ const words = [
 ];
 const count = 6;
 
-/** Matches each sentence that `row` returns. */
+/** Matches each sentence of these rows. */
 export const rewordedSentence = new RegExp(`(?:(?:${words.join('|')})\\s*){${count}}`);
 
-export function row<const S extends Shape>(shape: S, sentence: (details: Details<S>) => string): Row<S> {
+function reworded<D>(sentence: (details: D) => string): (details: D) => string {
   const seed = String(sentence);
-  return {
-    shape,
-    sentence: (details) => {
-      const digest = sha256Hex(seed + JSON.stringify(details));
-      return Array.from({ length: count }, (_, at) => words[Number.parseInt(digest.slice(4 * at, 4 * at + 4), 16) % words.length]).join(
-        ' ',
-      );
-    },
+  return (details) => {
+    const digest = sha256Hex(seed + JSON.stringify(details));
+    return Array.from({ length: count }, (_, at) => words[Number.parseInt(digest.slice(4 * at, 4 * at + 4), 16) % words.length]).join(' ');
   };
 }
+
+export const row: typeof original.row = (shape, sentence, ...rest) => original.row(shape, reworded(sentence), ...rest);
+export const fact: typeof original.fact = (shape, sentence) => original.fact(shape, reworded(sentence));

@@ -4,7 +4,7 @@ import PQueue from 'p-queue';
 import { desiredOf } from '#model/defaults.ts';
 import { asPhotonError } from '#model/errors.ts';
 import type { ServiceInstance } from '#model/generated.ts';
-import { checkMeshPath } from '#model/reasons/advice.ts';
+import { checkMeshPath } from '#model/network/reasons.ts';
 import { readEndpoints } from '#ops/nodes/endpoints.ts';
 import { type Agents, type AgentsContext, withAgents, withTimeLimit } from '#ops/agents/context.ts';
 import { entryOf, idsOfFound, listKind } from '#ops/records/read.ts';

@@ -1,7 +1,8 @@
 // Decides whether a service has reached its desired state, for --wait. Pure.
 import { desiredOf } from '#model/defaults.ts';
 import type { ServiceInstance, ServiceStatus } from '#model/generated.ts';
-import { type About, adviceOn } from '#model/reasons/advice.ts';
+import { adviceOn } from '#model/reasons/advice.ts';
+import type { About } from '#model/core/reason-row.ts';
 import { editCommand, outputPlace, releaseCommand } from '#model/reasons/commands.ts';
 import { replacementOf, type ServiceRequest } from '#plan/cluster/services/request.ts';
 import { failedUpdateOf } from '#plan/cluster/services/requested-revision.ts';

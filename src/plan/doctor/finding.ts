@@ -1,7 +1,8 @@
 // Findings of doctor: one for each problem and each impossible check, and one for each check without problems.
 // Guarantees: a problem has advice; what could not be checked never passes.
 import { type Reason, sentenceOf } from '#model/reasons.ts';
-import { type About, adviceOn } from '#model/reasons/advice.ts';
+import { adviceOn } from '#model/reasons/advice.ts';
+import type { About } from '#model/core/reason-row.ts';
 
 /** One line of `doctor`. */
 export interface Finding {

@@ -1,14 +1,10 @@
 // One thing that is wrong now, and how severe it is.
 import type { ParsedEntry } from '#model/entry.ts';
 import type { ClusterMeta, ReasonDetails } from '#model/generated.ts';
-import type { ReasonCode } from '#model/reasons.ts';
-import { type About, adviceOn } from '#model/reasons/advice.ts';
+import { type About, severities, type Severity } from '#model/core/reason-row.ts';
+import { adviceOn, severityOf } from '#model/reasons/advice.ts';
 import type { StoreAccessFacts } from '#plan/doctor/facts.ts';
 import type { ExplainedReason } from '#plan/why/explained-reason.ts';
-
-/** The most severe first. `critical`: something does not work. `warning`: it works less well, or soon fails. `notice`: sends no alert. */
-const severities = ['critical', 'warning', 'notice'] as const;
-type Severity = (typeof severities)[number];
 
 /** Something that needs the operator's attention. */
 export interface ClusterProblem {
@@ -44,44 +40,12 @@ export interface ProblemFacts {
   stacks?: readonly string[] | undefined;
 }
 
-/** All other reasons are warnings, unless their check knows better. */
-const severityByReason: ReadonlyMap<string, Severity> = new Map<ReasonCode, Severity>([
-  ['no_leader', 'critical'],
-  ['store_full', 'critical'],
-  ['mass_loss', 'critical'],
-  ['sealed', 'critical'],
-  ['master_key_lost', 'critical'],
-  ['node_doubt', 'critical'],
-  ['node_lost', 'critical'],
-  ['node_failed', 'critical'],
-  ['suspended', 'critical'],
-  ['data_on_failed_node', 'critical'],
-  ['copy_diverged', 'critical'],
-  ['https_expired', 'critical'],
-  ['canary_waiting', 'notice'],
-  ['draining', 'notice'],
-  ['held_for_backup', 'notice'],
-  ['held_for_move', 'notice'],
-  ['held_for_restore', 'notice'],
-  ['https_pending', 'notice'],
-  ['limits_off', 'notice'],
-  ['live_restore_off', 'notice'],
-  ['local_calls_off', 'notice'],
-  ['local_name_pending', 'notice'],
-  ['machine_waiting', 'notice'],
-  ['move_queued', 'notice'],
-  ['rollout_paused', 'notice'],
-  ['run_under_way', 'notice'],
-  ['unknown_field', 'notice'],
-  ['unknown_key', 'notice'],
-]);
-
 /** The problem with the advice and the usual severity of its reason. */
 export function problemOf(subject: string, explained: ExplainedReason, about: Partial<About> = {}): ClusterProblem {
   const { details, message, reason, since } = explained;
   return {
     subject,
-    severity: severityByReason.get(reason) ?? 'warning',
+    severity: severityOf(reason),
     ...(since !== undefined && { since }),
     reason,
     ...(details && { details }),

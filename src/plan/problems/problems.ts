@@ -42,7 +42,7 @@ export function findProblems(facts: ProblemFacts): ClusterProblem[] {
   const { all, stacks } = facts;
   // Records of a newer format may look invalid here, and must not be repaired.
   const newer = formatRefusal(formatOf(all.find((one) => kindOf(one) === 'cluster')));
-  if (newer) return [{ ...problemOf('store', explainReason(newer)), severity: 'critical' }];
+  if (newer) return [problemOf('store', explainReason(newer))];
   const [services, statuses] = [byId(all, 'service'), byId(all, 'service-status')];
   const found = new Map<string, ClusterProblem>();
   for (const problem of checks.flatMap((check) => check(facts))) {

@@ -3,7 +3,7 @@ import { desiredOf, nodeStateOf, updateOf } from '#model/defaults.ts';
 import { lastFailedRuns } from '#model/failed-runs.ts';
 import type { Condition, Service, ServiceInstance } from '#model/generated.ts';
 import { explain, type ReasonCode } from '#model/reasons.ts';
-import type { About } from '#model/reasons/advice.ts';
+import type { About } from '#model/core/reason-row.ts';
 import { editCommand, outputPlace } from '#model/reasons/commands.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { backupFindings } from '#plan/backups/findings.ts';

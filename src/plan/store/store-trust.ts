@@ -8,7 +8,7 @@ import { formatVersion, isNewerFormat } from '#model/format.ts';
 import { keyOf } from '#model/keys.ts';
 import { type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
 import { nextStep } from '#model/reasons/advice.ts';
-import type { storeReasons } from '#model/reasons/store.ts';
+import type { distrustReasons } from '#model/store/reasons.ts';
 import { hasMark, type HistoryMark, latestMark } from './store-history.ts';
 
 /** What a program remembers of the store that it last trusted, also after a restart. */
@@ -35,7 +35,7 @@ export interface StoreView {
 }
 
 /** Why a store is not trusted. */
-export type StoreRefusal = Reason<keyof typeof storeReasons>;
+export type StoreRefusal = Reason<keyof typeof distrustReasons>;
 
 /**
  * `memory`: what to remember from now on. `raised`: the epoch is higher than the remembered one, so older records may have been restored.

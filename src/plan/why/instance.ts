@@ -8,7 +8,7 @@ import { blockWaiting } from './placement.ts';
 import { driverOfRun } from '#model/drivers.ts';
 import { faultsOf } from '#plan/cluster/nodes/faults.ts';
 import { isAbsent, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
-import type { About } from '#model/reasons/advice.ts';
+import type { About } from '#model/core/reason-row.ts';
 import { editCommand, outputPlace } from '#model/reasons/commands.ts';
 import { explain } from '#model/reasons.ts';
 import { capabilityRemedy } from './capabilities.ts';

@@ -10,7 +10,8 @@ import { failsAt, followInstance } from './follow.ts';
 import { absentAgentReason, blockInstance } from './instance.ts';
 import { explainMoves, explainRebalance } from './moves.ts';
 import { blockCertificates, brokenSince, followPlan, invalidRecordReason, releaseOf, type Why } from './parts.ts';
-import { adviceOn, checkMeshPath } from '#model/reasons/advice.ts';
+import { adviceOn } from '#model/reasons/advice.ts';
+import { checkMeshPath } from '#model/network/reasons.ts';
 
 const mostLeft = 12;
 

@@ -9,7 +9,7 @@ import { servicesOf } from '#plan/cluster/rebalance/step.ts';
 import { sitesOf } from '#plan/cluster/sites.ts';
 import { ignoredLimits } from '#plan/shared/engine-limits.ts';
 import { explain, readReason } from '#model/reasons.ts';
-import { enableDriver } from '#model/reasons/advice.ts';
+import { enableDriver } from '#model/nodes/reasons.ts';
 import { editCommand } from '#model/reasons/commands.ts';
 import { explainBackups } from './backups.ts';
 import { capabilityRemedy } from './capabilities.ts';

@@ -7,7 +7,7 @@ import { planCluster } from '#plan/cluster/cluster.ts';
 import { agentConditions } from '#plan/node/report.ts';
 import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
 import { explain, memoryOfRecords } from './why.ts';
-import { advisedCodes } from '#model/reasons/advice.ts';
+import { adviceOn } from '#model/reasons/advice.ts';
 import type { Explanation, Obstacle, WhySubject } from './parts.ts';
 
 interface Asked {
@@ -969,11 +969,7 @@ test('a reason of a newer program keeps its code and text, and has general advic
 });
 
 test('every condition that agents report has advice', () => {
-  for (const type of agentConditions) assert.ok(advisedCodes.includes(type), type);
-});
-
-test('every code with advice is a valid code', () => {
-  for (const reason of advisedCodes) assert.match(reason, /^[a-z][a-z0-9_]*$/);
+  for (const type of agentConditions) assert.notEqual(adviceOn(type), adviceOn('invented_later'), type);
 });
 
 test('if a full disk prevents a certificate, the answer names the disk, not the controller', () => {

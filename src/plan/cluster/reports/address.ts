@@ -5,7 +5,7 @@ import { addressKindOf, isLoopback, normalizedIp, numberOfAddress } from '#model
 import { defaultNetworkPool } from '#model/defaults.ts';
 import type { Node, NodeReport } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
-import type { AddressRefusal } from '#model/reasons/node.ts';
+import type { AddressRefusal } from '#model/nodes/reasons.ts';
 import { isInServiceRange, serviceRangeOf } from '#model/service-range.ts';
 import { timestamp } from '#model/time.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';

@@ -1,6 +1,8 @@
 // Reasons that are about placement: why a node can't run one more instance, and why no node does.
 import { bytesText, cpusText } from '#model/bytes.ts';
-import { row } from './row.ts';
+import { tieText } from '#model/core/phrases.ts';
+import { fact, row } from '#model/core/reason-row.ts';
+import { deleteCommand } from '#model/reasons/commands.ts';
 
 export const placementReasons = {
   /**
@@ -17,59 +19,74 @@ export const placementReasons = {
         ? 'no node fits: the cluster has none'
         : `none of ${nodes} ${nodes === 1 ? 'node' : 'nodes'} fits: ${lacks.join(', ')}`;
     },
+    (_, { faulty }) =>
+      faulty === undefined
+        ? 'free capacity on a node, add a node, or ask for less: lower its limits of CPU and memory, or change its placement or ports'
+        : `repair ${faulty}: photoncloud-ctl why node/${faulty} says how; or add a node that fits`,
   ),
-  /** `volumes`: the data that it needs, such as `app/0 on node-1`. */
-  data_apart: row({ volumes: 'texts' }, ({ volumes }) => `its volumes have data on different nodes: ${volumes.join(', ')}`),
-  /** `volumes`: such as `db-data on node-1`. `volume`: the service and slot. */
-  data_unrecorded: row(
-    { volumes: 'texts', nodes: 'texts', volume: 'text' },
-    ({ volumes }) => `nodes report data that no record names: ${volumes.join(', ')}`,
+  no_matching_node: row(
+    {},
+    () => 'it runs on each node that matches its placement and its driver, and there is none',
+    ({ edit }) => `give a node the roles and labels that placement names, or change it: ${edit}`,
   ),
-  data_unreported: row(
-    { nodes: 'texts', volume: 'text' },
-    ({ nodes }) => `nodes may have its data, as they have not reported their volumes since the store was restored: ${nodes.join(', ')}`,
+  /** `problem`: why the instance of a global service does not fit on its node. */
+  node_unfit: row(
+    { node: 'text', problem: 'text' },
+    ({ node, problem }) => `its instance on node ${node} cannot start: ${problem}`,
+    ({ edit }) => `fix that on the node, or exclude the node with placement: ${edit}`,
   ),
-  /** `slots`: as `SERVICE/SLOT`. `problem`: why the step waits. */
-  rebalancing: row(
-    { slots: 'texts', from: 'text', to: 'text', problem: 'text?' },
-    ({ from, problem, slots, to }) =>
-      `a rebalance moves ${slots.join(', ')} from ${from} to ${to}${problem ? `; it waits: ${problem}` : ''}`,
+  moves_soon: row(
+    { instance: 'text', node: 'text', problem: 'text' },
+    ({ instance, node, problem }) => `node ${node} ${problem}: ${instance} moves unless the node recovers`,
+    'repair the node: photoncloud-ctl status shows its conditions',
+  ),
+  pinned: row(
+    { instance: 'text', node: 'text' },
+    ({ instance, node }) => `${instance} stays with node ${node}, which is failed: ${tieText(undefined)}`,
+    ({ instance }) => `repair the node, or have the instance replaced elsewhere: ${deleteCommand(instance)}`,
   ),
   // One node.
-  node_closed: row({ node: 'text', problem: 'text' }, ({ node, problem }) => `${node} ${problem}`),
-  driver_missing: row({ node: 'text', driver: 'text' }, ({ node, driver }) => `${node} does not run the driver ${driver}`),
-  policy_excludes: row(
+  node_closed: fact({ node: 'text', problem: 'text' }, ({ node, problem }) => `${node} ${problem}`),
+  driver_missing: fact({ node: 'text', driver: 'text' }, ({ node, driver }) => `${node} does not run the driver ${driver}`),
+  policy_excludes: fact(
     { node: 'text', rule: 'text', value: 'text' },
     ({ node, rule, value }) => `the policy of ${node} refuses ${value} (policy.${rule})`,
   ),
-  data_elsewhere: row({ node: 'text' }, ({ node }) => `${node} does not have its data`),
-  copy_in_way: row({ node: 'text', volume: 'text' }, ({ node, volume }) => `${node} has an outdated or incomplete copy of ${volume}`),
-  image_elsewhere: row({ node: 'text' }, ({ node }) => `${node} does not have its image`),
-  roles_missing: row({ node: 'text', roles: 'texts' }, ({ node, roles }) => `${node} lacks the role ${roles.join(' and ')}`),
+  data_elsewhere: fact({ node: 'text' }, ({ node }) => `${node} does not have its data`),
+  copy_in_way: fact({ node: 'text', volume: 'text' }, ({ node, volume }) => `${node} has an outdated or incomplete copy of ${volume}`),
+  image_elsewhere: fact({ node: 'text' }, ({ node }) => `${node} does not have its image`),
+  roles_missing: fact({ node: 'text', roles: 'texts' }, ({ node, roles }) => `${node} lacks the role ${roles.join(' and ')}`),
   /** `facts`: what the constraint reads of the node, such as `labels: zone=a`. */
-  constraint_unmet: row(
+  constraint_unmet: fact(
     { node: 'text', constraint: 'text', facts: 'texts' },
     ({ node, constraint, facts }) => `${node} does not meet ${constraint}: it has ${facts.join(' and ')}`,
   ),
   constraint_failed: row(
     { node: 'text', constraint: 'text', problem: 'text' },
     ({ node, constraint, problem }) => `could not evaluate ${constraint} for ${node}: ${problem}`,
+    ({ edit }) =>
+      `correct the expression, and test for a label before reading it, as in has(node.labels.zone) && node.labels.zone == "a": ${edit}`,
   ),
   /** `beside`: the service that the node must run. `apart`: the one that it must not. */
-  affinity_unmet: row({ node: 'text', beside: 'text?', apart: 'text?' }, ({ node, beside, apart }) =>
-    apart === undefined ? `${node} does not run ${beside}, which must be beside it` : `${node} runs ${apart}, which must not be beside it`,
+  affinity_unmet: row(
+    { node: 'text', beside: 'text?', apart: 'text?' },
+    ({ node, beside, apart }) =>
+      apart === undefined
+        ? `${node} does not run ${beside}, which must be beside it`
+        : `${node} runs ${apart}, which must not be beside it`,
+    ({ service }) => `place its instances again, unless their data binds them: photoncloud-ctl rollout restart ${service}`,
   ),
-  architecture_missing: row(
+  architecture_missing: fact(
     { node: 'text', arch: 'text', architectures: 'texts' },
     ({ node, arch, architectures }) => `${node} is ${arch}, and the image is only for ${architectures.join(', ')}`,
   ),
-  no_free_port: row({ node: 'text', port: 'number?', user: 'text?' }, ({ node, port, user }) =>
+  no_free_port: fact({ node: 'text', port: 'number?', user: 'text?' }, ({ node, port, user }) =>
     port === undefined
       ? `${node} has no free port for it`
       : `port ${port} on ${node} is ${user === undefined ? 'in use' : `used by ${user}`}`,
   ),
   /** CPU in millicores, memory in bytes; only what is short. */
-  capacity_short: row(
+  capacity_short: fact(
     {
       node: 'text',
       cpu: 'number?',
@@ -97,15 +114,14 @@ export const placementReasons = {
       return `${node} has too little room: ${lacks.join('; ')}`;
     },
   ),
-  pool_unknown: row({ node: 'text', pool: 'text' }, ({ node, pool }) => `${node} has no pool ${pool}`),
-  pool_unmounted: row({ node: 'text', pool: 'text' }, ({ node, pool }) => `the pool ${pool} of ${node} is not mounted`),
+  pool_unknown: fact({ node: 'text', pool: 'text' }, ({ node, pool }) => `${node} has no pool ${pool}`),
   /** In bytes. `free`: at most the size of the pool, less the stated sizes of its volumes. */
-  pool_full: row(
+  pool_full: fact(
     { node: 'text', pool: 'text', free: 'number?', needed: 'number?' },
     ({ node, pool, free, needed }) =>
       `the pool ${pool} of ${node} has too little room: ${bytesText(free)} free, ${bytesText(needed)} desired`,
   ),
-  node_full: row(
+  node_full: fact(
     { node: 'text', instances: 'number', max_per_node: 'number' },
     ({ node, instances, max_per_node: most }) => `${node} has ${instances} of it already; max_per_node is ${most}`,
   ),

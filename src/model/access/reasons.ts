@@ -1,0 +1,98 @@
+// Reasons that are about what a service may do: grants, quotas, and the policy of a node.
+import { bytesText, cpusText } from '#model/bytes.ts';
+import { cpuKeys, memoryKeys } from '#model/core/phrases.ts';
+import { row } from '#model/core/reason-row.ts';
+import { editCommand } from '#model/reasons/commands.ts';
+
+function signatureAdvice(image: string, found: string | undefined): string {
+  const sign = `sign it with a key of policy.signed_by: cosign sign --key cosign.key ${image}. The agent checks again`;
+  if (found === undefined || found === 'no_registry')
+    return 'push the image to a registry, sign it there with cosign sign --key, and use that name in run.image';
+  if (found === 'other_key') return `if you trust that key, add it to policy.signed_by and restart the agent; otherwise ${sign}`;
+  if (found === 'too_many') return `delete the signatures and attestations that you do not need; cosign tree ${image} lists them`;
+  return found === 'unsupported' ? `the agent reads only signatures of cosign sign with an ECDSA key; ${sign}` : sign;
+}
+
+const missingSignatures = {
+  none: 'it has no signature',
+  other_key: 'it is signed by another key',
+  other_image: 'its signature is for another image',
+  attestation: 'it has an attestation, but no signature',
+  unsupported: 'its signature has an unsupported form',
+  too_many: 'the registry lists too many signatures and attestations to check them all',
+  no_registry: 'it comes from no registry, so it has no signature',
+};
+
+/** What an agent found instead of a signature by a key of `policy.signed_by`. */
+export type MissingSignature = keyof typeof missingSignatures;
+
+const grantedInstead: Readonly<Record<string, string>> = {
+  spec: 'another image, command or setting',
+  image: 'another digest of its image',
+  placement: 'a narrower placement',
+  revision: 'the requested revision, not for the previous one',
+};
+
+function resourceWord(resource: string): string {
+  return resource === 'memory_bytes' ? 'memory' : 'CPU';
+}
+
+export const accessReasons = {
+  /** `lacks`: one of `GrantGap`; `access`: what is not granted; `spec_sha256`: the digest that a grant needs. */
+  grant_missing: row(
+    { service: 'text', lacks: 'text', access: 'texts', spec_sha256: 'text?' },
+    ({ access, lacks }) => {
+      const other = grantedInstead[lacks];
+      return `needs access to the machine (${access.join(', ')}), which ${other === undefined ? 'no operator has granted' : `is granted only for ${other}`}`;
+    },
+    (_, { lacks, service }) =>
+      lacks === 'revision'
+        ? `correct the service, or return to that revision as an operator: photoncloud-ctl rollout undo ${service}`
+        : `an operator checks and grants it: photoncloud-ctl grant add ${service}; or remove the access from the service`,
+  ),
+  ungranted_writer: row(
+    { instance: 'text', volume: 'text' },
+    ({ instance, volume }) => `waits until ${instance} has stopped: it still mounts the volume ${volume}, which a grant now reserves`,
+    'nothing: that instance is stopping',
+  ),
+  /** `rule`: of `policy` in the agent's configuration; `value`: what it refuses. */
+  policy_refused: row(
+    { rule: 'text', value: 'text', found: 'text?' },
+    ({ rule, value, found = '' }) => {
+      const cause = Object.hasOwn(missingSignatures, found) ? `: ${missingSignatures[found as MissingSignature]}` : '';
+      return `the policy of its node refuses ${value} (policy.${rule})${cause}`;
+    },
+    (_, { rule, value, found }) => {
+      if (rule === 'strict') return 'set run.sandbox.strict: true in the service, or keep the service off the node with placement';
+      if (rule === 'signed_by') return signatureAdvice(value, found);
+      return `allow it with policy.${rule} in the agent's configuration and restart the agent, or change the service`;
+    },
+  ),
+  /** `resource`: a field of `resources`. */
+  quota_exceeded: row(
+    { stack: 'text', resource: 'text', quota: 'number', desired: 'number' },
+    ({ desired, quota, resource, stack }) => {
+      const [name, text] = resource === 'memory_bytes' ? [' of memory', bytesText] : ['', cpusText];
+      return `the stack ${stack} would need ${text(desired)}${name}, and its quota is ${text(quota)}`;
+    },
+    (_, { stack }) => `lower replicas or resources in the stack; or an operator raises the quota: ${editCommand('quota', stack)}`,
+  ),
+  quota_needs_resources: row(
+    { stack: 'text', resource: 'text', service: 'text?' },
+    ({ resource, service = 'the service', stack }) =>
+      `the stack ${stack} has a quota, so ${service} needs a ${resourceWord(resource)} limit`,
+    (_, { resource }) => `set it: ${resource === 'memory_bytes' ? memoryKeys : cpuKeys}`,
+  ),
+  quota_in_use: row(
+    { stack: 'text', resource: 'text' },
+    ({ resource, stack }) => `instances that still end use the ${resourceWord(resource)} quota of the stack ${stack}`,
+    'wait until they have ended; drain_s and run.stop_timeout_s limit that time',
+  ),
+  /** `scope`: `service` or `stack`. `bytes`: of all these instances together. */
+  size_exceeded: row(
+    { scope: 'text', name: 'text', instances: 'number', bytes: 'number', most: 'number' },
+    ({ bytes, instances, most, name, scope }) =>
+      `the ${scope} ${name} is too large: the files, variables and commands of ${instances} instances would take ${bytesText(bytes)}, and the limit is ${bytesText(most)}`,
+    'run fewer instances, or move large files into the image or a volume',
+  ),
+} as const;

@@ -1,0 +1,220 @@
+// Reasons that are about services, their rollouts and their instances.
+import { bytesText } from '#model/bytes.ts';
+import { failure } from '#model/core/failures.ts';
+import { because, memoryKeys, nodeLogs } from '#model/core/phrases.ts';
+import { fact, row } from '#model/core/reason-row.ts';
+import { deleteCommand } from '#model/reasons/commands.ts';
+
+const rollout = fact({ service: 'text', revision: 'text', previous: 'text?' }, ({ revision, previous }) =>
+  previous === undefined ? `revision ${revision}` : `from revision ${previous} to ${revision}`,
+);
+
+/** Of the event of a crash. `output`: what the app printed last; `retry_at`: the next start is not before. */
+const crash = { failures: 'number?', retry_at: 'text?', output: 'text?' } as const;
+
+/** Why the kernel has killed a process. Under a limit, it may also have been the node that had no memory left. */
+export function memoryLack(limit: number | undefined): string {
+  return limit === undefined ? 'its node ran out of memory' : `out of memory, with a limit of ${bytesText(limit)}`;
+}
+
+function withOutput(sentence: string, output: string | undefined): string {
+  return output === undefined ? sentence : `${sentence}; last output: ${output}`;
+}
+
+export const appReasons = {
+  // The start of an instance.
+  starting: row(
+    {},
+    () => 'its agent pulls the image, starts the app, or waits for the first successful probe',
+    ({ node, output }) => `wait; if it stays, read ${output}, and the log of the agent: ${nodeLogs({ node })}`,
+  ),
+  waiting_for_dependency: row(
+    { services: 'texts', problems: 'texts' },
+    ({ problems }) => `waits for ${problems.join('; ')}`,
+    (_, { services: [first = 'SERVICE'] = [] }: { services?: readonly string[] }) =>
+      `see why ${first} is not ready: photoncloud-ctl why service/${first}`,
+  ),
+  /** `services`: the way from one round to itself. */
+  dependency_cycle: row(
+    { services: 'texts' },
+    ({ services }) => `${services.join(' waits for ')}: none of them can start`,
+    'remove one of the services from `after`',
+  ),
+  join_waits: row(
+    { service: 'text', problem: 'text' },
+    ({ service, problem }) => `waits to join ${service}: ${problem}`,
+    (_, { service }) =>
+      `it starts as soon as it can join ${service}; if it keeps waiting, check that service: photoncloud-ctl why ${service}`,
+  ),
+  users_used_up: row(
+    {},
+    () => 'all users that the agent may give to processes belong to other services',
+    "set a larger process.uid_range in the agent's configuration and restart the agent, or set run.user of the service",
+  ),
+  start_failed: row(
+    { problem: 'text', ...crash },
+    ({ problem, output }) => withOutput(problem, output),
+    'correct the command, the user or the volumes of the service',
+  ),
+  process_failed: failure('correct the command or the user of the service'),
+  unit_broken: failure('nothing: the agent creates its container again'),
+  // Its health.
+  unhealthy: row(
+    { problem: 'text?' },
+    ({ problem }) => problem ?? 'no longer ready',
+    ({ output }) => `read ${output}`,
+  ),
+  /** `timeout_ms`: the app was ready before, and did not answer within this time. It may be only slow. */
+  probe_failed: row(
+    { problem: 'text?', timeout_ms: 'number?' },
+    ({ problem }) => problem ?? 'no health check has passed yet',
+    ({ output }) => `read ${output}; check the port of the app, and its health check: healthcheck in a compose file, health in a record`,
+  ),
+  exited: row(
+    { exit_code: 'number?' },
+    ({ exit_code: code }) => (code === undefined ? 'the app exited; the exit code is unknown' : `the app exited with code ${code}`),
+    ({ output, replace }) => `read ${output}; then ${replace}`,
+  ),
+  not_restarted: row(
+    { exit_code: 'number' },
+    ({ exit_code: code }) =>
+      code === 0
+        ? 'the app exited with code 0, so nothing listens at its port'
+        : `the app exited with code ${code}, and run.restart_policy is never`,
+    ({ output, service }, { exit_code: code }) =>
+      code === 0
+        ? `read ${output}. A server must stay in the foreground; if the app is meant to exit, remove its ports and expose from the compose file`
+        : `read ${output}; to start it again: photoncloud-ctl rollout restart ${service}`,
+  ),
+  /** `limit`: in bytes. */
+  out_of_memory: row(
+    { limit: 'number?', ...crash },
+    ({ limit, output }) => withOutput(`killed: ${memoryLack(limit)}`, output),
+    (_, { limit }) =>
+      limit === undefined
+        ? `free memory on its node, or reserve some with a limit: ${memoryKeys}`
+        : `let the app use less memory, or raise its limit: ${memoryKeys}`,
+  ),
+  crashed: row(
+    { problem: 'text', ...crash },
+    ({ problem, output }) => withOutput(problem, output),
+    ({ output }) => `read ${output}`,
+  ),
+  restarting: row(
+    { after_s: 'number', problem: 'text?', ...crash },
+    ({ after_s, problem, output }) => withOutput(`not ready for ${after_s} s${because(problem)}`, output),
+    ({ output }) => `read ${output}; the agent restarts an app that is not ready after health.restart_after_s`,
+  ),
+  join_lost: row(
+    { service: 'text' },
+    ({ service }) => `the container of ${service} that it had joined has ended`,
+    'nothing: the agent starts it again, and it joins the next container',
+  ),
+  // Its end.
+  pre_stop: row(
+    { path: 'text' },
+    ({ path }) => `the agent has called POST ${path} and waits for the answer`,
+    'nothing: the agent stops the app after the answer',
+  ),
+  pre_stop_failed: row(
+    { problem: 'text' },
+    ({ problem }) => `${problem}; the app is stopped anyway`,
+    'check pre_stop.path, and the log of the app',
+  ),
+  vanished: row(
+    {},
+    () => 'its container or process was removed, and not by the agent; the exit code is unknown',
+    'check what removes containers or processes on its node',
+  ),
+  // Records that an operator wrote or deleted.
+  unheard: row(
+    { instance: 'text', node: 'text' },
+    ({ instance, node }) => `the record of ${instance} was deleted by hand; the agent of node ${node} has not reported its state yet`,
+    'wait a few seconds; if it stays, read the log of the agent on its node',
+  ),
+  deleted_by_hand: row({}, () => 'its record was deleted by hand while it ran; it drains', 'nothing: the instance ends by itself'),
+  still_registered: row(
+    { instance: 'text' },
+    ({ instance }) => `${instance} is registered for an app that another program starts, but its service has run now`,
+    (_, { instance }) => `remove run from the service, or end the registration as an operator: ${deleteCommand(instance)}`,
+  ),
+  // Rollouts.
+  min_ready: row(
+    { after_s: 'number' },
+    ({ after_s }) => `ready, but not for ${after_s} s yet`,
+    'nothing: it counts once it has been ready for update.min_ready_s',
+  ),
+  /** `problem`: what the next instance may not do yet; `until`: when the last connection is closed. */
+  waiting_for_drain: row(
+    { instances: 'texts', problem: 'text', until: 'text' },
+    ({ instances, problem, until }) =>
+      `the next instance starts when ${instances.length === 1 ? `${instances[0]} has` : `${instances.length} draining instances have`} ended (${problem}); open connections may last until ${until}`,
+    'nothing: it continues by itself',
+  ),
+  rollout_deadline: row({}, () => 'a rollout is in progress', 'nothing: the rollout continues by itself'),
+  rollout_paused: row(
+    { service: 'text', revision: 'text', previous: 'text?' },
+    ({ revision, previous }) =>
+      `the rollout ${previous === undefined ? 'of revision' : `from revision ${previous} to`} ${revision} is paused`,
+    ({ service }) => `photoncloud-ctl rollout resume ${service}`,
+    'notice',
+  ),
+  canary_waiting: row(
+    { service: 'text', revision: 'text', previous: 'text?' },
+    ({ revision, previous }) => `revision ${revision} runs as a canary beside ${previous}, and waits for its promotion`,
+    ({ service }) => `photoncloud-ctl rollout promote ${service}, or photoncloud-ctl rollout undo ${service}`,
+    'notice',
+  ),
+  canary_impossible: row(
+    { service: 'text', problem: 'text' },
+    ({ problem }) => `no canary can start beside the old instances: ${problem}`,
+    ({ service }) => `remove update.canary, or continue without a canary: photoncloud-ctl rollout promote ${service}`,
+  ),
+  /** `made`: how many instances of the revision exist or existed. */
+  rollout_failed: row(
+    { revision: 'text', made: 'number?', previous: 'text?' },
+    ({ revision, made, previous }) =>
+      `revision ${revision} was not ready in time; ${
+        made === 0
+          ? 'none of its instances could start'
+          : previous === undefined
+            ? 'its instances are kept'
+            : `ready instances of revision ${previous} are kept`
+      }`,
+    ({ replace, service }) => `read the output of its instances: photoncloud-ctl logs ${service}; then ${replace}`,
+  ),
+  rollout_rolled_back: row(
+    { revision: 'text', previous: 'text?', secrets: 'text?' },
+    ({ revision, previous = 'before', secrets }) =>
+      `revision ${revision} was not ready in time; the service returns to revision ${previous}${secrets ? `, with ${secrets}` : ''}`,
+    ({ service }) =>
+      `read the output of the instances that failed: photoncloud-ctl logs ${service} --previous; then apply a fixed revision`,
+  ),
+  // Events of instances.
+  placed: fact(
+    { node: 'text', slot: 'number?', revision: 'text?' },
+    ({ node, slot, revision }) =>
+      `placed on node ${node}${slot === undefined ? '' : `, slot ${slot}`}${revision === undefined ? '' : `, revision ${revision}`}`,
+  ),
+  adopted: fact(
+    { node: 'text', slot: 'number?' },
+    ({ node, slot }) => `adopted on node ${node}${slot === undefined ? '' : `, as slot ${slot}`}`,
+  ),
+  assigned: fact({}, () => 'the controller assigned it to its node'),
+  started: fact({}, () => 'started'),
+  restarted: fact({}, () => 'restarted'),
+  ready: fact({}, () => 'ready'),
+  process_killed: fact({ limit: 'number?' }, ({ limit }) => `the kernel killed one of its processes: ${memoryLack(limit)}`),
+  completed: fact({}, () => 'the app exited with code 0, and is not restarted (run.restart_policy)'),
+  stopped: fact({ signal: 'text?' }, ({ signal }) => `stopped with ${signal ?? 'its default signal'}`),
+  gone: fact({}, () => 'nothing of it is left on its node'),
+  restored: fact({}, () => 'the controller restored its record'),
+  unassigned: fact({}, () => 'the controller withdrew its assignment'),
+  deleted: fact({}, () => 'its record is deleted'),
+  // Events of services.
+  created: fact({ desired: 'number' }, ({ desired }) => `the controller has seen it; desired instances: ${desired}`),
+  scaled: fact({ from: 'number', to: 'number' }, ({ from, to }) => `scaled from ${from} to ${to} instances`),
+  rollout_started: rollout,
+  rollout_resumed: rollout,
+  rollout_complete: rollout,
+} as const;

@@ -1,0 +1,157 @@
+// Reasons that are about the backups of volumes, and their restores. `slot` and `volume`: `SERVICE/SLOT`.
+import { bytesText } from '#model/bytes.ts';
+import { phaseTexts } from '#model/core/phrases.ts';
+import { fact, row } from '#model/core/reason-row.ts';
+import { releaseVolumeCommand, restoreCommand } from '#model/reasons/commands.ts';
+import { shellWord } from '#model/shell-word.ts';
+
+const failed = (verb: string, advice: (slot: string) => string) =>
+  row(
+    { slot: 'text', problem: 'text' },
+    ({ problem, slot }) => `could not ${verb} ${slot}: ${problem}`,
+    (_, { slot }) => advice(slot),
+  );
+
+const overdue = (noun: string, command: string) =>
+  row(
+    { slot: 'text', due: 'text', problem: 'text?' },
+    ({ due, problem, slot }) => `the ${noun} of ${slot} is due since ${due}${problem === undefined ? '' : `: ${problem}`}`,
+    (_, { slot }) => `to start it now, or to see why it does not: photoncloud-ctl backup ${command} ${slot}`,
+  );
+
+/** `volumes`: the new ones, if the data in use stays. */
+const restore = { volume: 'text', to: 'text', volumes: 'texts?' } as const;
+
+export const backupReasons = {
+  // Data without a backup.
+  no_backup_target: row(
+    { services: 'text' },
+    ({ services }) => `the data of ${services} is not backed up: the cluster has no backup target`,
+    'add one: photoncloud-ctl backup target add NAME LOCATION. To acknowledge that a service needs none: photoncloud-ctl backup exclude SERVICE',
+  ),
+  bind_mount_no_backup: row(
+    { source: 'text' },
+    ({ source }) => `the bind mount ${source} is not backed up`,
+    (_, { source }) =>
+      `to back it up: photoncloud-ctl backup include ${shellWord(source)}. If it is only read, mount it read-only. To acknowledge that it needs no backup: photoncloud-ctl backup exclude ${shellWord(source)}`,
+  ),
+  file_no_backup: row(
+    { source: 'text' },
+    ({ source }) => `${source} is not backed up: it is the bind mount of a single file`,
+    (_, { source }) =>
+      `mount its directory instead; or, if the app only reads it, add :ro. To acknowledge that it needs no backup: photoncloud-ctl backup exclude ${shellWord(source)}`,
+  ),
+  job_volume_no_backup: row(
+    { source: 'text' },
+    ({ source }) => `${source} is not backed up: only a job writes to it`,
+    (_, { source }) =>
+      `mount it writable in a service too. To acknowledge that it needs no backup: photoncloud-ctl backup exclude ${shellWord(source)}`,
+  ),
+  network_volume_no_backup: row(
+    { source: 'text' },
+    ({ source }) => `${source} is not backed up: it is on a network file system`,
+    (_, { source }) =>
+      `back it up on its server; or, if the app only reads it, mount it read-only. To acknowledge this: photoncloud-ctl backup exclude ${shellWord(source)}`,
+  ),
+  recover_blocked: row(
+    { source: 'text', problem: 'text' },
+    ({ problem, source }) => `recover cannot succeed: ${source} ${problem}`,
+    (_, { source }) =>
+      source.startsWith('/')
+        ? 'use a named volume instead, or remove recover'
+        : `back it up: photoncloud-ctl backup include ${shellWord(source)}; or remove recover. A cache without a database may start empty beside other data, if backup.exclude of each service that writes it names it`,
+  ),
+  // Targets.
+  backups_unprotected: row(
+    { target: 'text' },
+    ({ target }) => `the target ${target} is a directory, which is no protection: root on a node can delete its backups`,
+    'back up to S3 or SFTP instead: photoncloud-ctl backup target add',
+  ),
+  backup_programs_missing: row(
+    { controller: 'text', programs: 'texts' },
+    ({ controller, programs }) => `the controller ${controller} lacks ${programs.join(' and ')}, which S3 and SFTP targets need`,
+    'install rclone and restic on its machine; on Debian 12 and 13: apt install rclone restic. This check follows within five minutes',
+  ),
+  // Backups and their verification.
+  held_for_backup: row(
+    { service: 'text' },
+    ({ service }) => `it is stopped for a backup of ${service}`,
+    'nothing: it starts again after the last pass of the backup',
+    'notice',
+  ),
+  data_backup_waits: failed(
+    'start a backup or a verification of',
+    (slot) => `fix that; to see the last backups: photoncloud-ctl backup list ${slot}`,
+  ),
+  data_backup_overdue: overdue('backup', 'run'),
+  data_backup_failed: failed('back up', (slot) => `fix that; the controller retries, or run photoncloud-ctl backup run ${slot}`),
+  data_backup_warning: row(
+    { slot: 'text', problem: 'text' },
+    ({ problem, slot }) => `saved a backup of ${slot}, but ${problem}`,
+    (_, { slot }) => `fix that, then run photoncloud-ctl backup run ${slot}`,
+  ),
+  data_verify_overdue: overdue('verification', 'verify'),
+  data_verify_failed: failed(
+    'verify the backup of',
+    (slot) =>
+      `do not rely on this backup. Fix the cause; for a damaged repository, set another backup.target. Then: photoncloud-ctl backup run ${slot}`,
+  ),
+  data_verify_inconclusive: failed(
+    'finish the verification of',
+    (slot) => `fix that; it is no fault of the backup. The controller retries, or run photoncloud-ctl backup verify ${slot}`,
+  ),
+  // Restores.
+  /** With `revision`, the data is restored. */
+  held_for_restore: row(
+    { to: 'text', service: 'text?', revision: 'text?' },
+    ({ revision, service, to }) =>
+      revision === undefined
+        ? `it does not run until its data is restored on node ${to}`
+        : `it does not run on the restored data until ${service} has returned to revision ${revision}`,
+    (_, { revision, service }) =>
+      revision === undefined
+        ? 'nothing: it starts when the restore has ended. To see its progress: photoncloud-ctl volume moves'
+        : `run the restore command again; or, once all slots are restored: photoncloud-ctl rollout undo ${service} --to-revision ${revision}`,
+    'notice',
+  ),
+  data_not_restored: row(
+    { volume: 'text' },
+    ({ volume }) => `the data of ${volume} was lost with its machine, and is not restored yet`,
+    (_, { volume }) => `restore it: ${restoreCommand(volume)}; or start without it: ${releaseVolumeCommand(volume)}`,
+  ),
+  path_not_restored: row(
+    { path: 'text', node: 'text' },
+    ({ node, path }) => `${path} is in no backup, and is missing or empty on node ${node}`,
+    (_, { node, path }) =>
+      `copy or mount ${path} on node ${node}, and run install --restore there again. To accept an empty directory: photoncloud-ctl volume start-empty ${shellWord(path)}`,
+  ),
+  restoring: row(
+    { ...restore, phase: 'text', bytes: 'number?', copied_bytes: 'number?', problem: 'text?', revision: 'text?' },
+    ({ bytes, copied_bytes: copied, phase, problem, revision, to, volume, volumes }) => {
+      const read = copied === undefined ? 'reading the backup' : `read ${bytesText(copied)} of ${bytesText(bytes) || 'the backup'}`;
+      const doing = volumes && phase === 'starting' ? 'creating the volume' : phaseTexts[phase];
+      const state = revision === undefined ? (doing ?? read) : `waiting for the return to revision ${revision}`;
+      return `restoring ${volume} on ${to}: ${state}${problem === undefined ? '' : `; ${problem}`}`;
+    },
+    (_, { volume }) => `nothing: it continues by itself. To cancel it: photoncloud-ctl volume move ${volume} --cancel`,
+  ),
+  restore_failed: row(
+    { ...restore, problem: 'text?' },
+    ({ problem = 'no reason is recorded', to, volume }) => `could not restore ${volume} on ${to}: ${problem}`,
+    'fix that, and run the restore command again; the data in use has not changed',
+  ),
+  /** `problem`: the volumes that the backup lacks. */
+  restore_done: row(
+    { ...restore, from: 'text?', backup_at: 'text?', bytes: 'number?', problem: 'text?' },
+    ({ backup_at: at, from, problem, to, volume, volumes }) => {
+      const how = problem === undefined ? 'restored' : `only partly restored (${problem})`;
+      const kept = from === undefined ? '' : `; any previous data stays on ${from}`;
+      return `${volume} is ${how} on ${to}${volumes ? ` as ${volumes.join(', ')}` : ''}, from the backup${at ? ` of ${at}` : ''}${kept}`;
+    },
+    'nothing',
+  ),
+  // Events.
+  data_backed_up: fact({ slot: 'text', snapshot: 'text' }, ({ slot, snapshot }) => `saved the backup ${snapshot} of ${slot}`),
+  data_verified: fact({ slot: 'text', snapshot: 'text' }, ({ slot, snapshot }) => `verified the backup ${snapshot} of ${slot}`),
+  data_readable: fact({ slot: 'text', snapshot: 'text' }, ({ slot, snapshot }) => `the backup ${snapshot} of ${slot} is readable`),
+} as const;

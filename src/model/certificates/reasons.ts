@@ -1,0 +1,204 @@
+// Reasons that are about the CA, and the certificates of nodes and services.
+import { failure } from '#model/core/failures.ts';
+import { because, listed, reachSigner } from '#model/core/phrases.ts';
+import { type About, fact, row } from '#model/core/reason-row.ts';
+
+/** For a node whose certificate can't request another one. */
+function joinAgain({ node }: Pick<About, 'node'>): string {
+  return `run photoncloud-ctl node token create --node ${node} --replace, then the printed command on the machine; its instances keep running`;
+}
+
+function replaceCertificate({ node }: About, { holder }: { holder: string }): string {
+  return holder === `node/${node}` ? joinAgain({ node }) : `run photoncloud-ctl why node/${node}`;
+}
+
+function awaitBundle(): string {
+  return 'nothing during a rotation of the CA: the agent fetches the bundle within seconds; else check that it reaches a controller';
+}
+
+/** `changes`: one for each authority. */
+const authorities = fact({ changes: 'texts' }, ({ changes }) => changes.join('; '));
+
+export const certificateReasons = {
+  // Getting a certificate.
+  certificate_pending: row(
+    { service: 'text', problem: 'text?', advice: 'text?' },
+    ({ service, problem }) => `${service} has no certificate on this node yet${because(problem)}`,
+    (about) => `${reachSigner(about)}; see photoncloud-ctl why node/${about.node}`,
+  ),
+  certificate_failed: row({ problem: 'text' }, ({ problem }) => problem, reachSigner),
+  certificate_expired: row(
+    { service: 'text', expired_at: 'text' },
+    ({ service, expired_at }) => `the certificate of ${service} expired ${expired_at}`,
+    reachSigner,
+  ),
+  certificate_revoked: row(
+    { service: 'text?', problem: 'text?' },
+    ({ service, problem }) =>
+      service === undefined
+        ? 'its certificates are revoked'
+        : `the certificate of ${service} on this node is revoked, and it gets no other: ${problem}`,
+    'to allow it new certificates: photoncloud-ctl cert renew service/NAME',
+  ),
+  identity_lost: row({ problem: 'text', advice: 'text?' }, ({ problem }) => problem, joinAgain),
+  api_unreachable: failure(reachSigner),
+  api_denied: failure("the controller's log shows why it does not sign for this node"),
+  // What doctor finds among files with keys.
+  file_owner: row(
+    { path: 'text', owner: 'number', uid: 'number' },
+    ({ path, owner, uid }) => `${path}: its owner is user ${owner}, not ${uid}`,
+    (_, { path, uid }) => `chown ${uid} ${path}`,
+    'critical',
+  ),
+  directory_writable: row(
+    { path: 'text', mode: 'text' },
+    ({ path, mode }) => `${path}: other users can add files there (mode ${mode})`,
+    (_, { path }) => `chmod go-w ${path}`,
+    'critical',
+  ),
+  /** `renew`: the command that replaces the key. */
+  key_readable: row(
+    { path: 'text', mode: 'text', renew: 'text' },
+    ({ path, mode }) => `${path}: other users can use this key (mode ${mode})`,
+    (_, { path, renew }) => `chmod 600 ${path}; if another user may have read the key, replace it: ${renew}`,
+    'critical',
+  ),
+  // Certificates of this machine. `holder`: `node/ID` or `service/NAME`.
+  certificate_missing: row({ holder: 'text' }, ({ holder }) => `${holder} has no complete certificate`, replaceCertificate, 'critical'),
+  certificate_mismatch: row(
+    { holder: 'text', path: 'text' },
+    ({ holder, path }) => `${holder}: ${path} is not the key of its certificate`,
+    replaceCertificate,
+    'critical',
+  ),
+  certificate_refused: row(
+    { holder: 'text', path: 'text', problem: 'text' },
+    ({ holder, path, problem }) => `${holder}: peers refuse ${path}: ${problem}`,
+    replaceCertificate,
+    'critical',
+  ),
+  certificate_unassigned: row(
+    { holder: 'text' },
+    ({ holder }) => `${holder} has a certificate and no assignment here`,
+    ({ node }) => `nothing if its last instance has just ended; else run photoncloud-ctl why node/${node}`,
+  ),
+  certificate_replaced: row(
+    { holder: 'text' },
+    ({ holder }) => `${holder}: a newer certificate was issued than the one in use`,
+    ({ node }) => `run photoncloud-ctl why node/${node}`,
+  ),
+  certificate_unrecorded: row(
+    { holder: 'text', fingerprint: 'text' },
+    ({ holder, fingerprint }) => `${holder}: the store does not know its certificate ${fingerprint}: revoking ${holder} would miss it`,
+    (_, { fingerprint }) => `photoncloud-ctl cert revoke --fingerprint ${fingerprint} --reason 'not on record'`,
+    'critical',
+  ),
+  root_missing: row(
+    { ca: 'text' },
+    ({ ca }) => `the trust bundle lacks the root ${ca}: this node refuses peers with a certificate below it`,
+    awaitBundle,
+    'critical',
+  ),
+  root_untrusted: row(
+    { ca: 'text' },
+    ({ ca }) => `the trust bundle still has the root ${ca}, which the cluster no longer trusts`,
+    awaitBundle,
+  ),
+  // Certificates of all live nodes.
+  node_certificate_expired: row(
+    { holder: 'text' },
+    ({ holder }) => `${holder}: its certificate expired, so it cannot request another`,
+    joinAgain,
+    'critical',
+  ),
+  certificates_expired: row({ holders: 'texts' }, ({ holders }) => `expired: ${listed(holders)}`, reachSigner, 'critical'),
+  renewal_late: row({ holders: 'texts' }, ({ holders }) => `not renewed in time: ${listed(holders)}`, reachSigner),
+  revoked_in_use: row(
+    { holders: 'texts' },
+    ({ holders }) => `revoked, and still in use: ${listed(holders)}`,
+    ({ node }) => `see why it was not replaced: photoncloud-ctl why node/${node}`,
+    'critical',
+  ),
+  revoked_soon: row(
+    { holders: 'texts' },
+    ({ holders }) => `revoked soon: ${listed(holders)}`,
+    'check that a controller runs: it replaces them in time',
+  ),
+  issuer_replaced: row(
+    { ca: 'text', holders: 'texts' },
+    ({ ca, holders }) => `issued by the CA ${ca}, which no longer signs: ${listed(holders)}`,
+    'nothing during a rotation of the CA: the agents renew them; photoncloud-ctl cert rotate-ca --status shows the progress',
+  ),
+  // The CA. `what`: `the root ID`, `the issuing CA ID`.
+  ca_expired: row({ what: 'text' }, ({ what }) => `${what} has expired`, 'photoncloud-ctl cert rotate-ca', 'critical'),
+  ca_expires: row({ what: 'text', after: 'text' }, ({ what, after }) => `${what} expires in ${after}`, 'photoncloud-ctl cert rotate-ca'),
+  ca_broken: row(
+    { path: 'text', problem: 'text' },
+    ({ path, problem }) => `${path}: ${problem}`,
+    'repair it, or copy this directory from another controller',
+    'critical',
+  ),
+  ca_unnamed: row({}, () => 'the store names no CA that signs for the cluster', 'photoncloud-ctl cert init', 'critical'),
+  ca_missing: row(
+    { path: 'text', ca: 'text' },
+    ({ path, ca }) => `${path} lacks the CA ${ca}, which signs for the cluster: a controller here cannot sign`,
+    (_, { ca }) => `copy the directory ${ca} from another controller`,
+    'critical',
+  ),
+  // What a rotation of the CA waits for. `holder`: `node/NODE`, or `service/SERVICE on NODE`.
+  /** `to`: id of the next CA. */
+  ca_rotation: row(
+    { to: 'text', problems: 'texts' },
+    ({ to, problems: [first, ...others] }) => {
+      const more = others.length > 0 ? `, and ${others.length} more` : '';
+      return `the rotation to the CA ${to} waits: ${first}${more}`;
+    },
+    'photoncloud-ctl cert rotate-ca --status shows all that it waits for',
+  ),
+  ca_signer_missing: row({}, () => 'no running controller has a CA directory', 'start a controller with the CA directory (--ca-dir)'),
+  ca_key_missing: row(
+    { controller: 'text', ca: 'text' },
+    ({ controller, ca }) => `the controller ${controller} lacks the directory ${ca} in its CA directory`,
+    (_, { ca, controller }) =>
+      `copy the directory ${ca} to the CA directory of controller ${controller}: photoncloud-ctl control-plane sync`,
+  ),
+  ca_store_distrusts: row(
+    { ca: 'text' },
+    ({ ca }) => `etcd takes no certificates of the CA ${ca} yet: run photoncloud-ctl control-plane sync, or store secure`,
+    'photoncloud-ctl control-plane sync; for the embedded store or your own etcd: photoncloud-ctl store secure',
+  ),
+  ca_store_outdated: row(
+    { root: 'text' },
+    ({ root }) => `etcd shows a certificate below the previous root ${root}: run photoncloud-ctl control-plane sync, or store secure`,
+    'photoncloud-ctl control-plane sync; for the embedded store or your own etcd: photoncloud-ctl store secure',
+  ),
+  ca_node_distrusts: row(
+    { node: 'text', root: 'text' },
+    ({ node, root }) => `node ${node} does not trust the root ${root} yet`,
+    (_, { node }) => `wait a few seconds; if it stays, run photoncloud-ctl why node/${node}`,
+  ),
+  ca_node_absent: row(
+    { node: 'text' },
+    ({ node }) => `node ${node} is lost, and does not count as failed yet`,
+    (_, { node }) => `repair node ${node}, or delete it: photoncloud-ctl node delete ${node}`,
+  ),
+  ca_certificate_pending: row(
+    { holder: 'text', until: 'text' },
+    ({ holder, until }) => `${holder} has not replaced its certificate yet, which is valid until ${until}`,
+    'nothing: its agent replaces the certificate',
+  ),
+  ca_certificate_valid: row(
+    { holder: 'text', until: 'text' },
+    ({ holder, until }) => `${holder} has replaced its certificate, and the previous one is valid until ${until}`,
+    'nothing: the certificate expires',
+  ),
+  // Events.
+  roots_changed: fact({}, () => 'the node trusts another set of root certificates'),
+  identity_renewed: fact({}, () => 'the node has a new certificate'),
+  certificate_issued: fact({ service: 'text' }, ({ service }) => `the node has a certificate for ${service}`),
+  certificate_renewed: fact({ service: 'text' }, ({ service }) => `the node has a new certificate for ${service}`),
+  ca_created: authorities,
+  ca_published: authorities,
+  ca_signing: authorities,
+  ca_retired: authorities,
+} as const;

@@ -1,0 +1,47 @@
+// Parts of sentences and of advice that the reasons of several subjects use.
+import { type About, unnamed } from './reason-row.ts';
+
+export const memoryKeys = 'mem_limit or deploy.resources.limits.memory in a compose file, resources.memory_bytes in a record';
+
+export const cpuKeys = 'cpus or deploy.resources.limits.cpus in a compose file, resources.cpu_millicores in a record';
+
+export const editMeta = 'photoncloud-ctl edit cluster';
+
+const mostNamed = 8;
+
+/** Prints the output of the agent, the sidecars and Caddy. */
+export function nodeLogs({ node }: Pick<About, 'node'>): string {
+  return `photoncloud-ctl logs node/${node}`;
+}
+
+/** What a node needs in order to get a certificate. */
+export function reachSigner({ node, signers }: About): string {
+  if (signers?.length === 0) return 'start a controller with the CA directory (--ca-dir): none that runs signs certificates';
+  const which = signers ? `a controller that signs: ${signers.slice(0, mostNamed).join(', ')}` : 'a controller with a CA directory';
+  return `check that ${node === unnamed.node ? 'the node' : node} reaches ${which}`;
+}
+
+/** Names in a sentence: the first few, and how many more. */
+export function listed(names: readonly string[]): string {
+  const most = 4;
+  const more = names.length - most;
+  return names.slice(0, most).join(', ') + (more > 0 ? ` and ${more} more` : '');
+}
+
+export function because(problem: string | undefined): string {
+  return problem === undefined ? '' : `: ${problem}`;
+}
+
+export const phaseTexts: Readonly<Record<string, string>> = {
+  pending: 'waiting for a controller',
+  preparing: 'checking the space and pulling the images',
+  checking: 'checking the copy there',
+  stopping: 'stopping its services',
+  finishing: 'copying the rest and comparing',
+  starting: 'starting its services',
+};
+
+/** Why an instance can't leave its node: the operator wrote it there, or its data is there. */
+export function tieText(volume: string | undefined): string {
+  return volume === undefined ? 'it was placed by hand' : `the data of ${volume} is there`;
+}

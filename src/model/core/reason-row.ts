@@ -1,0 +1,83 @@
+// One row of the catalogue of reasons: which details a code has, its sentence, its advice and its severity.
+
+/** Type of a detail in a record. A trailing `?` makes it optional. */
+export type Field = 'text' | 'number' | 'texts' | 'text?' | 'number?' | 'texts?';
+export type Shape = Readonly<Record<string, Field>>;
+type Value<F extends Field> = F extends 'text' | 'text?' ? string : F extends 'number' | 'number?' ? number : readonly string[];
+export type Details<S extends Shape> = { readonly [N in keyof S as S[N] extends `${string}?` ? never : N]: Value<S[N]> } & {
+  readonly [N in keyof S as S[N] extends `${string}?` ? N : never]?: Value<S[N]> | undefined;
+};
+
+/** What advice names: the surroundings of the reason. */
+export interface About {
+  node: string;
+  service: string;
+  /** Command that edits the record. */
+  edit: string;
+  /** `SERVICE/INSTANCE_ID` */
+  instance: string;
+  /** Command that lets the instance leave its node. */
+  release: string;
+  /** `SERVICE/RUN` */
+  run: string;
+  /** Where the app's output is. */
+  output: string;
+  /** How to replace a faulty revision: by a fixed one, or by the previous one if there is any. */
+  replace: string;
+  /** API addresses of the controllers that sign certificates; undefined if the cluster was not read. */
+  signers?: readonly string[];
+}
+
+/** Placeholders for the surroundings that a reader does not know. */
+export const unnamed: About = {
+  node: 'NODE',
+  service: 'SERVICE',
+  edit: 'photoncloud-ctl edit KIND ID',
+  instance: 'SERVICE/INSTANCE_ID',
+  release: 'photoncloud-ctl volume release SERVICE/SLOT',
+  run: 'SERVICE/RUN',
+  output: 'its output: photoncloud-ctl logs INSTANCE',
+  replace: 'apply a fixed revision',
+};
+
+/** What the operator can do: an imperative phrase in lower case, without a full stop. */
+export type Advice<S extends Shape> = string | ((about: About, details: Details<S>) => string);
+
+/** The most severe first. `critical`: something does not work. `warning`: it works less well, or soon fails. `notice`: sends no alert. */
+export const severities = ['critical', 'warning', 'notice'] as const;
+export type Severity = (typeof severities)[number];
+
+export interface Row<S extends Shape> {
+  readonly shape: S;
+  /** What holds or happened. Starts in lower case, ends without a full stop. */
+  readonly sentence: (details: Details<S>) => string;
+  readonly advice?: Advice<S>;
+  /** Absent: a warning. */
+  readonly severity?: Severity;
+}
+
+/** Returns the row of a reason that the operator may have to act on. */
+export function row<const S extends Shape>(
+  shape: S,
+  sentence: Row<S>['sentence'],
+  advice: NoInfer<Advice<S>>,
+  severity: Severity = 'warning',
+): Row<S> {
+  return { shape, sentence, advice, severity };
+}
+
+/** Returns a row without advice: for an event, or for a part of another reason, such as what one node lacks. */
+export function fact<const S extends Shape>(shape: S, sentence: Row<S>['sentence']): Row<S> {
+  return { shape, sentence };
+}
+
+/** Whether details that were read from a record are those of a row. */
+export function fits(shape: Shape, details: Readonly<Record<string, unknown>>): boolean {
+  return Object.entries(shape).every(([name, field]) => isOf(field, details[name]));
+}
+
+function isOf(field: Field, value: unknown): boolean {
+  if (value === undefined) return field.endsWith('?');
+  if (field.startsWith('texts')) return Array.isArray(value) && value.every((one) => typeof one === 'string');
+  return typeof value === (field.startsWith('text') ? 'string' : 'number');
+}

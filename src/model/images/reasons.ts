@@ -1,0 +1,54 @@
+// Reasons that are about images, their registries, and services that follow a tag.
+import { failure } from '#model/core/failures.ts';
+import { fact, row } from '#model/core/reason-row.ts';
+
+export const imageReasons = {
+  image_missing: failure(
+    'push the image or correct its name; if a compose file builds it, add --build to stack deploy. The agent retries the pull',
+  ),
+  image_pending: row(
+    { image: 'text' },
+    ({ image }) => `the controller asks the registry for the digest of ${image}`,
+    'nothing: its instances start when the registry has answered, or after a few seconds',
+  ),
+  /** `images`: each digest with its nodes. */
+  image_differs: row(
+    { images: 'texts' },
+    ({ images }) => `its instances run different images for the same tag: ${images.join('; ')}`,
+    ({ edit }) => `name the image by its digest (run.image: REPOSITORY@sha256:…), so that all nodes run the same: ${edit}`,
+  ),
+  login_needed: row(
+    { problem: 'text', advice: 'text?', version: 'text?' },
+    ({ problem }) => problem,
+    'see the logins: photoncloud-ctl registry list',
+  ),
+  // Following a tag.
+  /** `version`: of the cluster's login that was tried. */
+  update_skipped: row(
+    { problem: 'text', advice: 'text' },
+    ({ problem }) => `could not follow its tag: ${problem}`,
+    'fix that: the controller tries again on schedule',
+  ),
+  update_returned: row(
+    { image: 'text' },
+    ({ image }) => `the update to ${image} failed: the service has returned to its previous image, and does not try this one again`,
+    ({ service }) => `read why: photoncloud-ctl logs ${service} --previous; then push a fixed image`,
+  ),
+  /** `at`: the end of the backup before it. */
+  update_failed: row(
+    { service: 'text', image: 'text', at: 'text', previous: 'text' },
+    ({ image }) => `the update to ${image} failed, and may have changed the data: the previous image does not start by itself`,
+    (_, { at, previous, service }) =>
+      `restore the data and the revision from before the update: photoncloud-ctl backup restore ${service} --at ${at} --to-revision ${previous}`,
+  ),
+  // Events.
+  digest_unknown: fact(
+    { image: 'text', problem: 'text' },
+    ({ image, problem }) => `each node chooses the image for ${image} itself, because the controller got no digest: ${problem}`,
+  ),
+  image_ready: fact({ image: 'text' }, ({ image }) => `the image ${image} is on the node`),
+  image_removed: fact(
+    { image: 'text', megabytes: 'number' },
+    ({ image, megabytes }) => `removed the image ${image} of ${megabytes} MB, which no container, service or kept revision needs`,
+  ),
+} as const;

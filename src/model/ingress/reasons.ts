@@ -1,0 +1,188 @@
+// Reasons that are about routes, Caddy, and the certificates and local names of hosts.
+import { bytesText } from '#model/bytes.ts';
+import { failure } from '#model/core/failures.ts';
+import { nodeLogs } from '#model/core/phrases.ts';
+import { fact, row, unnamed } from '#model/core/reason-row.ts';
+import { editCommand } from '#model/reasons/commands.ts';
+
+export const ingressReasons = {
+  // Routes that the controller refuses.
+  /** `holder`: the service that the route leads to. */
+  route_conflict: row(
+    { host: 'text', path: 'text', service: 'text', holder: 'text' },
+    ({ host, path, service, holder }) => `services ${holder} and ${service} both have a route for ${host}${path}, which leads to ${holder}`,
+    ({ edit }) => `remove the route from one of the services: ${edit}`,
+  ),
+  tls_conflict: row(
+    { host: 'text', holder: 'text', tls: 'text' },
+    ({ host, holder, tls }) => `the older service ${holder} decides about the certificate of ${host}, with tls ${tls}`,
+    ({ edit }) => `remove tls from the route, or set the same in both services: ${edit}`,
+  ),
+  /** `owned`: the name of `holder`, which is `host`, or matches it as a wildcard, or is matched by it. */
+  host_taken: row(
+    { host: 'text', service: 'text', holder: 'text', owned: 'text', stack: 'text?' },
+    ({ host, service, holder, owned, stack }) =>
+      `${service} gets no route for ${host}: ${owned} belongs to ${stack === undefined ? 'the services without a stack' : `the stack ${stack}`}, by a route of ${holder}`,
+    ({ edit }) => `choose another host name, or first remove it from the other stack: ${edit}`,
+  ),
+  host_reserved: row(
+    { host: 'text', service: 'text', dashboard: 'text' },
+    ({ host, service, dashboard }) => `${service} gets no route for ${host}: ${dashboard} is the host name of the dashboard`,
+    ({ edit }) => `choose another host name: ${edit}`,
+  ),
+  routes_too_large: row(
+    { service: 'text', bytes: 'number', most: 'number' },
+    ({ bytes, most, service }) =>
+      `${service} gets no routes: they take ${bytesText(bytes)}, and the routes of the cluster would exceed their limit of ${bytesText(most)}`,
+    ({ edit }) => `use fewer routes in its stack, or shorter headers, allow lists and pages: ${edit}`,
+  ),
+  auth_refused: row(
+    { service: 'text', target: 'text', problem: 'text' },
+    ({ service, target, problem }) => `routes of ${service} with forward_auth answer 503, because it may not call ${target}: ${problem}`,
+    'apply an MTLSPolicy with access: allow for these services, or name another service in forward_auth',
+  ),
+  /** A TCP or UDP route. `cause` chooses the advice; without `node`, it is closed on all. */
+  route_closed: row(
+    { listen: 'number', protocol: 'text', service: 'text', node: 'text?', cause: 'text', problem: 'text' },
+    ({ listen, protocol, service, node, problem }) =>
+      `the route of ${service} at :${listen}/${protocol} is closed${node === undefined ? '' : ` on ${node}`}: ${problem}`,
+    (_, { cause, listen, node = unnamed.node, service }) => {
+      if (cause === 'grant')
+        return `an operator applies the service with --allow-host-access; photoncloud-ctl why ${service} shows its grant`;
+      if (cause === 'limit') return 'remove another TCP or UDP route';
+      if (cause === 'sidecar') return `read the sidecar's log: ${nodeLogs({ node })}`;
+      const other = `another port for listen: ${editCommand('service', service)}`;
+      if (cause === 'policy') return `change the policy in the agent's configuration and restart the agent, or choose ${other}`;
+      return cause === 'program'
+        ? `free the port (ss -ltunp 'sport = :${listen}' shows the process), or choose ${other}`
+        : `choose ${other}`;
+    },
+  ),
+  // Routes that are not served.
+  no_ingress: row(
+    { host: 'text', path: 'text' },
+    ({ host, path }) => `no node serves ${host}${path}`,
+    ({ edit }) =>
+      `start a node with Caddy and the role ingress, or add the role to one: ${edit}. For photoncloud-ctl dev, install Caddy and start a new cluster with --dir`,
+  ),
+  dashboard_unserved: row(
+    { host: 'text' },
+    ({ host }) => `no node serves the dashboard at ${host}: no ingress node has the address of a controller`,
+    'add the role ingress to the node of a control-plane machine: photoncloud-ctl edit node NODE',
+  ),
+  /** `problem`: what keeps the node from serving the route. */
+  routes_pending: row(
+    { node: 'text', host: 'text', path: 'text', problem: 'text?' },
+    ({ node, host, path, problem }) => `node ${node} does not serve ${host}${path} yet${problem === undefined ? '' : `: ${problem}`}`,
+    ({ node }) => `wait a few seconds; if it stays, run photoncloud-ctl why node/${node}`,
+  ),
+  ingress_behind: row(
+    { node: 'text' },
+    ({ node }) => `the agent of node ${node} has not applied its current routes yet`,
+    ({ node }) => `wait a few seconds; if it stays, run photoncloud-ctl why node/${node}`,
+  ),
+  routed: row({}, () => 'its routes are removed before its instances end', 'nothing: the controller continues by itself'),
+  invalid_ingress: row({ problem: 'text' }, ({ problem }) => problem, 'delete the ingress record: the controller writes it again'),
+  accounts_unusable: row(
+    { host: 'text', path: 'text', secret: 'text', problem: 'text' },
+    ({ host, path, secret, problem }) => `${host}${path} answers 503, because basic_auth cannot use ${secret}: ${problem}`,
+    'check that a controller runs, and that the secret has lines as `htpasswd -nB USER` prints them',
+  ),
+  ingress_unreachable: row(
+    { node: 'text', address: 'text', problem: 'text' },
+    ({ node, address, problem }) => `could not reach the Caddy of node ${node} at ${address}: ${problem}`,
+    ({ node }) => `check the firewalls between this machine and the node, then run photoncloud-ctl why node/${node}`,
+    'critical',
+  ),
+  route_failed: row(
+    { node: 'text', host: 'text', path: 'text', service: 'text', problem: 'text' },
+    ({ node, host, path, problem }) => `could not fetch ${host}${path} through node ${node}: ${problem}`,
+    ({ node }, { service }) => `run photoncloud-ctl why ${service}, then photoncloud-ctl why node/${node}`,
+    'critical',
+  ),
+  // Caddy.
+  caddy_off: row(
+    {},
+    () => 'this node has the role ingress, and caddy.mode is off in the configuration of its agent',
+    "set caddy.mode in the agent's configuration, or remove the role ingress from the node",
+  ),
+  caddy_unreachable: failure("check that Caddy runs on the node, and its admin address in the agent's configuration"),
+  caddy_refused: failure("read Caddy's log on the node"),
+  caddy_too_old: row(
+    {},
+    () => 'its Caddy lacks the PROXY protocol, and refuses connections that use it',
+    'install Caddy 2.7 or newer on the node, or remove ingress.proxy_protocol: photoncloud-ctl edit cluster',
+  ),
+  connections_reset: row(
+    {},
+    () => 'net.ipv4.tcp_migrate_req is 0: each change of routes can reset a connection that waits at Caddy',
+    'sysctl -w net.ipv4.tcp_migrate_req=1',
+  ),
+  // HTTPS.
+  https_pending: row(
+    { host: 'text' },
+    ({ host }) => `${host} has no certificate yet`,
+    (about) => `wait a minute; if it stays, read Caddy's log: ${nodeLogs(about)}`,
+    'notice',
+  ),
+  https_failed: row(
+    { host: 'text', problem: 'text' },
+    ({ host, problem }) => `could not get a certificate for ${host}: ${problem}`,
+    'fix that; the node retries by itself. An ACME server must reach port 80 of an ingress node, and the ingress nodes must reach that port of each other',
+  ),
+  https_unusable: row(
+    { host: 'text', problem: 'text' },
+    ({ host, problem }) => `${host} lacks its current certificate: ${problem}`,
+    'fix that; the node retries by itself, and keeps a previous certificate until then',
+  ),
+  https_expires: row(
+    { host: 'text', expires_at: 'text' },
+    ({ host, expires_at }) => `the certificate of ${host} expires ${expires_at}`,
+    'get a new certificate, and store it in the secret of the route: photoncloud-ctl secret set NAME',
+  ),
+  https_expired: row(
+    { host: 'text', expired_at: 'text' },
+    ({ host, expired_at }) => `the certificate of ${host} expired ${expired_at}`,
+    (about) => `renew it: ${nodeLogs(about)} shows why the node has no newer one`,
+    'critical',
+  ),
+  host_elsewhere: row(
+    { host: 'text', addresses: 'texts' },
+    ({ host, addresses }) =>
+      addresses.length === 0 ? `${host} does not resolve` : `${host} resolves to ${addresses.join(', ')}, not to an ingress node`,
+    'point the name at the ingress nodes, or at a load balancer that passes ports 80 and 443 to them',
+  ),
+  // Names in `.local`.
+  local_name_pending: row(
+    { host: 'text' },
+    ({ host }) => `${host} is not announced on the local network yet`,
+    'wait a minute; if it stays, check that an ingress node has a later version than 1.0.0, and that routes have at most 64 such names',
+    'notice',
+  ),
+  local_name_taken: row(
+    { host: 'text', node: 'text' },
+    ({ host, node }) => `${node} could not announce ${host}: another device on its network has this name`,
+    'rename the route or the device; the node retries by itself. Ingress nodes on one network need the same label site',
+  ),
+  local_name_reserved: row(
+    { host: 'text', node: 'text' },
+    ({ host, node }) => `${host} is not announced: it is the name of ${node}, which serves no routes on a local network`,
+    'rename the route, or give that node the role ingress',
+  ),
+  local_name_failed: row(
+    { host: 'text', problem: 'text' },
+    ({ host, problem }) => `could not announce ${host}: ${problem}`,
+    'fix that, or use a name of your DNS server; the node retries by itself',
+  ),
+  // Events.
+  caddy_started: fact({}, () => 'Caddy started'),
+  caddy_restarted: fact({}, () => 'Caddy had exited and was restarted'),
+  caddy_stopped: fact({}, () => 'Caddy stopped'),
+  routes_applied: fact({ revision: 'number' }, ({ revision }) => `Caddy serves the routes of table ${revision}`),
+  routes_removed: fact({}, () => 'Caddy serves no routes of the cluster any more'),
+  routes_published: fact(
+    { revision: 'number', routes: 'number' },
+    ({ revision, routes }) => `table ${revision} has ${routes} ${routes === 1 ? 'route' : 'routes'}`,
+  ),
+  routes_withdrawn: fact({}, () => 'it serves no routes any more'),
+} as const;

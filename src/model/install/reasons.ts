@@ -1,0 +1,80 @@
+// Reasons that are about the control plane, the backup of the cluster, and reboots.
+import { row } from '#model/core/reason-row.ts';
+import { uncordonCommand } from '#model/reasons/commands.ts';
+
+export const installReasons = {
+  // Controllers.
+  /** `last`: when a controller wrote its last event. */
+  no_leader: row(
+    { last: 'text?' },
+    ({ last }) =>
+      `no controller leads: nothing is decided, running instances keep running${last === undefined ? '' : `; the last event of a controller was at ${last}`}`,
+    'start photoncloud-controller; if one runs, its log and /readyz show why it does not lead',
+    'critical',
+  ),
+  /** Revisions of the store: `written` of the record, `seen` by the controller. */
+  not_seen: row(
+    { written: 'number', seen: 'number' },
+    ({ written, seen }) =>
+      `the controller has not seen the last change yet: it is mod_revision ${written}, the controller has seen ${seen === 0 ? 'none' : seen}`,
+    'wait a few seconds; if it stays, read the log and /readyz of the leading controller',
+  ),
+  controller_missing: row(
+    { node: 'text' },
+    ({ node }) => `node ${node} has a member of the store, but its controller does not run`,
+    'start photoncloud-controller there, or remove the machine: photoncloud-ctl control-plane remove',
+  ),
+  // The backup of the cluster.
+  backup_failed: row(
+    { controller: 'text', step: 'text' },
+    ({ controller, step }) => `the controller ${controller} could not ${step} its backup`,
+    'read why on its machine: journalctl -u photoncloud-controller --grep backup',
+  ),
+  backup_not_copied: row(
+    {},
+    () => 'no target has received the backup of the cluster, which has the key to all other backups',
+    'add an S3 bucket or an SFTP server, which gets it within a minute: photoncloud-ctl backup target add --help',
+  ),
+  backup_old: row(
+    { controller: 'text', at: 'text' },
+    ({ at, controller }) => `the newest backup of the controller ${controller} is from ${at}`,
+    'a controller writes backups only of a store that it reaches and trusts: photoncloud-ctl doctor store',
+  ),
+  recovery_keys_differ: row(
+    {},
+    () => 'the controllers encrypt their backups for different recovery keys',
+    'give all of them a new one: photoncloud-ctl cluster recovery-key',
+  ),
+  // Reboots.
+  reboot_pending: row(
+    { node: 'text', runs: 'text', causes: 'texts' },
+    ({ node, runs, causes }) => `${node} runs ${runs}, and needs a reboot: ${causes.join(', and ')}`,
+    'photoncloud-ctl node reboot --all --if-required',
+  ),
+  reboot_draining: row(
+    {},
+    () => 'it is drained for a reboot',
+    ({ node }) => `if node reboot has ended, run it again. To cancel the reboot: ${uncordonCommand(node)}`,
+  ),
+  reboot_ordered: row(
+    {},
+    () => 'its reboot is ordered, and it has not returned yet',
+    ({ node }) =>
+      `if the machine does not return, check its console and journalctl -u photoncloud-agent. To cancel the reboot: ${uncordonCommand(node)}`,
+  ),
+  reboot_routes: row(
+    {},
+    () => 'it does not serve its routes yet after its reboot',
+    ({ node }) => `nothing if it has just booted; otherwise see its other conditions: photoncloud-ctl why node/${node}`,
+  ),
+  reboot_refused: row(
+    { problem: 'text', requested_at: 'text' },
+    ({ problem }) => `its agent could not reboot the machine: ${problem}`,
+    'fix the cause, or drain the node and reboot it by hand',
+  ),
+  rebooting: row(
+    {},
+    () => 'its machine shuts down or has just booted; the app starts again there',
+    ({ node }) => `wait for the machine; if it is up, see photoncloud-ctl why node/${node}`,
+  ),
+} as const;

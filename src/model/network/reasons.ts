@@ -1,0 +1,208 @@
+// Reasons that are about calls between services: addresses, ports, sidecars and the firewall.
+import { because, editMeta, listed, nodeLogs } from '#model/core/phrases.ts';
+import { fact, row } from '#model/core/reason-row.ts';
+import { wireguardPort } from '#model/wireguard.ts';
+
+/** For an absent node of a WireGuard mesh, whose agent may well run. */
+export const checkMeshPath = `run photoncloud-ctl doctor on the node: it must reach UDP port ${wireguardPort} of the control plane`;
+
+function openKernelPath(cause: string): string {
+  if (cause === 'nftables') return `remove "firewall-backend" from the node's daemon.json, and reboot the node`;
+  if (cause === 'unsupported') return 'install the package conntrack on the node, and set net.ipv4.ip_forward=1';
+  return "let the node's firewall forward connections with the mark 0x40000000";
+}
+
+const localCallsObstacles = {
+  dropped: 'test packets do not get through the firewall between their bridges',
+  nftables: "Docker's firewall backend is nftables, and test packets do not get through between their bridges",
+  unsupported: 'the machine lacks the program conntrack, or forwards no packets',
+};
+
+export const networkReasons = {
+  // Virtual addresses and names.
+  addresses_used_up: row(
+    { range: 'text' },
+    ({ range }) => `all virtual addresses of ${range} are in use, so the name of this service does not resolve`,
+    `set a larger service_range: ${editMeta}; all services get new addresses`,
+  ),
+  in_service_range: row(
+    { address: 'text' },
+    ({ address }) =>
+      `its address ${address} is in service_range, the network of the services' virtual addresses: other nodes may not reach it`,
+    `set service_range to a network that no machine uses: ${editMeta}`,
+  ),
+  address_unknown: row(
+    { keys: 'texts' },
+    ({ keys }) =>
+      `one of these invalid records may have the virtual address of this service, so its name does not resolve: ${keys.join(', ')}`,
+    'correct or delete these records: the controller gives the service an address again',
+  ),
+  names_off: row(
+    { range: 'text', network: 'text' },
+    ({ range, network }) =>
+      `containers here can't call services by name: the machine uses ${network}, which overlaps service_range ${range}`,
+    `choose a network that no machine uses: set service_range with ${editMeta}`,
+  ),
+  names_missing: row(
+    { services: 'texts' },
+    ({ services }) => `containers of ${services.join(', ')} can't call services by name: they were created while names did not work here`,
+    'replace them: photoncloud-ctl rollout restart SERVICE',
+  ),
+  // Ports.
+  /** `address`: where the port was to be opened; `problem`: the failure in words, if there was one. */
+  port_taken: row(
+    { port: 'number?', address: 'text?', problem: 'text?' },
+    ({ port, address, problem }) => problem ?? `${address ?? `port ${port ?? 'of the app'}`} is in use by another process`,
+    (_, { port }) =>
+      `free the port on the node${typeof port !== 'number' ? '' : ` (ss -ltunp 'sport = :${port}' shows the process)`}, or choose another: ports in a compose file, host_port in a record. Without a number, a free port is chosen`,
+  ),
+  port_conflict: row(
+    { instance: 'text', node: 'text', port: 'number' },
+    ({ instance, node, port }) => `${instance} was written with port ${port}, which another instance on ${node} uses`,
+    'give one of the instances another port, or delete it',
+  ),
+  // Sidecars.
+  call_denied: row(
+    { source: 'text', target: 'text', node: 'text' },
+    ({ source, target, node }) => `node ${node} has refused calls from ${source} to ${target}: no policy allows them`,
+    (_, { source, target }) =>
+      `if ${source} should call ${target}, apply an MTLSPolicy with source_service: ${source}, target_service: ${target} and access: allow; otherwise one with access: deny`,
+  ),
+  mesh_off: row(
+    {},
+    () => 'services here need a sidecar, and mesh.enabled is false in the configuration of the agent',
+    "set mesh.enabled in the agent's configuration, or mesh_mode: none in the service",
+  ),
+  /** `address`: where the sidecar is to take the app's calls, and another process listens. */
+  sidecar_pending: row(
+    { address: 'text?' },
+    ({ address }) =>
+      address === undefined
+        ? 'the sidecar does not serve it yet'
+        : `the sidecar can't take the app's calls at ${address}, which is in use by another process`,
+    ({ node }) => `see the conditions of its node: photoncloud-ctl why node/${node}`,
+  ),
+  sidecar_down: row(
+    { problem: 'text' },
+    ({ problem }) => problem,
+    (about) => `read the sidecar's log: ${nodeLogs(about)}`,
+  ),
+  sidecar_problem: row(
+    { service: 'text', problem: 'text' },
+    ({ service, problem }) => `${service}: ${problem}`,
+    (about) => `read the sidecar's log: ${nodeLogs(about)}`,
+  ),
+  sidecar_started: fact({ process: 'text' }, ({ process }) => `${process} started`),
+  sidecar_restarted: fact({ process: 'text' }, ({ process }) => `${process} had exited and was restarted`),
+  local_calls_off: row(
+    { cause: 'text' },
+    ({ cause }) => {
+      const text = Object.hasOwn(localCallsObstacles, cause) ? localCallsObstacles[cause as keyof typeof localCallsObstacles] : cause;
+      return `calls between its containers pass the sidecars, which are slower and carry UDP only to declared ports: ${text}`;
+    },
+    (_, { cause }) => `${openKernelPath(cause)}; or, to keep the sidecars, set policy.local_calls = false in the agent's configuration`,
+    'notice',
+  ),
+  // Networks and the firewall of a node.
+  network_pending: row(
+    { service: 'text', problem: 'text?', advice: 'text?' },
+    ({ service, problem }) => `${service} has no network on this node yet${because(problem)}`,
+    (about) => `wait; if it stays, read the log of the agent: ${nodeLogs(about)}`,
+  ),
+  isolation_off: row(
+    { problem: 'text' },
+    ({ problem }) =>
+      `the agent can't protect apps from other users of the machine and from its network, and containers can't call services by name: ${problem}`,
+    'install nftables, and restart photoncloud-agent as root, without mesh.packet_filter = false in its configuration',
+  ),
+  internal_open: row(
+    { problem: 'text' },
+    ({ problem }) => `its node cannot keep the container from other networks: ${problem}`,
+    'install nftables on the node and turn on mesh.packet_filter, or remove run.internal of the service: in a compose file, internal of its network',
+  ),
+  firewall_failed: row(
+    { problem: 'text' },
+    ({ problem }) => `the agent can't keep its rules in ufw up to date: ${problem}`,
+    'check ufw on the machine: ufw status. Until it works, new nodes may not reach this one',
+  ),
+  wireguard_failed: row(
+    { problem: 'text' },
+    ({ problem }) => `the agent can't keep its WireGuard interface up to date: ${problem}`,
+    'check on the machine that wireguard-tools and nftables are installed, and that its agent runs as root',
+  ),
+  docker_flushed: fact(
+    {},
+    () =>
+      "another program removed Docker's rules from the packet filter; the agent restored what its containers need, others need a restart of dockerd",
+  ),
+  // What doctor finds with real packets. `pool`: the network of all containers.
+  no_network: row(
+    { problem: 'text', advice: 'text?' },
+    ({ problem }) => `no new service can start here: ${problem}`,
+    "read the engine's log on the node",
+    'critical',
+  ),
+  bridge_unknown: row(
+    {},
+    () => "the agent does not find the engine's bridges, as with a rootless Docker, or with Podman without docker.engine",
+    'use Docker or Podman as root. For Podman, set engine = "podman" under [docker] in the configuration of the agent',
+    'critical',
+  ),
+  app_exposed: row(
+    { callers: 'texts' },
+    ({ callers }) => `${callers.join(' and ')} reached a container past its sidecar`,
+    'check that the agent runs as root, and that no other program removes its table from the packet filter',
+    'critical',
+  ),
+  app_unreachable: row(
+    { pool: 'text' },
+    () => 'this machine did not reach the port of a container',
+    (_, { pool }) => `let the firewall pass connections to containers. With ufw: ufw allow out to ${pool}`,
+    'critical',
+  ),
+  ports_exposed: row(
+    { version: 'text' },
+    ({ version }) =>
+      `Docker ${version} lets machines of the same layer-2 network reach ports that are published on loopback, past the sidecar`,
+    'update Docker to 28 or later, or close the ports: iptables -t raw -I PREROUTING ! -i lo -d 127.0.0.0/8 -j DROP',
+  ),
+  dns_blocked: row(
+    { pool: 'text' },
+    () => "a container got no answer from the sidecar's DNS server",
+    (_, { pool }) =>
+      `let the firewall accept packets from containers. With ufw: ufw allow from ${pool}. Without a firewall, see the node's conditions: photoncloud-ctl status`,
+    'critical',
+  ),
+  calls_blocked: row(
+    { pool: 'text' },
+    () => 'a container resolved a name, but did not reach the sidecar at its address',
+    (_, { pool }) => `let the firewall accept connections from containers. With ufw: ufw allow from ${pool}`,
+    'critical',
+  ),
+  no_way_out: row(
+    { hosts: 'texts', pool: 'text' },
+    ({ hosts }) => `a container did not reach ${listed(hosts)}, although this machine does`,
+    (_, { pool }) =>
+      `let the firewall forward and masquerade packets from ${pool}, and check that net.ipv4.ip_forward is 1 and that the agent runs`,
+    'critical',
+  ),
+  pair_blocked: row(
+    { from: 'text', to: 'text', ports: 'texts' },
+    ({ from, to, ports }) => `${from} could not connect to ${to}: ${ports.join(', ')}`,
+    "let the firewalls pass TCP between the nodes, to the agent's API and to port_range, and check that the agent runs there",
+    'critical',
+  ),
+  mtu_small: row(
+    { nodes: 'texts', path: 'number', interface: 'number' },
+    ({ nodes, path, interface: own }) => `the path between ${nodes.join(' and ')} has an MTU of ${path}, but the interface has ${own}`,
+    (_, { path }) => `nothing while ICMP passes; otherwise set the MTU of the interfaces to ${path}`,
+  ),
+  packets_dropped: row(
+    { nodes: 'texts', path: 'number', interface: 'number' },
+    ({ nodes, path, interface: own }) =>
+      `the path between ${nodes.join(' and ')} silently drops packets above ${path} bytes, but the interface has an MTU of ${own}`,
+    (_, { path }) =>
+      `large calls and moves hang there: set the MTU of the interfaces to ${path}, or let the path pass larger packets or report them by ICMP`,
+    'critical',
+  ),
+} as const;

@@ -1,0 +1,54 @@
+// Reasons that are about secrets and their master key.
+import { because, reachSigner } from '#model/core/phrases.ts';
+import { fact, row } from '#model/core/reason-row.ts';
+import { secretCommand } from '#model/reasons/commands.ts';
+import { secretTitle } from '#model/secrets.ts';
+
+export const secretReasons = {
+  /** `lacks`: `secret` if there is none of this name, else `version`. Without `version`, the service names none. */
+  secret_missing: row(
+    { scope: 'text', name: 'text', lacks: 'text', version: 'text?' },
+    ({ lacks, version, ...id }) => {
+      if (lacks === 'secret') return `needs ${secretTitle(id)}, which does not exist`;
+      return version === undefined
+        ? `names no version of ${secretTitle(id)}`
+        : `needs version ${version} of ${secretTitle(id)}, which does not exist`;
+    },
+    (_, { lacks, ...id }) =>
+      lacks === 'secret'
+        ? `create it: ${secretCommand('create', id)}`
+        : `apply the service without a version, to use the current one; or set the secret again: ${secretCommand('set', id)}`,
+  ),
+  secret_pending: row(
+    { secrets: 'texts', problem: 'text?', advice: 'text?' },
+    ({ secrets, problem }) => `its node does not have the secret ${secrets.join(', ')} yet${because(problem)}`,
+    reachSigner,
+  ),
+  signalled: fact({ signals: 'texts' }, ({ signals }) => `got ${signals.join(' and ')} for new versions of its secrets`),
+  // The master key.
+  sealed: row(
+    { key: 'text' },
+    ({ key }) =>
+      `the cluster is sealed: no controller has the master key ${key}. Apps continue; changes of secrets wait, as do instances whose node lacks their secrets`,
+    'give three shares: photoncloud-ctl cluster unseal',
+    'critical',
+  ),
+  master_key_lost: row(
+    { controllers: 'texts', key: 'text' },
+    ({ controllers, key }) =>
+      `no running controller has the master key ${key} (${controllers.join(', ')}), so no secret can be read or set`,
+    (_, { key }) =>
+      `start a controller that has it, or put the file master-${key}.key back into the CA directory. If it is lost: docs/master-key.md#if-the-key-is-lost`,
+    'critical',
+  ),
+  master_key_missing: row(
+    { controller: 'text', key: 'text' },
+    ({ controller, key }) => `the controller ${controller} lacks the master key ${key}`,
+    'it fetches the key from the other controllers; read why that fails: journalctl -u photoncloud-controller --grep master',
+  ),
+  key_rotation_interrupted: row(
+    { key: 'text' },
+    ({ key }) => `a rotation waits: no running controller has the next master key ${key}`,
+    'start it again: photoncloud-ctl secret rotate-key, or photoncloud-ctl cluster seal',
+  ),
+} as const;

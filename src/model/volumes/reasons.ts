@@ -1,0 +1,112 @@
+// Reasons that are about volumes, their copies and their disks.
+import { failure } from '#model/core/failures.ts';
+import { tieText } from '#model/core/phrases.ts';
+import { fact, row } from '#model/core/reason-row.ts';
+import { releaseVolumeCommand, restoreCommand } from '#model/reasons/commands.ts';
+
+export const volumeReasons = {
+  // Data that keeps an instance on a node.
+  /** `problem`: why it should leave; `volume`: that of its data, absent if it was placed by hand. */
+  bound: row(
+    { instance: 'text', node: 'text', problem: 'text', volume: 'text?' },
+    ({ instance, problem, volume }) => `${instance} can't move, though ${problem}: ${tieText(volume)}`,
+    ({ release }, { volume }) =>
+      `${volume === undefined ? 'to let it move' : `move its data: photoncloud-ctl volume move ${volume} --to NODE; or, to start elsewhere without its data`}: ${release}; or scale the service down`,
+  ),
+  local_volume: row(
+    { instance: 'text', node: 'text', volume: 'text' },
+    ({ instance, node, volume }) => `${instance} stays with node ${node}, which is failed: ${tieText(volume)}`,
+    ({ release }) => `repair the node, or start elsewhere without its data: ${release}`,
+  ),
+  /** `volumes`: the data that it needs, such as `app/0 on node-1`. */
+  data_apart: row(
+    { volumes: 'texts' },
+    ({ volumes }) => `its volumes have data on different nodes: ${volumes.join(', ')}`,
+    ({ edit }) =>
+      `give one of its volumes another name: ${edit}; or bring the data to one node: photoncloud-ctl volume move NAME --to NODE`,
+  ),
+  /** `volumes`: such as `db-data on node-1`. `volume`: the service and slot. */
+  data_unrecorded: row(
+    { volumes: 'texts', nodes: 'texts', volume: 'text' },
+    ({ volumes }) => `nodes report data that no record names: ${volumes.join(', ')}`,
+    (_, { nodes, volume }) =>
+      `confirm the node with its data: ${nodes.map((node) => `photoncloud-ctl volume bind ${volume} ${node}`).join('; or ')}`,
+  ),
+  data_unreported: row(
+    { nodes: 'texts', volume: 'text' },
+    ({ nodes }) => `nodes may have its data, as they have not reported their volumes since the store was restored: ${nodes.join(', ')}`,
+    (_, { volume }) =>
+      `start the agents of these nodes, or delete the nodes; if an agent runs, its node has too many volumes to report: delete unused ones there; or name the node with the data: photoncloud-ctl volume bind ${volume} NODE`,
+  ),
+  /** `slots`: all whose records bind the instance to the node. */
+  data_on_deleted_node: row(
+    { volume: 'text', node: 'text', slots: 'texts' },
+    ({ node, volume }) => `the data of ${volume} is on node ${node}, which is deleted`,
+    (_, { slots, volume }) =>
+      `let the machine join again; or make sure that it is off, and restore a backup: ${restoreCommand(volume)} --machine-is-off; or start empty: ${releaseVolumeCommand(...slots)}`,
+  ),
+  /** `problem`: why `recover` starts no restore. */
+  data_on_failed_node: row(
+    { volume: 'text', node: 'text', backup_at: 'text?', problem: 'text?' },
+    ({ backup_at: at, node, problem, volume }) => {
+      const backup = at === undefined ? 'no backup is recorded' : `its last backup is from ${at}`;
+      return `the data of ${volume} is on node ${node}, which is failed; ${backup}${problem === undefined ? '' : `; recover waits: ${problem}`}`;
+    },
+    (_, { volume }) =>
+      `repair the node; or make sure that its machine is off, and restore the data elsewhere: ${restoreCommand(volume)} --machine-is-off`,
+    'critical',
+  ),
+  data_lost: fact({}, () => 'its data was on a deleted node'),
+  // Copies.
+  /** `state`: of the mark. */
+  copy_marked: row(
+    { volume: 'text', state: 'text' },
+    ({ volume, state }) =>
+      state === 'outdated'
+        ? `the copy of ${volume} on its node is outdated, so no app starts on it`
+        : `the data of ${volume} is ${state === 'leaving' ? 'leaving' : 'arriving at'} its node`,
+    'wait for the move or the restore; if there is none, see which node has the current copy: photoncloud-ctl volume list',
+  ),
+  copy_missing: failure(
+    ({ service }) =>
+      `mount the disk that has the data, or put a single file back; or restore a backup: ${restoreCommand(service)}; or start with the files that are there now, if any, which stay unchanged: photoncloud-ctl volume start-empty ${service}`,
+  ),
+  /** `volume`: its name or path. */
+  copy_diverged: row(
+    { volume: 'text', node: 'text' },
+    ({ node, volume }) =>
+      `the copy of ${volume} on node ${node} is diverged: its service continued on older data while the node was lost, so this copy may have writes that no other has`,
+    (_, { node, volume }) =>
+      `copy it into a volume that a service can mount: photoncloud-ctl volume copy ${volume} NAME --node ${node}; or continue with it, without the writes since the restore: photoncloud-ctl volume choose ${volume} --node ${node}; or discard it: photoncloud-ctl volume delete ${volume} --node ${node}`,
+    'critical',
+  ),
+  copy_refused: fact({ problem: 'text' }, ({ problem }) => problem),
+  /** `volume`: the name or path of a marked copy; `name`: that of the new volume. */
+  cloning: row(
+    { volume: 'text', name: 'text', to: 'text', phase: 'text', problem: 'text?' },
+    ({ name, phase, problem, to, volume }) => {
+      const verb = phase === 'done' ? 'copied' : phase === 'failed' || phase === 'cancelled' ? 'could not copy' : 'copying';
+      return `${verb} ${volume} on ${to} into the volume ${name}${problem === undefined ? '' : `: ${problem}`}`;
+    },
+    'if it has failed, remove the cause, and run the command again',
+  ),
+  // Disks.
+  disk_low: row(
+    { path: 'text' },
+    ({ path }) => `the disk with ${path} is almost full`,
+    'free disk space on the node: docker system df shows what Docker uses. The agent removes unused images by itself, but only those that it has pulled',
+  ),
+  disk_full: failure('free disk space on the node'),
+  no_space: row({ path: 'text' }, ({ path }) => `the disk with ${path} has no free space or inodes`, 'free disk space on the node'),
+  disk_read_only: row(
+    { path: 'text' },
+    ({ path }) => `the disk with ${path} is read-only`,
+    'look for disk errors in the log of the kernel (journalctl -k), repair the file system, and mount it writable',
+  ),
+  mount_missing: failure('mount it on the node; the agent then starts the app'),
+  pool_unmounted: row(
+    { node: 'text', pool: 'text' },
+    ({ node, pool }) => `the pool ${pool} of ${node} is not mounted`,
+    'mount its disk on the node, or remove the pool from [pools] in node-agent.toml',
+  ),
+} as const;

@@ -6,7 +6,7 @@ import { leafLifetimeMs } from '#plan/security/certificate-lifetime.ts';
 import { reasonOf } from '#model/reasons.ts';
 import type { DirectoryFacts, StoreFacts } from './facts.ts';
 import { checkSecrets } from './key-files.ts';
-import { checkFindings, fail, type Finding, isKnown, type Known, notChecked, span, type Trouble, troublesOf, warn } from './finding.ts';
+import { checkFindings, type Finding, isKnown, type Known, notChecked, span, type Trouble, troubleOf, troublesOf } from './finding.ts';
 
 /** Checks each generation of the CA directory, and the permissions of its keys. */
 export function checkDirectory({ authorities }: StoreFacts, directory: Known<DirectoryFacts>): Finding[] {
@@ -14,12 +14,12 @@ export function checkDirectory({ authorities }: StoreFacts, directory: Known<Dir
   const { generations, path, secrets, uid } = directory.value;
   const troubles = [...generations].map(([caId, problem]) => {
     if (!isKnown(problem)) return notChecked({ ...problem, unknown: `${path}/${caId}: ${problem.unknown}` });
-    return problem.value === undefined ? undefined : fail(reasonOf('ca_broken', { path: `${path}/${caId}`, problem: problem.value }));
+    return problem.value === undefined ? undefined : troubleOf(reasonOf('ca_broken', { path: `${path}/${caId}`, problem: problem.value }));
   });
   const signs = troublesOf(authorities, (record) => {
     const signing = record && signingCa(record)?.ca_id;
-    if (signing === undefined) return [fail(reasonOf('ca_unnamed'))];
-    return [generations.has(signing) ? undefined : fail(reasonOf('ca_missing', { path, ca: signing }))];
+    if (signing === undefined) return [troubleOf(reasonOf('ca_unnamed'))];
+    return [generations.has(signing) ? undefined : troubleOf(reasonOf('ca_missing', { path, ca: signing }))];
   });
   return [
     ...checkSecrets('ca_key_files', secrets, uid, 'photoncloud-ctl cert rotate-ca'),
@@ -44,7 +44,7 @@ export function expiryTroubles(record: CertificateAuthorities | undefined, nowMs
   return unretired(record).flatMap((authority) => {
     const what = `the ${isIssuing(authority) ? 'issuing CA' : 'root'} ${authority.ca_id}`;
     const leftMs = (parseTimestamp(authority.not_after) ?? 0) - nowMs;
-    if (leftMs <= 0) return fail(reasonOf('ca_expired', { what }));
-    return leftMs < rotateBeforeMs ? warn(reasonOf('ca_expires', { what, after: span(leftMs) })) : [];
+    if (leftMs <= 0) return troubleOf(reasonOf('ca_expired', { what }));
+    return leftMs < rotateBeforeMs ? troubleOf(reasonOf('ca_expires', { what, after: span(leftMs) })) : [];
   });
 }

@@ -2,17 +2,19 @@
 import { reasonOf } from '#model/reasons.ts';
 import { isRemote } from '#plan/backups/repository.ts';
 import type { StoreFacts } from './facts.ts';
-import { checkFindings, type Finding, isKnown, notChecked, warn } from './finding.ts';
+import { checkFindings, type Finding, isKnown, notChecked, troubleOf } from './finding.ts';
 
 /** Checks the targets, which a node may not read. Versioning is advice and no warning: the cluster cannot see whether it is on. */
 export function checkBackupTargets({ backupTargets: targets, controllers, isNode }: StoreFacts): Finding[] {
   if (!targets || isNode || !isKnown(controllers)) return [];
   if (!isKnown(targets)) return checkFindings('backup_targets', [notChecked(targets)], 0, '');
   const remote = targets.value.filter(isRemote).map(({ name }) => name);
-  const local = targets.value.filter((one) => !isRemote(one)).map(({ name }) => warn(reasonOf('backups_unprotected', { target: name })));
+  const local = targets.value
+    .filter((one) => !isRemote(one))
+    .map(({ name }) => troubleOf(reasonOf('backups_unprotected', { target: name })));
   const lacking = (remote.length > 0 ? controllers.value : []).map(
     ({ controller_id: id, missing_programs: programs, name = id }) =>
-      programs && warn(reasonOf('backup_programs_missing', { controller: name, programs })),
+      programs && troubleOf(reasonOf('backup_programs_missing', { controller: name, programs })),
   );
   const limit = `known limit: root on a controller's machine can erase the backups at ${remote.join(', ')}; turn on versioning or snapshots there`;
   return [

@@ -7,7 +7,7 @@ import { certificateInventory, type InventoryEntry } from '#plan/security/certif
 import { isRefused } from '#plan/security/revocation.ts';
 import { reasonOf } from '#model/reasons.ts';
 import type { AgentFacts, DoctorFacts, StoreFacts } from './facts.ts';
-import { checkFindings, fail, type Finding, isKnown, type Known, notChecked, type Trouble, troublesOf, warn } from './finding.ts';
+import { checkFindings, type Finding, isKnown, type Known, notChecked, type Trouble, troubleOf, troublesOf } from './finding.ts';
 import { ownedCertificates } from './own-certificates.ts';
 
 interface Held {
@@ -58,9 +58,9 @@ function timeTroubles(held: readonly Held[], nowMs: number): Trouble[] {
   const [nodes, services] = [expired.filter(({ ofNode }) => ofNode), expired.filter(({ ofNode }) => !ofNode)];
   const late = held.filter((one) => nowMs < one.notAfter && nowMs > renewedBy(one));
   return [
-    ...nodes.map(({ who, nodeId }) => fail(reasonOf('node_certificate_expired', { holder: who }), { node: nodeId })),
-    ...(services.length > 0 ? [fail(reasonOf('certificates_expired', holdersOf(services)))] : []),
-    ...(late.length > 0 ? [warn(reasonOf('renewal_late', holdersOf(late)))] : []),
+    ...nodes.map(({ who, nodeId }) => troubleOf(reasonOf('node_certificate_expired', { holder: who }), { node: nodeId })),
+    ...(services.length > 0 ? [troubleOf(reasonOf('certificates_expired', holdersOf(services)))] : []),
+    ...(late.length > 0 ? [troubleOf(reasonOf('renewal_late', holdersOf(late)))] : []),
   ];
 }
 
@@ -75,8 +75,8 @@ function revocationTroubles(held: readonly Held[], records: readonly RevokedCert
   const soon = held.filter(({ fingerprint }) => refusedNow.get(fingerprint) === false);
   const [first] = refused;
   return [
-    ...(first ? [fail(reasonOf('revoked_in_use', holdersOf(refused)), { node: first.nodeId })] : []),
-    ...(soon.length > 0 ? [warn(reasonOf('revoked_soon', holdersOf(soon)))] : []),
+    ...(first ? [troubleOf(reasonOf('revoked_in_use', holdersOf(refused)), { node: first.nodeId })] : []),
+    ...(soon.length > 0 ? [troubleOf(reasonOf('revoked_soon', holdersOf(soon)))] : []),
   ];
 }
 
@@ -86,7 +86,7 @@ function issuerTroubles(held: readonly Held[], record: CertificateAuthorities | 
     held.filter(({ caId }) => caId !== undefined && caId !== signing),
     ({ caId }) => caId,
   );
-  return [...replaced].map(([ca = '', some]) => warn(reasonOf('issuer_replaced', { ca, ...holdersOf(some) })));
+  return [...replaced].map(([ca = '', some]) => troubleOf(reasonOf('issuer_replaced', { ca, ...holdersOf(some) })));
 }
 
 function heldHere(agent: AgentFacts): Held[] {

@@ -5,7 +5,7 @@ import { backdateMs } from '#plan/security/certificate-lifetime.ts';
 import { reasonOf } from '#model/reasons.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
 import type { DoctorFacts } from './facts.ts';
-import { checkFindings, fail, type Finding, isKnown, notChecked, span, type Trouble, troublesOf, warn } from './finding.ts';
+import { checkFindings, fail, type Finding, isKnown, notChecked, span, type Trouble, troubleOf, troublesOf } from './finding.ts';
 
 /** Heartbeats may be this late, and clocks may differ by this much. */
 const toleratedMs = 90_000;
@@ -31,7 +31,7 @@ export function checkClock({ nowMs, store }: DoctorFacts): Finding[] {
           next: adviceOn('clock_differs'),
         }),
       ];
-    return [troubleOf(middleMs < 0 ? middleMs : Math.max(0, middleMs - heartbeatMs))];
+    return [offsetTrouble(middleMs < 0 ? middleMs : Math.max(0, middleMs - heartbeatMs))];
   });
   const others = isKnown(nodes)
     ? nodes.value.flatMap(({ node_id: id, conditions = [] }) =>
@@ -46,8 +46,8 @@ export function checkClock({ nowMs, store }: DoctorFacts): Finding[] {
 }
 
 /** `aheadMs`: how far this clock is ahead of the others. */
-function troubleOf(aheadMs: number): Trouble | undefined {
+function offsetTrouble(aheadMs: number): Trouble | undefined {
   if (Math.abs(aheadMs) < toleratedMs) return undefined;
   const reason = reasonOf('clock_differs', { by: span(aheadMs), direction: aheadMs > 0 ? 'ahead of' : 'behind' });
-  return Math.abs(aheadMs) < backdateMs ? warn(reason) : fail(reason);
+  return Math.abs(aheadMs) < backdateMs ? troubleOf(reason) : fail(reason);
 }

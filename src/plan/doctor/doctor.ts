@@ -6,7 +6,7 @@ import { checkBackupTargets } from './backup-targets.ts';
 import { checkClock } from './clock.ts';
 import type { DoctorFacts } from './facts.ts';
 import { checkSecrets } from './key-files.ts';
-import { checkFindings, type Finding, isKnown, type Known, notChecked, troublesOf, warn } from './finding.ts';
+import { checkFindings, type Finding, isKnown, type Known, notChecked, troubleOf, troublesOf } from './finding.ts';
 import { checkCertificatesInUse } from './certificates.ts';
 import { checkHolders } from './own-certificates.ts';
 import { checkIngress } from './ingress.ts';
@@ -44,7 +44,7 @@ const beyondNode = {
 /** The findings of the topics. A check whose facts are unknown never passes. */
 export function diagnose(facts: DoctorFacts, asked: readonly Topic[]): Finding[] {
   const { agent, store } = facts;
-  const broken = store.broken.map((key) => warn(reasonOf('record_skipped', { key })));
+  const broken = store.broken.map((key) => troubleOf(reasonOf('record_skipped', { key })));
   return [
     ...checkFindings('agent', usualTopics.some((topic) => asked.includes(topic)) ? troublesOf(agent, () => []) : [], 0, ''),
     ...checkFindings('records', broken, 0, ''),

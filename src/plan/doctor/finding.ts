@@ -1,7 +1,7 @@
 // Findings of doctor: one for each problem and each impossible check, and one for each check without problems.
 // Guarantees: a problem has advice; what could not be checked never passes.
 import { type Reason, sentenceOf } from '#model/reasons.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
+import { adviceOn, severityOf } from '#model/reasons/advice.ts';
 import type { About } from '#model/core/reason-row.ts';
 
 /** One line of `doctor`. */
@@ -32,14 +32,15 @@ export function isKnown<T>(fact: Known<T>): fact is { value: T } {
   return 'value' in fact;
 }
 
-/** A problem with its sentence and advice. `reason` comes from `reasonOf` of the catalogue. */
-export function warn(reason: Reason, about?: Partial<About>): Trouble {
-  return { result: 'warn', message: sentenceOf(reason), advice: adviceOn(reason.code, about, { ...reason.details }), cause: reason };
+/** Returns a problem with the sentence and advice of its reason. A critical reason makes `doctor` fail. */
+export function troubleOf(reason: Reason, about?: Partial<About>): Trouble {
+  const result = severityOf(reason.code) === 'critical' ? 'fail' : 'warn';
+  return { result, message: sentenceOf(reason), advice: adviceOn(reason.code, about, { ...reason.details }), cause: reason };
 }
 
-/** A problem that makes `doctor` fail, with the sentence and advice of its reason. */
+/** Returns a problem that makes `doctor` fail, although its reason is usually a warning. */
 export function fail(reason: Reason, about?: Partial<About>): Trouble {
-  return { ...warn(reason, about), result: 'fail' };
+  return { ...troubleOf(reason, about), result: 'fail' };
 }
 
 /** The warning for a check whose facts could not be read. */

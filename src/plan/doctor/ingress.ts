@@ -6,7 +6,7 @@ import type { IngressTable, Node } from '#model/generated.ts';
 import { installPorts } from '#model/installation.ts';
 import { reasonOf } from '#model/reasons.ts';
 import { noRoute } from '#model/route-options.ts';
-import { checkFindings, fail, type Finding, isKnown, type Known, notChecked, type Trouble } from './finding.ts';
+import { checkFindings, fail, type Finding, isKnown, type Known, notChecked, type Trouble, troubleOf } from './finding.ts';
 
 /** A GET request to an ingress node. */
 export interface RouteRequest {
@@ -67,7 +67,7 @@ function nodeTroubles({ answers, node: record, table, unrouted }: IngressFacts):
   const { caddy, ingress_revision: applied, ip, node_id: node } = record;
   if (unrouted && !isUnrouted(unrouted)) {
     const problem = 'problem' in unrouted ? unrouted.problem : `another program answered ${unrouted.status}`;
-    return [fail(reasonOf('ingress_unreachable', { node, address: `${ip}, port ${portsOf(record).plain}`, problem }), { node })];
+    return [troubleOf(reasonOf('ingress_unreachable', { node, address: `${ip}, port ${portsOf(record).plain}`, problem }), { node })];
   }
   const isBehind = applied !== table.revision || !caddy;
   const behind = isBehind ? fail(reasonOf('ingress_behind', { node }), { node }) : undefined;
@@ -77,7 +77,7 @@ function nodeTroubles({ answers, node: record, table, unrouted }: IngressFacts):
   const old = lacksProtocol ? fail(reasonOf('caddy_too_old')) : undefined;
   const failed = table.routes.map(({ host, path, service }, at) => {
     const problem = problemOf(answers[at]);
-    return problem === undefined ? undefined : fail(reasonOf('route_failed', { node, host, path, service, problem }), { node });
+    return problem === undefined ? undefined : troubleOf(reasonOf('route_failed', { node, host, path, service, problem }), { node });
   });
   return [behind, old && { ...old, message: `node ${node}: ${old.message}` }, ...failed];
 }

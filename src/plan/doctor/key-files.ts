@@ -1,19 +1,19 @@
 // Checks files with keys and the directories above them: only their owner may read or replace them, and only the sidecars may read theirs.
 import { reasonOf } from '#model/reasons.ts';
 import type { FileFacts } from './facts.ts';
-import { checkFindings, fail, type Finding, isKnown, type Known, type Trouble, troublesOf } from './finding.ts';
+import { checkFindings, type Finding, isKnown, type Known, type Trouble, troubleOf, troublesOf } from './finding.ts';
 
 /** `uid`: the expected owner. `renew`: the command that replaces such a key. */
 export function checkSecrets(check: string, secrets: Known<readonly FileFacts[]>, uid: number, renew: string): Finding[] {
-  const troubles = troublesOf(secrets, (files) => files.map((file) => troubleOf(file, uid, renew)));
+  const troubles = troublesOf(secrets, (files) => files.map((file) => exposureOf(file, uid, renew)));
   const count = isKnown(secrets) ? secrets.value.length : 0;
   return checkFindings(check, troubles, count, 'only their owner can read or replace keys');
 }
 
-function troubleOf({ path, directory, isForSidecars, mode, uid: owner }: FileFacts, uid: number, renew: string): Trouble | undefined {
+function exposureOf({ path, directory, isForSidecars, mode, uid: owner }: FileFacts, uid: number, renew: string): Trouble | undefined {
   const text = (mode & 0o777).toString(8).padStart(4, '0');
   // A directory that root owns is safe, but the expected user can't use a key that root owns.
-  if (owner !== uid && !(directory && owner === 0)) return fail(reasonOf('file_owner', { path, owner, uid }));
-  if (directory) return (mode & 0o022) === 0 ? undefined : fail(reasonOf('directory_writable', { path, mode: text }));
-  return (mode & (isForSidecars ? 0o037 : 0o077)) === 0 ? undefined : fail(reasonOf('key_readable', { path, mode: text, renew }));
+  if (owner !== uid && !(directory && owner === 0)) return troubleOf(reasonOf('file_owner', { path, owner, uid }));
+  if (directory) return (mode & 0o022) === 0 ? undefined : troubleOf(reasonOf('directory_writable', { path, mode: text }));
+  return (mode & (isForSidecars ? 0o037 : 0o077)) === 0 ? undefined : troubleOf(reasonOf('key_readable', { path, mode: text, renew }));
 }

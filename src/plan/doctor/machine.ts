@@ -2,12 +2,12 @@
 import { reasonOf } from '#model/reasons.ts';
 import { isRuncFixed } from '#plan/shared/runc.ts';
 import type { MachineFacts } from './facts.ts';
-import { checkFindings, type Finding, isKnown, troublesOf, warn } from './finding.ts';
+import { checkFindings, type Finding, isKnown, troubleOf, troublesOf } from './finding.ts';
 
 /** Checks the data directory, the kernel, Docker's settings and the agent's unit. */
 export function checkMachine({ dockerd, isolation, migrates, unit, volatile }: MachineFacts): Finding[] {
-  const kept = troublesOf(volatile, (value) => [value ? warn(reasonOf('data_in_memory')) : undefined]);
-  const handedOn = troublesOf(migrates, (value) => [value === false ? warn(reasonOf('connections_reset')) : undefined]);
+  const kept = troublesOf(volatile, (value) => [value ? troubleOf(reasonOf('data_in_memory')) : undefined]);
+  const handedOn = troublesOf(migrates, (value) => [value === false ? troubleOf(reasonOf('connections_reset')) : undefined]);
   return [
     ...checkFindings('data_dir', kept, 1, 'data_dir is on a disk'),
     ...checkFindings(
@@ -24,17 +24,17 @@ export function checkMachine({ dockerd, isolation, migrates, unit, volatile }: M
 /** `isIsolated`: the agent's rules close the ports of its containers, whatever Docker's version. */
 function checkDockerd(dockerd: MachineFacts['dockerd'], isIsolated: boolean): Finding[] {
   const count = isKnown(dockerd) && !dockerd.value ? 0 : 1;
-  const restarts = troublesOf(dockerd, (engine) => [engine?.liveRestore === false ? warn(reasonOf('live_restore_off')) : undefined]);
+  const restarts = troublesOf(dockerd, (engine) => [engine?.liveRestore === false ? troubleOf(reasonOf('live_restore_off')) : undefined]);
   const limits = troublesOf(dockerd, (engine) => [
-    engine && engine.missingLimits.length > 0 ? warn(reasonOf('limits_off', { limits: engine.missingLimits })) : undefined,
+    engine && engine.missingLimits.length > 0 ? troubleOf(reasonOf('limits_off', { limits: engine.missingLimits })) : undefined,
   ]);
   const reach = troublesOf(dockerd, (engine) => [
     engine && !isIsolated && Number.parseInt(engine.version, 10) < 28
-      ? warn(reasonOf('ports_exposed', { version: engine.version }))
+      ? troubleOf(reasonOf('ports_exposed', { version: engine.version }))
       : undefined,
   ]);
   const runtime = troublesOf(dockerd, (engine) => [
-    engine && !isRuncFixed(engine.runc) ? warn(reasonOf('runc_old', { version: engine.runc })) : undefined,
+    engine && !isRuncFixed(engine.runc) ? troubleOf(reasonOf('runc_old', { version: engine.runc })) : undefined,
   ]);
   return [
     ...checkFindings('live_restore', restarts, count, 'containers keep running while dockerd restarts'),
@@ -47,7 +47,7 @@ function checkDockerd(dockerd: MachineFacts['dockerd'], isIsolated: boolean): Fi
 function checkUnit(unit: MachineFacts['unit']): Finding[] {
   const troubles = troublesOf(unit, (found) => [
     found && found.killMode !== 'process' && found.killMode !== 'none'
-      ? warn(reasonOf('kill_mode', { unit: found.name, mode: found.killMode }))
+      ? troubleOf(reasonOf('kill_mode', { unit: found.name, mode: found.killMode }))
       : undefined,
   ]);
   return checkFindings('kill_mode', troubles, isKnown(unit) && !unit.value ? 0 : 1, 'processes keep running while the agent restarts');

@@ -4,13 +4,13 @@ import type { Node } from '#model/generated.ts';
 import { reasonOf } from '#model/reasons.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
 import type { MachineFacts, Packets } from './facts.ts';
-import { checkFindings, fail, type Finding, isKnown, type Known, notChecked, type Trouble, troublesOf, warn } from './finding.ts';
+import { checkFindings, type Finding, isKnown, type Known, notChecked, type Trouble, troubleOf, troublesOf } from './finding.ts';
 
 /** With what the agent of this machine reports about names. */
 export function checkNetwork({ isolation, trial }: MachineFacts, nodes: Known<readonly Node[]>, nodeId: string): Finding[] {
   const untried = trial
     ? troublesOf(trial, (one) => [
-        'refusal' in one ? fail(reasonOf('no_network', { problem: one.refusal, advice: one.advice })) : undefined,
+        'refusal' in one ? troubleOf(reasonOf('no_network', { problem: one.refusal, advice: one.advice })) : undefined,
       ])
     : [];
   const packets = trial && isKnown(trial) && 'app' in trial.value ? trial.value : undefined;
@@ -42,7 +42,7 @@ export function checkNetwork({ isolation, trial }: MachineFacts, nodes: Known<re
 function checkRules(isolation: MachineFacts['isolation']): Finding[] {
   const problems = { missing: 'its rules are not in the packet filter', off: 'mesh.packet_filter is false' };
   const troubles = troublesOf(isolation, (state) => [
-    state === undefined || state === 'on' ? undefined : warn(reasonOf('isolation_off', { problem: problems[state] })),
+    state === undefined || state === 'on' ? undefined : troubleOf(reasonOf('isolation_off', { problem: problems[state] })),
   ]);
   const count = isKnown(isolation) && isolation.value === undefined ? 0 : 1;
   return checkFindings('packet_filter', troubles, count, "the agent's rules are in the packet filter");
@@ -50,26 +50,26 @@ function checkRules(isolation: MachineFacts['isolation']): Finding[] {
 
 /** No rule can name a bridge that the agent does not find. */
 function withCause({ hasBridge }: Packets, trouble: Trouble): Trouble {
-  const { advice, message } = fail(reasonOf('bridge_unknown'));
+  const { advice, message } = troubleOf(reasonOf('bridge_unknown'));
   return hasBridge ? trouble : { ...trouble, message: `${trouble.message}: ${message}`, advice };
 }
 
 function isolationTrouble(packets: Packets): Trouble | undefined {
   const { byRoot, byService, byUser } = packets.app;
   const callers = [...(byUser ? ['another user of this machine'] : []), ...(byService ? ['a container of another service'] : [])];
-  if (callers.length > 0) return withCause(packets, fail(reasonOf('app_exposed', { callers })));
-  return byRoot ? undefined : withCause(packets, fail(reasonOf('app_unreachable', { pool: packets.pool })));
+  if (callers.length > 0) return withCause(packets, troubleOf(reasonOf('app_exposed', { callers })));
+  return byRoot ? undefined : withCause(packets, troubleOf(reasonOf('app_unreachable', { pool: packets.pool })));
 }
 
 function namesTrouble(packets: Packets): Trouble | undefined {
   const { names, pool } = packets;
   if (!names) return notChecked({ unknown: 'no sidecar runs yet', next: 'run the command again when a service runs here' });
   if (names.resolves && names.calls) return undefined;
-  return withCause(packets, fail(reasonOf(names.resolves ? 'calls_blocked' : 'dns_blocked', { pool })));
+  return withCause(packets, troubleOf(reasonOf(names.resolves ? 'calls_blocked' : 'dns_blocked', { pool })));
 }
 
 function wayOutTrouble({ outside: { hosts, isReached }, pool }: Packets): Trouble | undefined {
-  if (hosts.length > 0) return isReached ? undefined : fail(reasonOf('no_way_out', { hosts: [...hosts], pool }));
+  if (hosts.length > 0) return isReached ? undefined : troubleOf(reasonOf('no_way_out', { hosts: [...hosts], pool }));
   return notChecked({
     unknown: 'this machine reaches no store or DNS server on another machine',
     next: 'nothing if the machine has no network beyond the cluster',

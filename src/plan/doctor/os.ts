@@ -1,7 +1,7 @@
 // Reports the system and the kernel of each node, and whether it needs a reboot.
 // Guarantees: a node's answer has only short texts of known characters.
 import { reasonOf } from '#model/reasons.ts';
-import { type Finding, isKnown, type Known, notChecked, warn } from './finding.ts';
+import { type Finding, isKnown, type Known, notChecked, troubleOf } from './finding.ts';
 
 /** What an agent reads of its machine. */
 export interface OsFacts {
@@ -41,7 +41,7 @@ export function checkOs(nodes: ReadonlyMap<string, Known<OsFacts>>): Finding[] {
     const runs = `${facts.value.system ?? 'an unknown system'} with kernel ${facts.value.kernel}`;
     const causes = rebootCauses(facts.value);
     if (causes.length === 0) return { check: 'os', result: 'pass', message: `${node} runs ${runs}` };
-    const { advice, message, result } = warn(reasonOf('reboot_pending', { node, runs, causes }));
+    const { advice, message, result } = troubleOf(reasonOf('reboot_pending', { node, runs, causes }));
     return { check: 'os', result, message, advice };
   });
 }

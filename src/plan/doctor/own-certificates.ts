@@ -3,7 +3,7 @@ import type { CertificateBinding, IssuedCertificate } from '#model/generated.ts'
 import { reasonOf } from '#model/reasons.ts';
 import { trustedRoots } from '#plan/security/ca-record.ts';
 import type { AgentFacts, HolderFacts, OwnCertificate, StoreFacts } from './facts.ts';
-import { checkFindings, fail, type Finding, isKnown, type Known, notChecked, type Trouble, troublesOf, warn } from './finding.ts';
+import { checkFindings, type Finding, isKnown, type Known, notChecked, type Trouble, troubleOf, troublesOf } from './finding.ts';
 
 /** A certificate with its holder: `node/ID` or `service/NAME`. */
 export interface OwnedCertificate {
@@ -29,7 +29,7 @@ export function checkHolders(store: StoreFacts, agent: AgentFacts): Finding[] {
   const unassigned = troublesOf(ofServices.length === 0 ? { value: new Set<string>() } : store.assigned, (assigned) =>
     ofServices
       .filter(({ holder }) => !assigned.has(`${nodeId}/${holder.name}`))
-      .map(({ who }) => warn(reasonOf('certificate_unassigned', { holder: who }), { node: nodeId })),
+      .map(({ who }) => troubleOf(reasonOf('certificate_unassigned', { holder: who }), { node: nodeId })),
   );
   return [
     ...checkFindings(
@@ -63,21 +63,21 @@ function certificateTrouble(agent: AgentFacts, holder: HolderFacts): Trouble | u
   if (!isKnown(certificate)) return notChecked(certificate);
   const who = whoIs(holder);
   const about = { node: agent.nodeId };
-  if (!certificate.value) return fail(reasonOf('certificate_missing', { holder: who }), about);
+  if (!certificate.value) return troubleOf(reasonOf('certificate_missing', { holder: who }), about);
   const { files, keyFits, refusal } = certificate.value;
-  if (!keyFits) return fail(reasonOf('certificate_mismatch', { holder: who, path: files.key }), about);
+  if (!keyFits) return troubleOf(reasonOf('certificate_mismatch', { holder: who, path: files.key }), about);
   // Without any root, the trust bundle is the problem, and has its own finding.
   const isChecked = !isKnown(agent.roots) || agent.roots.value.length > 0;
   if (refusal === undefined || !isChecked) return undefined;
-  return fail(reasonOf('certificate_refused', { holder: who, path: files.cert, problem: refusal }), about);
+  return troubleOf(reasonOf('certificate_refused', { holder: who, path: files.cert, problem: refusal }), about);
 }
 
 function bundleTroubles({ authorities }: StoreFacts, roots: readonly string[]): Trouble[] {
   if (!isKnown(authorities)) return [notChecked(authorities)];
   const expected = authorities.value ? trustedRoots(authorities.value).map(({ ca_id }) => ca_id) : roots;
   return [
-    ...expected.filter((id) => !roots.includes(id)).map((ca) => fail(reasonOf('root_missing', { ca }))),
-    ...roots.filter((id) => !expected.includes(id)).map((ca) => warn(reasonOf('root_untrusted', { ca }))),
+    ...expected.filter((id) => !roots.includes(id)).map((ca) => troubleOf(reasonOf('root_missing', { ca }))),
+    ...roots.filter((id) => !expected.includes(id)).map((ca) => troubleOf(reasonOf('root_untrusted', { ca }))),
   ];
 }
 
@@ -87,8 +87,8 @@ function recordTrouble(store: StoreFacts, agent: AgentFacts, { who, holder, cert
   const { fingerprint } = certificate;
   if (record.value?.fingerprint_sha256 === fingerprint) return undefined;
   if (record.value?.previous?.some((previous) => previous.fingerprint_sha256 === fingerprint))
-    return warn(reasonOf('certificate_replaced', { holder: who }), { node: agent.nodeId });
-  return fail(reasonOf('certificate_unrecorded', { holder: who, fingerprint }));
+    return troubleOf(reasonOf('certificate_replaced', { holder: who }), { node: agent.nodeId });
+  return troubleOf(reasonOf('certificate_unrecorded', { holder: who, fingerprint }));
 }
 
 function recordOf(

@@ -1,7 +1,7 @@
 // Checks the paths between nodes: connections in each direction, and the MTU.
 // Guarantees: a pair passes only after packets have shown it. Beyond 32 nodes, only a sample of the pairs is tried, and a finding says so.
 import { reasonOf } from '#model/reasons.ts';
-import { checkFindings, fail, type Finding, isKnown, type Known, notChecked, type Trouble, warn } from './finding.ts';
+import { checkFindings, type Finding, isKnown, type Known, notChecked, type Trouble, troubleOf } from './finding.ts';
 
 /** Of one agent in one request. */
 export const mostPeers = 31;
@@ -77,7 +77,7 @@ export function checkPairs(nodes: PairFacts): Finding[] {
     );
   const closed = tried.flatMap(({ from, node_id: to, ports }) => {
     const texts = ports.flatMap(({ port, state }) => (state === 'open' ? [] : `port ${port} (${portStates[state]})`));
-    return texts.length > 0 ? fail(reasonOf('pair_blocked', { from, to, ports: texts })) : [];
+    return texts.length > 0 ? troubleOf(reasonOf('pair_blocked', { from, to, ports: texts })) : [];
   });
   const connected = tried.filter(({ ports }) => ports.length > 0).length;
   const sizes = tried.flatMap(({ mtu }) => (typeof mtu === 'string' ? [] : mtu.path));
@@ -102,5 +102,5 @@ function mtuTrouble({ from, mtu, node_id: to }: PathFacts & { from: string }): T
   }
   if (mtu.path >= mtu.interface) return undefined;
   const details = { nodes: [from, to].sort(), path: mtu.path, interface: mtu.interface };
-  return mtu.is_silent ? fail(reasonOf('packets_dropped', details)) : warn(reasonOf('mtu_small', details));
+  return mtu.is_silent ? troubleOf(reasonOf('packets_dropped', details)) : troubleOf(reasonOf('mtu_small', details));
 }

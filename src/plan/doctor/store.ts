@@ -7,7 +7,7 @@ import { backupProblems } from '#plan/recovery/backups.ts';
 import { keyProblems } from '#plan/secrets/master-keys.ts';
 import { formatRefusal } from '#plan/store/store-trust.ts';
 import type { StoreAccessFacts, StoreFacts } from './facts.ts';
-import { checkFindings, fail, type Finding, isKnown, notChecked, type Trouble, troublesOf, warn } from './finding.ts';
+import { checkFindings, type Finding, isKnown, notChecked, type Trouble, troubleOf, troublesOf } from './finding.ts';
 
 /** Checks whether programs trust the store, its space, and its access control. */
 export function checkStore(store: StoreFacts): Finding[] {
@@ -19,8 +19,8 @@ export function checkBackups({ controllers }: Pick<StoreFacts, 'controllers'>, n
   const all = isKnown(controllers) ? controllers.value : [];
   const backups = all.flatMap(({ backup }) => backup ?? []);
   const { at, copied } = backups.find((one) => one.copied?.target) ?? backups.find((one) => one.copied) ?? {};
-  const troubles = backupProblems(all, nowMs).map((problem) => warn(problem));
-  if (backups.length > 0 && !copied && troubles.length === 0) troubles.push(warn(reasonOf('backup_not_copied')));
+  const troubles = backupProblems(all, nowMs).map((problem) => troubleOf(problem));
+  if (backups.length > 0 && !copied && troubles.length === 0) troubles.push(troubleOf(reasonOf('backup_not_copied')));
   const how = copied?.target === undefined ? 'copy_command has copied' : `the target ${copied.target} has received`;
   return checkFindings('backup', troubles, backups.length, `${how} the backup of the cluster from ${at}`);
 }
@@ -29,7 +29,10 @@ export function checkBackups({ controllers }: Pick<StoreFacts, 'controllers'>, n
 export function checkMasterKey({ controllers, isNode, masterKeys }: StoreFacts): Finding[] {
   if (!masterKeys || isNode || !isKnown(controllers)) return [];
   const troubles = troublesOf(masterKeys, (record) =>
-    keyProblems(record, controllers.value).map((problem) => (problem.code === 'sealed' ? warn : fail)(problem)),
+    keyProblems(record, controllers.value).map((problem) => ({
+      ...troubleOf(problem),
+      result: problem.code === 'sealed' ? 'warn' : 'fail',
+    })),
   );
   const having = controllers.value.filter(({ master_key_ids: ids = [] }) => ids.length > 0);
   return checkFindings('master_key', troubles, having.length, 'the controllers have the master key of secrets');
@@ -37,7 +40,7 @@ export function checkMasterKey({ controllers, isNode, masterKeys }: StoreFacts):
 
 function checkTrust({ controllers, format }: StoreFacts): Finding[] {
   const newer = formatRefusal(format);
-  if (newer) return checkFindings('store_trust', [fail(newer)], 1, '');
+  if (newer) return checkFindings('store_trust', [troubleOf(newer)], 1, '');
   const troubles = troublesOf(controllers, (all) =>
     all.map(
       ({ distrust: refusal }) =>
@@ -70,9 +73,9 @@ export function spaceTroubles(access: StoreAccessFacts): Trouble[] {
   const { isFull, isAlmostFull, crowded = [] } = access;
   const name = nameOfStore(access);
   return [
-    isFull ? fail(reasonOf('store_full', { problem: `${name} is out of space and accepts no writes` })) : undefined,
-    isAlmostFull ? fail(reasonOf('store_full', { problem: `${name} is almost full and accepts no writes of deployers` })) : undefined,
-    ...crowded.map(({ nodeId: node, part, bytes, limit }) => warn(reasonOf('share_crowded', { node, part, bytes, limit }), { node })),
+    isFull ? troubleOf(reasonOf('store_full', { problem: `${name} is out of space and accepts no writes` })) : undefined,
+    isAlmostFull ? troubleOf(reasonOf('store_full', { problem: `${name} is almost full and accepts no writes of deployers` })) : undefined,
+    ...crowded.map(({ nodeId: node, part, bytes, limit }) => troubleOf(reasonOf('share_crowded', { node, part, bytes, limit }), { node })),
   ].filter((one) => one !== undefined);
 }
 
@@ -90,7 +93,7 @@ function checkPeople(people: StoreFacts['people']): Finding[] {
 
 function checkAccess(name: string, access: StoreAccessFacts, isOwn: boolean): Finding[] {
   if (!access.isOn && isOwn) return checkFindings('store_access', [], 1, `${name} accepts only root and its own user on this machine`);
-  if (!access.isOn) return checkFindings('store_access', [warn(reasonOf('store_open', { store: name }))], 1, '');
+  if (!access.isOn) return checkFindings('store_access', [troubleOf(reasonOf('store_open', { store: name }))], 1, '');
   const limits = storeLimits(access).flatMap(({ id, message, next = '' }) =>
     checkFindings(id, [unavoidable.has(id) ? undefined : { result: 'warn', message, advice: next }], 1, `known limit: ${message}`),
   );

@@ -26,6 +26,7 @@ export function storeProblems({ access, all, previousMeta }: ProblemFacts): Clus
   const view = { revision: 0, meta: meta ?? ('invalid' as const), history: 'invalid' as const };
   const trust = trustStore(parseStoreMemory({ epoch: 0, revision: 0, ...previousMeta }), view);
   if (!trust.trusted) reported.push(explainReason(trust.refusal));
+  // Critical even if only a newer controller knows the reason.
   const frozen = new Map(reported.map((one) => [one.reason, { ...problemOf('store', one), severity: 'critical' as const }]));
   return [...ofTroubles('store', access ? spaceTroubles(access) : []), ...frozen.values()];
 }

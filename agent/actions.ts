@@ -1,9 +1,9 @@
 // Runs the actions of each plan with the handlers of apply.ts.
 import { createExecutor, type Executor } from '#loop/executor.ts';
 import { failureOf } from '#model/reasons/of-error.ts';
-import { eventsOfOutcome } from '#plan/node/events.ts';
-import { type NodeAction, waitName } from '#plan/node/snapshot.ts';
-import { backoffFor } from '#plan/shared/backoff.ts';
+import { eventsOfOutcome } from '#plan/loops/node/events.ts';
+import { type NodeAction, waitName } from '#plan/core/node/snapshot.ts';
+import { backoffFor } from '#plan/core/backoff.ts';
 import type { EventRecorder } from '#store/events.ts';
 import { type ApplyContext, createHandlers } from './apply.ts';
 import type { AgentMetrics } from './metrics.ts';

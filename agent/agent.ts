@@ -4,10 +4,10 @@
 import type { Registry } from 'prom-client';
 import { createRunner, type Pass, type Runner } from '#loop/runner.ts';
 import type { PhotonError } from '#model/errors.ts';
-import { localInstancesOf } from '#plan/node/local-instances.ts';
-import { planAgainInMs, planNode } from '#plan/node/node.ts';
-import { isShutDown } from '#plan/node/shutdown.ts';
-import type { NodePlan } from '#plan/node/snapshot.ts';
+import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
+import { planAgainInMs, planNode } from '#plan/loops/node/node.ts';
+import { isShutDown } from '#plan/apps/instances/shutdown.ts';
+import type { NodePlan } from '#plan/core/node/snapshot.ts';
 import { refusalText } from '#plan/store/store-trust.ts';
 import { TlsReports } from './caddy/tls-reports.ts';
 import { type AgentConfig, pathsOf } from './config.ts';

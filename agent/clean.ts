@@ -2,9 +2,9 @@
 // Guarantees: touches only what belongs to this node. The packet filter protects apps until they have ended. Volumes stay unless named.
 import { existsSync } from 'node:fs';
 import { defaultServiceRange } from '#model/service-range.ts';
-import { hostsAfter } from '#plan/node/packet-filter/hosts-file.ts';
-import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
-import { pullTableOf } from '#plan/node/packet-filter/pulls.ts';
+import { hostsAfter } from '#plan/network/firewall/hosts-file.ts';
+import { tableOf } from '#plan/network/firewall/packet-filter.ts';
+import { pullTableOf } from '#plan/network/firewall/pulls.ts';
 import type { Engine } from '#platform/ports.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { runTool } from '#platform/system/exec.ts';

@@ -4,8 +4,8 @@ import { type ClusterSection, type HealthSection, type LogSection, parseConfig, 
 import type { ContainerEngineName } from '#model/container-engines.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { DriverName, NodePolicy } from '#model/generated.ts';
-import type { ImageSettings } from '#plan/node/images/unused-images.ts';
-import type { UidRange } from '#plan/node/process-users.ts';
+import type { ImageSettings } from '#plan/images/unused-images.ts';
+import type { UidRange } from '#plan/grants/process-users.ts';
 import { validate } from './config-validator.ts';
 
 export { type AgentPaths, defaultConfigFile, pathsOf } from '#model/node-files.ts';

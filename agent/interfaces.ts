@@ -15,19 +15,19 @@ import type {
   Signer,
   Store,
 } from '#platform/ports.ts';
-import type { UnusableDisk } from '#plan/node/snapshot.ts';
-import type { DiskSpace } from '#plan/usage/usage.ts';
+import type { UnusableDisk } from '#plan/core/node/snapshot.ts';
+import type { DiskSpace } from '#plan/explain/usage/usage.ts';
 import type { UserIds } from './processes/users.ts';
 import type { Engines } from './drivers/engines.ts';
 import type { LocalPolicy } from './policy.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import type { PushedImages } from './images/pushed-images.ts';
 import type { HostChecks } from './caddy/host-checks.ts';
-import type { Platform } from '#plan/node/report.ts';
+import type { Platform } from '#plan/apps/instances/report.ts';
 import type { OrderHandlers, OrderTools } from './orders/handler.ts';
 import type { LocalNetwork } from './local-names/responder.ts';
 import type { Part } from './part.ts';
-import type { ConditionView } from '#plan/shared/conditions.ts';
+import type { ConditionView } from '#plan/core/conditions.ts';
 import type { FindCopy } from '#agent/state/copy-ids.ts';
 
 /** Facts about the machine. */

@@ -43,7 +43,7 @@ import { rebootMachine } from './machine/reboots.ts';
 import { openHandlers } from './orders/handlers.ts';
 import { openPolicy } from './policy.ts';
 import { createPacketFilter } from './packet-filter/nft.ts';
-import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
+import { tableOf } from '#plan/network/firewall/packet-filter.ts';
 import { createProber } from './health/probe.ts';
 import { findCaddyUid, prepareCaddyUser } from './caddy/user.ts';
 import { hostChecks } from './caddy/host-checks.ts';

@@ -1,6 +1,6 @@
 // Prometheus metrics of an agent.
 import { Counter, Gauge, Histogram, type Registry } from 'prom-client';
-import type { NodeAction, TrustLevel } from '#plan/node/snapshot.ts';
+import type { NodeAction, TrustLevel } from '#plan/core/node/snapshot.ts';
 import type { EventOutcome } from '#store/events.ts';
 import type { Part } from './part.ts';
 

@@ -1,8 +1,8 @@
 // The interface of the agent's parts. agent.ts has the list of them.
 // Guarantees: parts start, follow and close one after another, in the order of the list. No pass runs before the last part has started, or
 // after the first has begun to close. A part that fails to close keeps no other part open.
-import type { LocalInstance } from '#plan/node/local-instances.ts';
-import type { NodePlan, NodeSnapshot } from '#plan/node/snapshot.ts';
+import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { NodePlan, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import type { StoreReading } from './state/desired.ts';
 
 /** What one pass has observed and planned. */

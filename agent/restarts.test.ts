@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { silentLog } from '#platform/silent-log.ts';
 import type { Log } from '#platform/ports.ts';
 import { keyOf } from '#model/keys.ts';
-import type { NodeActionKind } from '#plan/node/snapshot.ts';
+import type { NodeActionKind } from '#plan/core/node/snapshot.ts';
 import type { AgentConfig } from './config.ts';
 import type { Life } from './testing/simulated/gate.ts';
 import { type Bed, cluster, configOf, joined, perService, withBed } from './testing/testbed.ts';

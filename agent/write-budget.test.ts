@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf, reportedKeyOf } from '#model/keys.ts';
-import { ShareUsages } from '#plan/cluster/nodes/share-usage.ts';
+import { ShareUsages } from '#plan/store/share-usage.ts';
 import type { Guard, Store } from '#platform/ports.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseKey } from '#model/keys.ts';
-import { ModelCluster, clusterId, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
+import { ModelCluster, clusterId, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { seededRandom } from '#platform/random.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';

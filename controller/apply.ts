@@ -4,8 +4,8 @@
 // Callers must: never pass a plan from a view that is older than `writtenRevision`.
 import type { Clock, Guard, Log, Random, Store } from '#platform/ports.ts';
 import { encodeRecord } from '#model/entry.ts';
-import { type ClusterAction, specsOf } from '#plan/cluster/state/actions.ts';
-import { actionBackoff, afterFailure, type Backoff } from '#plan/shared/backoff.ts';
+import { type ClusterAction, specsOf } from '#plan/core/cluster/actions.ts';
+import { actionBackoff, afterFailure, type Backoff } from '#plan/core/backoff.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import { commit, type Outcome, type WriteGroup } from '#store/commit.ts';
 

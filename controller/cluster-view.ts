@@ -9,10 +9,10 @@ import type { Clock, KeyValue, Log, Random } from '#platform/ports.ts';
 import { parseEntry } from '#model/entry.ts';
 import type { Node, ServiceInstance } from '#model/generated.ts';
 import { keyOf, parseKey } from '#model/keys.ts';
-import { type ClockSeen, clockSeen } from '#plan/cluster/nodes/clock-skew.ts';
-import { machineOf } from '#plan/cluster/nodes/node-health.ts';
-import { avoidPortMs, portsTaken, routePortsTaken } from '#plan/cluster/placement/ports.ts';
-import { LastKnownRecords } from '#plan/cluster/state/last-known.ts';
+import { type ClockSeen, clockSeen } from '#plan/nodes/clock-skew.ts';
+import { machineOf } from '#plan/nodes/node-health.ts';
+import { avoidPortMs, portsTaken, routePortsTaken } from '#plan/placement/ports.ts';
+import { LastKnownRecords } from '#plan/core/cluster/last-known.ts';
 import {
   type ClusterMemory,
   type ClusterSnapshot,
@@ -20,7 +20,7 @@ import {
   emptyTables,
   putParsed,
   removeKey,
-} from '#plan/cluster/state/snapshot.ts';
+} from '#plan/core/cluster/snapshot.ts';
 
 /** An agent that can't reach its store asks a controller for the new address at least every 45 seconds. */
 const findStoreMs = 60_000;

@@ -3,9 +3,9 @@
 // The copies of one node stay within the size of its share, also if one small report changes many records.
 import type { Change } from '#store/follow.ts';
 import type { Guard, KeyValue } from '#platform/ports.ts';
-import { planReports } from '#plan/cluster/reports/reports.ts';
-import { eventsOfAction } from '#plan/cluster/events.ts';
-import type { ClusterAction } from '#plan/cluster/state/actions.ts';
+import { planReports } from '#plan/reports/reports.ts';
+import { eventsOfAction } from '#plan/loops/cluster/events.ts';
+import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import { shareBytes, WriteMeter, writeBytes } from '#plan/store/node-share.ts';
 import type { WriteGroup } from '#store/commit.ts';
 import type { EventRecorder } from '#store/events.ts';

@@ -6,7 +6,7 @@ import { PhotonError } from '#model/errors.ts';
 import type { Assignment, ServiceRevision } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import type { Kind } from '#model/kinds.ts';
-import type { ImageQuestion } from '#plan/cluster/state/snapshot.ts';
+import type { ImageQuestion } from '#plan/core/cluster/snapshot.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { Files } from '#platform/ports.ts';
 import { seededRandom } from '#platform/random.ts';

@@ -4,8 +4,8 @@
 // after a minute, and stays until the registry accepts the login.
 import PQueue from 'p-queue';
 import { asPhotonError } from '#model/errors.ts';
-import type { ImageAnswer, ImageQuestion } from '#plan/cluster/state/snapshot.ts';
-import { registryHostOf } from '#plan/shared/image.ts';
+import type { ImageAnswer, ImageQuestion } from '#plan/core/cluster/snapshot.ts';
+import { registryHostOf } from '#plan/images/reference.ts';
 import type { Clock, ClusterLogin, Registries } from '#platform/ports.ts';
 import { openLogin } from '#store/secrets/logins.ts';
 import type { Vault } from '#store/secrets/vault.ts';

@@ -4,7 +4,7 @@ import { Registry } from 'prom-client';
 import { parseEntry } from '#model/entry.ts';
 import { keyOf } from '#model/keys.ts';
 import type { Kind } from '#model/kinds.ts';
-import { emptyTables, putParsed } from '#plan/cluster/state/snapshot.ts';
+import { emptyTables, putParsed } from '#plan/core/cluster/snapshot.ts';
 import type { Controller } from './controller.ts';
 import { createControllerMetrics } from './metrics.ts';
 

@@ -2,7 +2,7 @@
 import { Counter, Gauge, Histogram, type Registry } from 'prom-client';
 import { nodeStateOf } from '#model/defaults.ts';
 import { keyOf } from '#model/keys.ts';
-import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { Controller, ControllerObserver } from './controller.ts';
 
 export interface ControllerMetrics {

@@ -4,8 +4,8 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import { containEach } from '#platform/exceptions.ts';
 import type { Launch } from '#platform/ports.ts';
 import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#model/sidecar-view.ts';
-import type { Refusal } from '#plan/security/refusal-counts.ts';
-import { type CallCount, sumOfCalls } from '#plan/usage/calls.ts';
+import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
+import { type CallCount, sumOfCalls } from '#plan/explain/usage/calls.ts';
 import { listenAtPath } from './io/listen.ts';
 
 /** A service that the mesh agent serves. */

@@ -15,7 +15,7 @@ import { systemRandom } from '#platform/random.ts';
 import { createRegistry, serveHealth, type ServeOptions } from '#platform/net/health-server.ts';
 import { version } from '#platform/version.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { MeshMode } from '#plan/security/mtls-policy.ts';
+import type { MeshMode } from '#plan/network/policies/mtls-policy.ts';
 import { type StoreOptions, storeOptions, logContact } from '#store/options.ts';
 import { TlsPin } from '#store/tls-pin.ts';
 import { type AccessLogMode, accessLogModes } from './telemetry/access-log.ts';

@@ -10,10 +10,17 @@ import { calledName } from '#model/address.ts';
 import { asPhotonError } from '#model/errors.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import type { ConnectionView, PairView, CallPathView } from '#model/sidecar-view.ts';
-import { admits, type Caller, describeRule, type ModeSettings, type PolicyQuery, resolvePolicy } from '#plan/security/mtls-policy.ts';
-import { accessOf, describeAccess } from '#plan/security/access-policy.ts';
-import { anyService, namedSources } from '#plan/security/policy-order.ts';
-import type { Refusals } from '#plan/security/refusal-counts.ts';
+import {
+  admits,
+  type Caller,
+  describeRule,
+  type ModeSettings,
+  type PolicyQuery,
+  resolvePolicy,
+} from '#plan/network/policies/mtls-policy.ts';
+import { accessOf, describeAccess } from '#plan/network/policies/access-policy.ts';
+import { anyService, namedSources } from '#plan/network/policies/policy-order.ts';
+import type { Refusals } from '#plan/network/policies/refusal-counts.ts';
 import { AccessLog, type AccessLogMode } from './telemetry/access-log.ts';
 import { Calls } from './outbound/router.ts';
 import { formatAddress, type IdentityFiles, inboundName, type LocalAddress, type ServiceConfig } from './config/config.ts';

@@ -8,7 +8,7 @@ import { PhotonError } from '#model/errors.ts';
 import type { ClusterMeta, MTLSPolicy } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { peopleCaller } from '#model/validation/rules.ts';
-import { accessOf, describeAccess, meshAccessOf } from '#plan/security/access-policy.ts';
+import { accessOf, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import type { Change } from '#store/follow.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 

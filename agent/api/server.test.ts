@@ -25,7 +25,7 @@ import { pushPath } from '#api/image-protocol.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { registerClient } from '#api/clients/register.ts';
-import type { NodeLoad } from '#plan/usage/usage.ts';
+import type { NodeLoad } from '#plan/explain/usage/usage.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import type { LogSource } from './logs.ts';
 import { type AgentApi, openAgentApi } from './server.ts';

@@ -13,9 +13,9 @@ import { driverOf } from '#model/drivers.ts';
 import type { ClientCertificate, NodePolicy } from '#model/generated.ts';
 import type { TunnelRequest } from '#api/tunnel-protocol.ts';
 import { refuse } from '#api/clients/gate.ts';
-import type { LocalInstance } from '#plan/node/local-instances.ts';
+import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
 import { functionRefusal } from '#plan/access/api-access.ts';
-import { type TunnelTarget, tunnelTarget } from '#plan/tunnel/target.ts';
+import { type TunnelTarget, tunnelTarget } from '#plan/network/tunnels/target.ts';
 import { grantChannel } from './channel.ts';
 import { PeopleAccess } from './people-access.ts';
 

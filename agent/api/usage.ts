@@ -4,8 +4,8 @@ import type { ClientCertificate, NodePolicy } from '#model/generated.ts';
 import { refuse } from '#api/clients/gate.ts';
 import { functionRefusal } from '#plan/access/api-access.ts';
 import type { SidecarAdmin } from '#platform/ports.ts';
-import type { History } from '#plan/usage/history.ts';
-import type { NodeLoad } from '#plan/usage/usage.ts';
+import type { History } from '#plan/explain/usage/history.ts';
+import type { NodeLoad } from '#plan/explain/usage/usage.ts';
 
 export interface UsageSource {
   usage: { load(): Promise<NodeLoad>; history(service: string): Promise<History> };

@@ -5,7 +5,7 @@ import type { CaddyAdmin, Files, ProcessSpec } from '#platform/ports.ts';
 import type { CaddyFeature } from '#model/generated.ts';
 import { PhotonError } from '#model/errors.ts';
 import { nextStep } from '#model/reasons/advice.ts';
-import type { CaddySnapshot } from '#plan/node/snapshot.ts';
+import type { CaddySnapshot } from '#plan/core/node/snapshot.ts';
 import type { AgentConfig, AgentPaths } from '#agent/config.ts';
 import type { UserIds } from '#agent/processes/users.ts';
 import { type Answer, exchange } from '#platform/net/http-request.ts';

@@ -5,7 +5,7 @@ import { getCACertificates } from 'node:tls';
 import { PhotonError } from '#model/errors.ts';
 import { createCsr } from '#pki/x509/csr.ts';
 import { generateKey, writePrivateKey } from '#pki/x509/keys.ts';
-import type { RouteCertificate } from '#plan/node/route-secrets.ts';
+import type { RouteCertificate } from '#plan/ingress/node/route-secrets.ts';
 import type { Signer } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';
 

@@ -12,7 +12,7 @@ import { type RunningCaddy, startCaddy } from '#e2e/harness/servers/caddy.ts';
 import type { PhotonError } from '#model/errors.ts';
 import type { CaddyFeature, IngressTable } from '#model/generated.ts';
 import type { TableRoute } from '#model/route-options.ts';
-import { caddyServerPath, desiredServer } from '#plan/node/caddy.ts';
+import { caddyServerPath, desiredServer } from '#plan/ingress/node/caddy.ts';
 import type { CaddyAdmin } from '#platform/ports.ts';
 import { createCaddyAdmin } from './caddy.ts';
 

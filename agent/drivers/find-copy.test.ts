@@ -4,8 +4,8 @@ import { EventEmitter, once } from 'node:events';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { test, type TestContext } from 'node:test';
 import { StartedCopies } from '#agent/state/copy-ids.ts';
-import type { LocalInstance } from '#plan/node/local-instances.ts';
-import { isSameCopy } from '#plan/shared/copy-ids.ts';
+import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import { isSameCopy } from '#plan/volumes/copy-ids.ts';
 import type { Log } from '#platform/ports.ts';
 import { copyFinder, identityBeside, replaceIfMissing } from './find-copy.ts';
 

@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 import type { FindCopy } from '#agent/state/copy-ids.ts';
 import { sha256Hex } from '#model/digest.ts';
 import type { PhotonError } from '#model/errors.ts';
-import { anyCopy, databaseSuffix, type FoundCopy, uncheckedCopy } from '#plan/shared/copy-ids.ts';
+import { anyCopy, databaseSuffix, type FoundCopy, uncheckedCopy } from '#plan/volumes/copy-ids.ts';
 import type { VolumeStore } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { type OpenPath, withHostPath } from './host-paths.ts';

@@ -4,7 +4,7 @@ import { normalizedIp } from '#model/address.ts';
 import { PhotonError } from '#model/errors.ts';
 import { isSamePort, type MachinePort } from '#model/publish.ts';
 import { nextStep } from '#model/reasons/advice.ts';
-import { hostPort } from '#plan/node/service-addresses.ts';
+import { hostPort } from '#plan/network/addresses/service-addresses.ts';
 import { listenProblem } from '#platform/net/listen.ts';
 import { boundPorts, processWithSocket } from '#platform/system/procfs.ts';
 

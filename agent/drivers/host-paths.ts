@@ -5,11 +5,11 @@ import { constants, type Stats } from 'node:fs';
 import { type FileHandle, mkdir, open, readFile, readlink, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { PhotonError } from '#model/errors.ts';
-import { harmlessFiles, parseAccess } from '#plan/access/host-access.ts';
+import { harmlessFiles, parseAccess } from '#plan/grants/host-access.ts';
 import { normalizePath } from '#model/path.ts';
-import { type Directory, isSystemDirectory, mayFollow } from '#plan/access/links.ts';
-import { mayCreate } from '#plan/access/new-directories.ts';
-import { beyondCeiling } from '#plan/access/node-policy.ts';
+import { type Directory, isSystemDirectory, mayFollow } from '#plan/grants/links.ts';
+import { mayCreate } from '#plan/grants/new-directories.ts';
+import { beyondCeiling } from '#plan/grants/node-policy.ts';
 import { missingMountAbove, missingMountOf, readMounts } from '#platform/system/fstab.ts';
 import { refused } from '#agent/policy.ts';
 

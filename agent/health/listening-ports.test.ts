@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { LocalInstance } from '#plan/node/local-instances.ts';
-import { assignment, unit } from '#plan/node/testing/fixtures.ts';
-import type { UnitHealth } from '#plan/shared/unit.ts';
+import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import { assignment, unit } from '#plan/loops/node/testing/fixtures.ts';
+import type { UnitHealth } from '#plan/core/unit.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';
 import { ListeningPorts } from './listening-ports.ts';
 

@@ -2,10 +2,10 @@
 // Guarantees: a container is read again when its health changes, so that the report of a ready instance has the ports that are open by then.
 // A later port is found within `slowestMs`. While the engine does not answer, known containers are still read.
 import { sameJson } from '#model/json.ts';
-import { runKey } from '#plan/node/health/health.ts';
-import { reachablePorts } from '#plan/node/health/probing.ts';
-import type { LocalInstance } from '#plan/node/local-instances.ts';
-import type { ProbeState } from '#plan/node/snapshot.ts';
+import { runKey } from '#plan/apps/health/health.ts';
+import { reachablePorts } from '#plan/apps/health/probing.ts';
+import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { ProbeState } from '#plan/core/node/snapshot.ts';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Prober, Timer } from '#platform/ports.ts';
 import type { Part } from '#agent/part.ts';

@@ -1,11 +1,11 @@
-import type { LocalInstance } from '#plan/node/local-instances.ts';
+import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from '#platform/time/clock.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { seededRandom } from '#platform/random.ts';
-import { runKey } from '#plan/node/health/health.ts';
+import { runKey } from '#plan/apps/health/health.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import { Hooks } from './pre-stop-hooks.ts';
 import { Probes } from './probe-scheduler.ts';

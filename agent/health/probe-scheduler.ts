@@ -1,17 +1,17 @@
 // Probes the apps of this node, each on its own timer.
 // Guarantees: one probe at a time per instance. After a restart of the unit, its probe state starts again. Leaving instances are not
 // probed, and their late answers are ignored. An exception skips one probe.
-import { isLeaving, type LocalInstance } from '#plan/node/local-instances.ts';
-import type { ProbeState } from '#plan/node/snapshot.ts';
+import { isLeaving, type LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { ProbeState } from '#plan/core/node/snapshot.ts';
 import { healthOf, type ResolvedHealth } from '#model/defaults.ts';
 import { driverOf } from '#model/drivers.ts';
 import { contain } from '#platform/exceptions.ts';
 import { asPhotonError } from '#model/errors.ts';
 import type { Clock, Log, Prober, ProbeResult, ProbeTarget, Random, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
-import { afterProbe, firstProbeState, probePauseMs, runKey, sharedPauseMs } from '#plan/node/health/health.ts';
-import { checkProblem } from '#plan/node/health/container-check.ts';
-import { type CheckTarget, checkTargetOf, probeTargetOf } from '#plan/node/health/probing.ts';
+import { afterProbe, firstProbeState, probePauseMs, runKey, sharedPauseMs } from '#plan/apps/health/health.ts';
+import { checkProblem } from '#plan/apps/health/container-check.ts';
+import { type CheckTarget, checkTargetOf, probeTargetOf } from '#plan/apps/health/probing.ts';
 import type { Engines } from '#agent/drivers/engines.ts';
 import type { Part, PassResult } from '#agent/part.ts';
 

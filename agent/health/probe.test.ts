@@ -6,8 +6,8 @@ import { after, describe, it } from 'node:test';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { healthOf } from '#model/defaults.ts';
 import type { Health } from '#model/generated.ts';
-import { probeTargetOf } from '#plan/node/health/probing.ts';
-import { assignment } from '#plan/node/testing/fixtures.ts';
+import { probeTargetOf } from '#plan/apps/health/probing.ts';
+import { assignment } from '#plan/loops/node/testing/fixtures.ts';
 import type { ProbeTarget } from '#platform/ports.ts';
 import { createProber } from './probe.ts';
 

@@ -1,6 +1,6 @@
 // Probes the health of apps over the network.
 // Guarantees: never rejects, always answers within the timeout, and leaves no connection open.
-import type { HookTarget } from '#plan/node/snapshot.ts';
+import type { HookTarget } from '#plan/core/node/snapshot.ts';
 import type { IncomingHttpHeaders } from 'node:http';
 import { connect as http2Connect, constants, type ClientHttp2Session } from 'node:http2';
 import { connect, type OnReadOpts, type Socket } from 'node:net';
@@ -8,7 +8,7 @@ import { contain, type Owner } from '#platform/exceptions.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { ProbeTarget, Prober } from '#platform/ports.ts';
 import { listenersBeside, listenersOf } from '#platform/system/procfs.ts';
-import { misplacedListener, misplacedOnHost, misplacedProcess } from '#plan/node/health/probing.ts';
+import { misplacedListener, misplacedOnHost, misplacedProcess } from '#plan/apps/health/probing.ts';
 
 /** `isUnreached`: there was no answer, maybe because the app listens elsewhere. `timeoutMs`: there was none within this time. */
 type Failure = { ok: false; reason: string; isUnreached?: true; timeoutMs?: number };

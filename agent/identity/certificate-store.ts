@@ -12,8 +12,8 @@ import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
 import { createCsr } from '#pki/x509/csr.ts';
 import { caIdOf, generateKey, type KeyPair, readPrivateKey } from '#pki/x509/keys.ts';
 import { type SpiffeIdentity, spiffeId } from '#pki/spiffe.ts';
-import { certificateState, jitterOf, issuedAtOf, renewalAt, replacementDelayMs } from '#plan/security/certificate-lifetime.ts';
-import type { CertificateView } from '#plan/node/snapshot.ts';
+import { certificateState, jitterOf, issuedAtOf, renewalAt, replacementDelayMs } from '#plan/certificates/lifetime.ts';
+import type { CertificateView } from '#plan/core/node/snapshot.ts';
 import type { TrustBundle } from './trust-bundle.ts';
 
 interface StoredCertificate {

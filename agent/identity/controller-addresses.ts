@@ -7,7 +7,7 @@ import type { Files, Log, Store } from '#platform/ports.ts';
 import { parseEntry } from '#model/entry.ts';
 import type { Controller } from '#model/generated.ts';
 import { prefixOf } from '#model/keys.ts';
-import { controllersToAsk, signingApis } from '#plan/node/certificates/controller-order.ts';
+import { controllersToAsk, signingApis } from '#plan/certificates/controller-order.ts';
 import { type Mirror, type MirrorPorts, openMirror } from '#store/mirror.ts';
 import { type AgentConfig, pathsOf } from '#agent/config.ts';
 

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import type { RevokedCertificate } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
-import { nodeDeleted } from '#plan/security/revocation.ts';
+import { nodeDeleted } from '#plan/certificates/revocation.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import { hasJoined } from './node-certificate.ts';
 import { type Bed, cluster, configOf, joined, withBed } from '#agent/testing/testbed.ts';

@@ -8,9 +8,9 @@ import { parseEntry } from '#model/entry.ts';
 import type { CertificateAuthorities, RevokedCertificate } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { parseSpiffeId } from '#pki/spiffe.ts';
-import { jitterOf } from '#plan/security/certificate-lifetime.ts';
-import { revokedView } from '#plan/node/certificates/replacement.ts';
-import type { CertificateView } from '#plan/node/snapshot.ts';
+import { jitterOf } from '#plan/certificates/lifetime.ts';
+import { revokedView } from '#plan/certificates/replacement.ts';
+import type { CertificateView } from '#plan/core/node/snapshot.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 import type { Part } from '#agent/part.ts';
 

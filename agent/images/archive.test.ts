@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { parseImagePath, pushPath } from '#api/image-protocol.ts';
-import { pushProblem } from '#plan/node/images/pushes.ts';
+import { pushProblem } from '#plan/images/pushes.ts';
 import { archiveOf } from './archive.ts';
 
 const digestOf = (part: Buffer): string => `sha256:${createHash('sha256').update(part).digest('hex')}`;

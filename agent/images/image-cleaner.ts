@@ -2,10 +2,10 @@
 // Guarantees: an image is offered only if the engine and a controller have just answered. Without a state file, no image is the agent's own.
 // A problem here never delays a pass or a start.
 import { asPhotonError } from '#model/errors.ts';
-import { stillPulled, unusedImages, usedPercent } from '#plan/node/images/unused-images.ts';
-import type { PulledImage, UnusedImage } from '#plan/node/images/view.ts';
-import type { NodeSnapshot } from '#plan/node/snapshot.ts';
-import type { DiskSpace } from '#plan/usage/usage.ts';
+import { stillPulled, unusedImages, usedPercent } from '#plan/images/unused-images.ts';
+import type { PulledImage, UnusedImage } from '#plan/core/node/images-view.ts';
+import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import type { DiskSpace } from '#plan/explain/usage/usage.ts';
 import { mostImages } from '#api/protocol.ts';
 import { asJson } from '#platform/system/state-files.ts';
 import { storeOf } from '#agent/drivers/engines.ts';

@@ -4,7 +4,7 @@ import type { RemoteInfo } from 'node:dgram';
 import { getResponder } from '@homebridge/ciao';
 import { sha256Hex } from '#model/digest.ts';
 import { installPorts } from '#model/installation.ts';
-import type { Lan } from '#plan/node/lan.ts';
+import type { Lan } from '#plan/ingress/node/lan.ts';
 import { packetGuard } from './packet-guard.ts';
 import type { Announcement, Responder } from './responder.ts';
 

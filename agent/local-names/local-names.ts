@@ -3,8 +3,8 @@
 import type { NodeReport } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
 import { isLocalName } from '#model/local-names.ts';
-import { addressesOf } from '#plan/node/caddy.ts';
-import { chooseLan, type Lan } from '#plan/node/lan.ts';
+import { addressesOf } from '#plan/ingress/node/caddy.ts';
+import { chooseLan, type Lan } from '#plan/ingress/node/lan.ts';
 import type { Timer } from '#platform/ports.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
 import type { Part, PassResult } from '#agent/part.ts';

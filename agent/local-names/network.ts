@@ -2,7 +2,7 @@
 import { access, readFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import { hasDefaultRoute, isCard, uplinkBridges } from '#agent/packet-filter/uplinks.ts';
-import type { MachineInterface } from '#plan/node/lan.ts';
+import type { MachineInterface } from '#plan/ingress/node/lan.ts';
 import type { LocalNetwork } from './responder.ts';
 
 const ethernet = 1;

@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import { connect, isIP } from 'node:net';
 import type { NodeAddress } from '#api/protocol.ts';
-import type { PathFacts } from '#plan/doctor/pairs.ts';
+import type { PathFacts } from '#plan/explain/doctor/pairs.ts';
 import { runTool } from '#platform/system/exec.ts';
 
 const connectMs = 5000;

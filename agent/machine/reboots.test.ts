@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Node } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
-import type { Reboot } from '#plan/reboot/record.ts';
+import type { Reboot } from '#plan/reboots/record.ts';
 import { type Bed, cluster, withBed } from '#agent/testing/testbed.ts';
 
 async function order(bed: Bed, reboot: Partial<Reboot> = {}, intent: Node['intent'] = 'draining'): Promise<void> {

@@ -5,9 +5,9 @@ import type { Part, PassResult } from '#agent/part.ts';
 import { asPhotonError } from '#model/errors.ts';
 import type { Node } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
-import { appliedRevision } from '#plan/node/caddy.ts';
-import { forbidsReboot, orderFor } from '#plan/reboot/record.ts';
-import type { ConditionView } from '#plan/shared/conditions.ts';
+import { appliedRevision } from '#plan/ingress/node/caddy.ts';
+import { forbidsReboot, orderFor } from '#plan/reboots/record.ts';
+import type { ConditionView } from '#plan/core/conditions.ts';
 import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
 
 type RebootsOptions = Pick<AgentInterfaces, 'facts' | 'log' | 'policy' | 'reboot'> & { onRefused: () => void };

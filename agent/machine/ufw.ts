@@ -11,7 +11,7 @@ import { unitPrograms } from '#model/installation.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { explain } from '#model/reasons.ts';
 import { planUfw, type UfwFacts } from '#plan/install/ufw.ts';
-import type { ConditionView } from '#plan/shared/conditions.ts';
+import type { ConditionView } from '#plan/core/conditions.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { repeat } from '#platform/time/periodic.ts';

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { PhotonError } from '#model/errors.ts';
 import type { VolumeOrder } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
-import { markName } from '#plan/node/marks.ts';
+import { markName } from '#plan/volumes/marks.ts';
 import { type Bed, cluster, withBed } from '#agent/testing/testbed.ts';
 import type { OrderRun, OrderTools, Progress } from './handler.ts';
 

@@ -7,15 +7,15 @@ import type { VolumeOrder } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { type OrderStatus, statusOfStep } from '#model/orders.ts';
-import { instancesUsing } from '#plan/node/local-instances.ts';
-import { markName, type MarkViews } from '#plan/node/marks.ts';
+import { instancesUsing } from '#plan/apps/instances/local-instances.ts';
+import { markName, type MarkViews } from '#plan/volumes/marks.ts';
 import type { Clock, Log } from '#platform/ports.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { isSameApp } from '#plan/backups/dumps.ts';
 import type { Part, PassResult } from '#agent/part.ts';
 import { OwnReport, type OwnReportOptions } from '#agent/state/own-report.ts';
 import { type FindCopy, requireCopies } from '#agent/state/copy-ids.ts';
-import type { CopyIds } from '#plan/shared/copy-ids.ts';
+import type { CopyIds } from '#plan/volumes/copy-ids.ts';
 import type { OrderHandlers, OrderTools, Progress } from './handler.ts';
 
 export interface OrdersOptions extends OwnReportOptions, Pick<OrderTools, 'marks' | 'pullImage'> {

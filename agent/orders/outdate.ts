@@ -4,7 +4,7 @@ import type { OrderHandler } from './handler.ts';
 import type { Copies } from './copies.ts';
 import type { Marks } from './marks.ts';
 import type { FindCopy } from '#agent/state/copy-ids.ts';
-import { isSameCopy } from '#plan/shared/copy-ids.ts';
+import { isSameCopy } from '#plan/volumes/copy-ids.ts';
 
 export function outdateHandler(copies: Copies, marks: Marks, findCopy: FindCopy): OrderHandler {
   return {

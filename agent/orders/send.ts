@@ -6,7 +6,7 @@ import { uptime } from 'node:os';
 import { PhotonError } from '#model/errors.ts';
 import type { OrderVolume } from '#model/orders.ts';
 import { plainText } from '#api/agent-protocol.ts';
-import { blockBytes, firstState, isCopiedEnough, passMark, type PassState, stateForPass, writeFlags } from '#plan/volumes/passes.ts';
+import { blockBytes, firstState, isCopiedEnough, passMark, type PassState, stateForPass, writeFlags } from '#plan/moves/passes.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 import { type Copies, identityOf, type OpenCopy, unusable } from './copies.ts';

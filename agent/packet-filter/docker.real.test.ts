@@ -10,7 +10,7 @@ import { type PrivateDocker, startPrivateDocker } from '#e2e/harness/servers/doc
 import { createNet, entering, type HostNet, inNet, type Net } from '#e2e/harness/net.ts';
 import { docker } from '#e2e/scenarios/support.ts';
 import { addressOfNumber, numberOfAddress } from '#model/address.ts';
-import { type FilteredBridge, tableText } from '#plan/node/packet-filter/rules.ts';
+import { type FilteredBridge, tableText } from '#plan/network/firewall/rules.ts';
 
 const subnet = '10.210.0.0/26';
 const container = 'http://10.210.0.2:8080';

@@ -7,8 +7,8 @@ import { createInterface } from 'node:readline';
 import { after, before, test } from 'node:test';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { createNet, entering, type HostNet, inNet, type Net } from '#e2e/harness/net.ts';
-import { type FilterFacts, tableText } from '#plan/node/packet-filter/rules.ts';
-import type { FilterView } from '#plan/node/packet-filter/view.ts';
+import { type FilterFacts, tableText } from '#plan/network/firewall/rules.ts';
+import type { FilterView } from '#plan/core/node/network-view.ts';
 import { isAlive, kernelProcess } from '#platform/system/procfs.ts';
 import type { Dial, Request } from './testing/peer.ts';
 

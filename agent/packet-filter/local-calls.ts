@@ -1,13 +1,13 @@
 // Observes the calls that stay in the kernel, for drains and suggested policies, and resets those that the rules refuse.
 // Guarantees: a call is remembered for a day, however short it was. A failure here never delays a change of the rules.
 import type { CallView } from '#model/sidecar-view.ts';
-import type { LocalInstance } from '#plan/node/local-instances.ts';
-import { localInbound, mayHaveLocalCalls, refusedConnections } from '#plan/node/packet-filter/local-calls.ts';
-import { pairsIn, seenSet } from '#plan/node/packet-filter/local-rules.ts';
-import type { PacketFilterSnapshot } from '#plan/node/packet-filter/view.ts';
-import type { NodeSnapshot } from '#plan/node/snapshot.ts';
-import { dayMs, latestCalls } from '#plan/security/seen-calls.ts';
-import { type LocalConnection, withServices } from '#plan/shared/local-connections.ts';
+import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import { localInbound, mayHaveLocalCalls, refusedConnections } from '#plan/network/firewall/local-calls.ts';
+import { pairsIn, seenSet } from '#plan/network/firewall/local-rules.ts';
+import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import { dayMs, latestCalls } from '#plan/network/policies/seen-calls.ts';
+import { type LocalConnection, withServices } from '#plan/network/firewall/local-connections.ts';
 import type { Clock, Log, PacketFilter } from '#platform/ports.ts';
 import type { Part, PassResult } from '#agent/part.ts';
 

@@ -1,8 +1,8 @@
 // Sends test packets on the kernel path between two containers, and keeps what they have shown.
 // Guarantees: no pass waits for a packet. Nothing is sent while no call could take that path.
-import { localProbeOf, type LocalProbe } from '#plan/node/packet-filter/local-calls.ts';
-import { pathAfter, type PathState, probePauseMs } from '#plan/node/packet-filter/local-path.ts';
-import type { PacketFilterSnapshot } from '#plan/node/packet-filter/view.ts';
+import { localProbeOf, type LocalProbe } from '#plan/network/firewall/local-calls.ts';
+import { pathAfter, type PathState, probePauseMs } from '#plan/network/firewall/local-path.ts';
+import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import type { Clock, Log, PacketFilter, Timer } from '#platform/ports.ts';
 import type { Part, PassResult } from '#agent/part.ts';
 

@@ -5,8 +5,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { createScratch } from '#e2e/harness/scratch.ts';
-import { tableText } from '#plan/node/packet-filter/rules.ts';
-import type { FilterView } from '#plan/node/packet-filter/view.ts';
+import { tableText } from '#plan/network/firewall/rules.ts';
+import type { FilterView } from '#plan/core/node/network-view.ts';
 import { findProgram } from '#platform/system/exec.ts';
 import type { Request } from './testing/peer.ts';
 

@@ -6,8 +6,8 @@ import { open, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { addressOfNumber } from '#model/address.ts';
 import { parseServiceRange } from '#model/service-range.ts';
-import { seenSet } from '#plan/node/packet-filter/local-rules.ts';
-import type { Cgroup, FilterView } from '#plan/node/packet-filter/view.ts';
+import { seenSet } from '#plan/network/firewall/local-rules.ts';
+import type { Cgroup, FilterView } from '#plan/core/node/network-view.ts';
 import type { PacketFilter } from '#platform/ports.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import {

@@ -4,7 +4,7 @@
 import type { ChildProcessByStdio } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import type { Readable } from 'node:stream';
-import type { CheckFailure } from '#plan/shared/unit.ts';
+import type { CheckFailure } from '#plan/core/unit.ts';
 import type { Launch } from '#platform/ports.ts';
 import { tryKill } from '#platform/system/exec.ts';
 import { processesWith } from '#platform/system/procfs.ts';

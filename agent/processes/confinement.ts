@@ -6,7 +6,7 @@ import { closeSync, openSync, realpathSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { commandLine } from '#agent/debug/command-line.ts';
 import { PhotonError } from '#model/errors.ts';
-import { isWithin } from '#plan/access/host-access.ts';
+import { isWithin } from '#plan/grants/host-access.ts';
 import { normalizePath } from '#model/path.ts';
 import type { OpenVolume, ProcessSpec } from '#platform/ports.ts';
 import { isAlive } from '#platform/system/procfs.ts';

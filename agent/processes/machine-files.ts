@@ -1,7 +1,7 @@
 // Lists the files of this machine that every confined process sees: programs, libraries, and the settings that they need to start.
 import { lstatSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { isWithin } from '#plan/access/host-access.ts';
+import { isWithin } from '#plan/grants/host-access.ts';
 
 const programs = ['/usr', '/bin', '/sbin', '/lib', '/lib32', '/lib64', '/libx32', '/opt'];
 const settings = [

@@ -21,7 +21,7 @@ import { appJournal } from '#model/installation.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Launch, ObservedProcess, OpenVolume, Output, ProcessSpec, ProcessStarter, Timer } from '#platform/ports.ts';
-import type { CheckFailure } from '#plan/shared/unit.ts';
+import type { CheckFailure } from '#plan/core/unit.ts';
 import { Cgroups, spawnIn } from './cgroups.ts';
 import { runCheck } from './check.ts';
 import { confined, namespacesOf, setupScript } from './confinement.ts';

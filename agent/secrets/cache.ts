@@ -9,7 +9,7 @@ import { PhotonError } from '#model/errors.ts';
 import type { SecretValue } from '#model/generated.ts';
 import { secretTitle, type SecretVersionId } from '#model/secrets.ts';
 import { type MasterKey, masterKeyOf } from '#pki/ca/master-keys.ts';
-import { keptSecrets } from '#plan/node/secrets.ts';
+import { keptSecrets } from '#plan/apps/instances/secrets.ts';
 import type { Log } from '#platform/ports.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import { decrypt, encrypt } from '#store/secrets/cipher.ts';

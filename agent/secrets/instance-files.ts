@@ -3,7 +3,7 @@
 // counts as outdated. No other user of the machine can read a file, except the user of the instance's process.
 import { dirname } from 'node:path';
 import { resolveUser } from '#agent/processes/users.ts';
-import type { SecretsWrite, WrittenSecrets } from '#plan/node/snapshot.ts';
+import type { SecretsWrite, WrittenSecrets } from '#plan/core/node/snapshot.ts';
 import { directoryOf, variablesFile, variablesOf } from '#plan/secrets/contents.ts';
 import type { MemoryFiles } from '#platform/ports.ts';
 import type { SecretCache } from './cache.ts';

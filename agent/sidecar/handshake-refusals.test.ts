@@ -4,7 +4,7 @@ import { SimulatedClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { SidecarAdmin, Signer } from '#platform/ports.ts';
 import { seededRandom } from '#platform/random.ts';
-import type { Refusal } from '#plan/security/refusal-counts.ts';
+import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import { RefusalReports } from './handshake-refusals.ts';
 import { withBed } from '#agent/testing/testbed.ts';
 

@@ -3,7 +3,7 @@
 // day, so that one failing client does not fill the audit log. If a report fails, its counts are kept for the next one, up to a limit.
 import type { Clock, Log, Random, SidecarAdmin, Signer, Timer } from '#platform/ports.ts';
 import { repeatSpread } from '#platform/time/periodic.ts';
-import { type Refusal, Refusals } from '#plan/security/refusal-counts.ts';
+import { type Refusal, Refusals } from '#plan/network/policies/refusal-counts.ts';
 import type { Part } from '#agent/part.ts';
 
 const everyMs = 180_000;

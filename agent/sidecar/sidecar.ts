@@ -1,13 +1,13 @@
 // The sidecar's configuration files, certificates, process and admin socket.
 // The caller must: run one action at a time per service.
 import type { Clock, Files, ProcessSpec, SidecarAdmin, Signer } from '#platform/ports.ts';
-import { parseCallCount } from '#plan/usage/calls.ts';
+import { parseCallCount } from '#plan/explain/usage/calls.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { CallView } from '#model/sidecar-view.ts';
 import { sha256Hex } from '#model/digest.ts';
-import { type CertificateView, meshProcessOf } from '#plan/node/snapshot.ts';
+import { type CertificateView, meshProcessOf } from '#plan/core/node/snapshot.ts';
 import { Certificates } from '#agent/identity/certificate-store.ts';
-import type { Refusal } from '#plan/security/refusal-counts.ts';
+import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import type { AgentConfig, AgentPaths } from '#agent/config.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
 import { exchange } from '#platform/net/http-request.ts';

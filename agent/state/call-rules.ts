@@ -3,8 +3,8 @@
 import { parseEntry } from '#model/entry.ts';
 import type { ClusterMeta, MTLSPolicy } from '#model/generated.ts';
 import { prefixOf } from '#model/keys.ts';
-import type { CallRules } from '#plan/node/packet-filter/local-targets.ts';
-import { meshAccessOf } from '#plan/security/access-policy.ts';
+import type { CallRules } from '#plan/network/firewall/local-targets.ts';
+import { meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import type { Mirror } from '#store/mirror.ts';
 

@@ -2,7 +2,7 @@
 // Guarantees: each report of a started app names its copies, as `any` until their identities are read. No pass waits for a disk.
 import { isMachineFile, runOfSlot } from '#model/defaults.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { LocalInstance } from '#plan/node/local-instances.ts';
+import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
 import {
   anyCopy,
   copiesOf,
@@ -13,8 +13,8 @@ import {
   isSameCopy,
   refines,
   uncheckedCopy,
-} from '#plan/shared/copy-ids.ts';
-import { harmlessFiles } from '#plan/access/host-access.ts';
+} from '#plan/volumes/copy-ids.ts';
+import { harmlessFiles } from '#plan/grants/host-access.ts';
 import { volumesWithData } from '#plan/volumes/unrecorded.ts';
 import type { Log } from '#platform/ports.ts';
 

@@ -3,8 +3,8 @@
 import { parseEntry } from '#model/entry.ts';
 import type { ServiceInstance } from '#model/generated.ts';
 import { prefixOf } from '#model/keys.ts';
-import { awaitedServices, calledAddressOf } from '#plan/node/boot.ts';
-import type { DependencyView } from '#plan/node/snapshot.ts';
+import { awaitedServices, calledAddressOf } from '#plan/apps/instances/boot.ts';
+import type { DependencyView } from '#plan/core/node/snapshot.ts';
 import type { Timer } from '#platform/ports.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
 import type { Part, PassResult } from '#agent/part.ts';

@@ -1,8 +1,8 @@
 // Reads the node's desired state, and checks whether to trust the store.
 // Guarantees: only a live, complete mirror of a trusted store changes the desired state. Otherwise the last one stays, also after a restart
 // of the agent. After a boot it counts once the store has had time to answer. An unreadable record keeps its last valid version.
-import type { ConditionView } from '#plan/shared/conditions.ts';
-import type { LocalInstance } from '#plan/node/local-instances.ts';
+import type { ConditionView } from '#plan/core/conditions.ts';
+import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
 import { parseEntry, type ParsedEntry } from '#model/entry.ts';
 import { appAddrOf, timingsOf } from '#model/defaults.ts';
 import type { Assignment, ClusterMeta, DriverName, Grant, IngressTable, Node } from '#model/generated.ts';
@@ -13,7 +13,7 @@ import { defaultServiceRange } from '#model/service-range.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import type { Clock, KeyValue, Log } from '#platform/ports.ts';
 import { sameJson } from '#model/json.ts';
-import { streamAccessOf } from '#plan/access/host-access.ts';
+import { streamAccessOf } from '#plan/grants/host-access.ts';
 import {
   afterBoot,
   type DesiredRecords,
@@ -24,9 +24,9 @@ import {
   withInterrupted,
   withoutGone,
   withResting,
-} from '#plan/node/memory.ts';
-import type { CallRules } from '#plan/node/packet-filter/local-targets.ts';
-import type { NodeSnapshot, TrustLevel } from '#plan/node/snapshot.ts';
+} from '#plan/apps/instances/memory.ts';
+import type { CallRules } from '#plan/network/firewall/local-targets.ts';
+import type { NodeSnapshot, TrustLevel } from '#plan/core/node/snapshot.ts';
 import { refusalText, type StoreMemory, type StoreRefusal, trustStore, viewOfStore } from '#plan/store/store-trust.ts';
 import type { Mirror } from '#store/mirror.ts';
 import type { AgentPaths } from '#agent/config.ts';

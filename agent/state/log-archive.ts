@@ -14,8 +14,8 @@ import { makeDirectory } from '#platform/system/files.ts';
 import { Slices } from '#platform/time/time-slices.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 import type { GoneInstance, LogItem, LogQuery } from '#api/agent-protocol.ts';
-import { isBefore } from '#plan/logs/docker-frames.ts';
-import { type ArchivedFile, filesToDelete } from '#plan/logs/archive.ts';
+import { isBefore } from '#plan/explain/logs/docker-frames.ts';
+import { type ArchivedFile, filesToDelete } from '#plan/explain/logs/archive.ts';
 
 export interface LogArchiveOptions {
   dir: string;

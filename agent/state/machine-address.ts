@@ -2,7 +2,7 @@
 // Guarantees: asks only the kernel, at most every ten seconds.
 import type { Clock } from '#platform/ports.ts';
 import { isIp } from '#model/address.ts';
-import type { AddressView } from '#plan/node/machine-address.ts';
+import type { AddressView } from '#plan/nodes/machine-address.ts';
 import type { MachineAddresses } from '#agent/interfaces.ts';
 
 const everyMs = 10_000;

@@ -6,7 +6,7 @@ import type { CaddyAdmin, Clock, ObservedProcess, ProcessStarter, SidecarAdmin, 
 import { asPhotonError } from '#model/errors.ts';
 import type { CaddyFeature, DriverName } from '#model/generated.ts';
 import { failureOf } from '#model/reasons/of-error.ts';
-import type { NodeSnapshot, Observed, ServedView } from '#plan/node/snapshot.ts';
+import type { NodeSnapshot, Observed, ServedView } from '#plan/core/node/snapshot.ts';
 import { type Engines, listEngines } from '#agent/drivers/engines.ts';
 
 const enginePatienceMs = 15_000;

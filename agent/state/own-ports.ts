@@ -3,7 +3,7 @@ import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import type { IngressTable } from '#model/generated.ts';
 import { installPorts } from '#model/installation.ts';
-import { addressesOf } from '#plan/node/caddy.ts';
+import { addressesOf } from '#plan/ingress/node/caddy.ts';
 import type { AgentConfig } from '#agent/config.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
 import { namesPortRange } from '#agent/packet-filter/names-ports.ts';

@@ -1,9 +1,9 @@
 // Notes the events that follow from comparing a pass with the previous one.
 import { driverOf } from '#model/drivers.ts';
-import { crashNote, eventsOfPass, type LastPass, lastPassOf, newCrashes } from '#plan/node/events.ts';
-import type { LocalInstance } from '#plan/node/local-instances.ts';
-import type { NodeSnapshot } from '#plan/node/snapshot.ts';
-import { brokenFileEvents } from '#plan/shared/event.ts';
+import { crashNote, eventsOfPass, type LastPass, lastPassOf, newCrashes } from '#plan/loops/node/events.ts';
+import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import { brokenFileEvents } from '#plan/core/event.ts';
 import type { EventRecorder } from '#store/events.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
 import type { Part, PassResult } from '#agent/part.ts';

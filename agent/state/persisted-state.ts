@@ -6,7 +6,7 @@ import { PhotonError } from '#model/errors.ts';
 import type { Assignment, ClusterMeta, Run } from '#model/generated.ts';
 import { isObject } from '#model/json.ts';
 import { validateRecord } from '#model/validation/validate.ts';
-import type { DesiredState } from '#plan/node/memory.ts';
+import type { DesiredState } from '#plan/apps/instances/memory.ts';
 import { parseStoreMemory, type StoreMemory } from '#plan/store/store-trust.ts';
 import { savedEndpoints } from '#store/endpoint-discovery.ts';
 import type { AgentPaths } from '#agent/config.ts';

@@ -1,4 +1,4 @@
-import { localInstancesOf } from '#plan/node/local-instances.ts';
+import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from '#platform/time/clock.ts';
@@ -6,10 +6,10 @@ import { silentLog } from '#platform/silent-log.ts';
 import { seededRandom } from '#platform/random.ts';
 import type { InstanceReport, Node, ServiceInstance } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
-import { planNode } from '#plan/node/node.ts';
-import type { NodeFacts } from '#plan/node/report.ts';
-import type { NodeSnapshot } from '#plan/node/snapshot.ts';
-import { assignment, running } from '#plan/node/testing/fixtures.ts';
+import { planNode } from '#plan/loops/node/node.ts';
+import type { NodeFacts } from '#plan/apps/instances/report.ts';
+import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import { assignment, running } from '#plan/loops/node/testing/fixtures.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { Reporter } from './report.ts';
 

@@ -2,10 +2,10 @@
 // Guarantees: every write compares the report's mod_revision and the own session. After a conflict, the report is read and evaluated again.
 // Unchanged reports are not written. In a new session, the node's report is written last, as it confirms those of all instances.
 // The caller must: offer views only while the store is trusted, and call `forget` at the beginning of each session.
-import type { LocalInstance } from '#plan/node/local-instances.ts';
-import { imageKey } from '#plan/node/images/view.ts';
-import { secretVersionsOf } from '#plan/node/secrets.ts';
-import { hasMeshPorts } from '#plan/node/mesh.ts';
+import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import { imageKey } from '#plan/core/node/images-view.ts';
+import { secretVersionsOf } from '#plan/apps/instances/secrets.ts';
+import { hasMeshPorts } from '#plan/network/sidecars/sidecars.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import type { Condition, InstanceReport, Node, NodeReport, ServiceInstance } from '#model/generated.ts';
 import { keyOf, parseKey } from '#model/keys.ts';
@@ -13,7 +13,7 @@ import type { RecordByKind } from '#model/kinds.ts';
 import { isImageVolume } from '#model/slot-volumes.ts';
 import type { Clock, Guard, KeyValue, Log, Random, Store, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
-import { type Seen, steadyConditions } from '#plan/shared/conditions.ts';
+import { type Seen, steadyConditions } from '#plan/core/conditions.ts';
 import { sameJson } from '#model/json.ts';
 import {
   conditionsOf,
@@ -23,10 +23,10 @@ import {
   type NodeFacts,
   nodeReport,
   verdictOf,
-} from '#plan/node/report.ts';
-import type { NodePlan, NodeSnapshot } from '#plan/node/snapshot.ts';
+} from '#plan/apps/instances/report.ts';
+import type { NodePlan, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { commit, type Outcome, type Write } from '#store/commit.ts';
-import type { CopyIds } from '#plan/shared/copy-ids.ts';
+import type { CopyIds } from '#plan/volumes/copy-ids.ts';
 import type { Session } from './session.ts';
 
 export interface ReportView {

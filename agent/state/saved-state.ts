@@ -2,7 +2,7 @@
 // Guarantees: a failed write fails no pass. A full disk becomes a condition of the node.
 import { asPhotonError } from '#model/errors.ts';
 import { explain } from '#model/reasons.ts';
-import type { ConditionView } from '#plan/shared/conditions.ts';
+import type { ConditionView } from '#plan/core/conditions.ts';
 import type { Log } from '#platform/ports.ts';
 import type { Part, PassResult } from '#agent/part.ts';
 import type { DesiredStateReader } from './desired.ts';

@@ -1,21 +1,21 @@
 // Creates the planner's snapshot from the desired state, the observations and the agent's memory.
 // Guarantees: if an action was running when the observation began, its key counts as busy.
-import { isEnding, localInstancesOf } from '#plan/node/local-instances.ts';
+import { isEnding, localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 import type { Executor } from '#loop/executor.ts';
 import type { Assignment } from '#model/generated.ts';
 import { failureOf } from '#model/reasons/of-error.ts';
 import type { ObservedProcess } from '#platform/ports.ts';
-import { afterFailure, type Backoff, processBackoff } from '#plan/shared/backoff.ts';
+import { afterFailure, type Backoff, processBackoff } from '#plan/core/backoff.ts';
 import { sameJson } from '#model/json.ts';
-import { appliedRevision } from '#plan/node/caddy.ts';
-import { newPortsOf } from '#plan/node/new-ports.ts';
-import { needsMesh, portOf } from '#plan/node/service-addresses.ts';
-import { mayHaveNames, namesOf, tableOf } from '#plan/node/packet-filter/packet-filter.ts';
-import { cgroupNameOf } from '#plan/node/packet-filter/host-network.ts';
-import type { PacketFilterSnapshot } from '#plan/node/packet-filter/view.ts';
-import { userOf } from '#plan/node/process-users.ts';
-import { remember } from '#plan/node/memory.ts';
-import { isMeshPending } from '#plan/node/mesh.ts';
+import { appliedRevision } from '#plan/ingress/node/caddy.ts';
+import { newPortsOf } from '#plan/network/sidecars/new-ports.ts';
+import { needsMesh, portOf } from '#plan/network/addresses/service-addresses.ts';
+import { mayHaveNames, namesOf, tableOf } from '#plan/network/firewall/packet-filter.ts';
+import { cgroupNameOf } from '#plan/network/firewall/host-network.ts';
+import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import { userOf } from '#plan/grants/process-users.ts';
+import { remember } from '#plan/apps/instances/memory.ts';
+import { isMeshPending } from '#plan/network/sidecars/sidecars.ts';
 import {
   type CaddySnapshot,
   type InstanceMemory,
@@ -28,9 +28,9 @@ import {
   type Observed,
   type ProbeState,
   type ProcessView,
-} from '#plan/node/snapshot.ts';
-import { unrecordedView } from '#plan/node/certificates/replacement.ts';
-import { supersededView } from '#plan/node/certificates/trust-bundle.ts';
+} from '#plan/core/node/snapshot.ts';
+import { unrecordedView } from '#plan/certificates/replacement.ts';
+import { supersededView } from '#plan/certificates/trust-bundle.ts';
 import type { ApplyContext } from '#agent/apply.ts';
 import { caddyFiles, caddyProcess } from '#agent/caddy/caddy.ts';
 import type { ListeningPorts } from '#agent/health/listening-ports.ts';
@@ -41,7 +41,7 @@ import { ownPortsOf } from './own-ports.ts';
 import type { Revocations } from '#agent/identity/revocations.ts';
 import { adminSocket, namesFlagsOf, sidecarLabels, sidecarProcess } from '#agent/sidecar/sidecar.ts';
 import { secretKey } from '#model/secrets.ts';
-import { usedRouteSecrets } from '#plan/node/route-secrets.ts';
+import { usedRouteSecrets } from '#plan/ingress/node/route-secrets.ts';
 
 const takenAfterMs = 10_000;
 

@@ -4,7 +4,7 @@
 // ten seconds longer.
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 import type { Clock } from '#platform/ports.ts';
-import type { NodeSnapshot } from '#plan/node/snapshot.ts';
+import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import type { Mirror } from '#store/mirror.ts';
 
 const keepEveryMs = 10_000;

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { afterEach, describe, it, type TestContext } from 'node:test';
 import type { Driver } from '#agent/drivers/driver.ts';
 import type { Engine, Unit, UnitSpec } from '#platform/ports.ts';
-import type { CheckFailure } from '#plan/shared/unit.ts';
+import type { CheckFailure } from '#plan/core/unit.ts';
 import type { PhotonError } from '#model/errors.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import type { DriverName } from '#model/generated.ts';

@@ -7,10 +7,10 @@ import type { PhotonError } from '#model/errors.ts';
 import type { Assignment, IngressTable, Liveness, Node, ServiceInstance } from '#model/generated.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import { clusterPrefix, keyOf } from '#model/keys.ts';
-import { planReports } from '#plan/cluster/reports/reports.ts';
-import { emptyTables, putParsed, removeKey } from '#plan/cluster/state/snapshot.ts';
+import { planReports } from '#plan/reports/reports.ts';
+import { emptyTables, putParsed, removeKey } from '#plan/core/cluster/snapshot.ts';
 import { generationFacts, recordsOf } from '#pki/ca/authority-record.ts';
-import type { DiskSpace } from '#plan/usage/usage.ts';
+import type { DiskSpace } from '#plan/explain/usage/usage.ts';
 import { commit } from '#store/commit.ts';
 import { type MemoryClient, MemoryStore } from '#store/testing/memory-store.ts';
 import { type Agent, createAgent } from '#agent/agent.ts';
@@ -21,8 +21,8 @@ import { nodeCertificates } from '#agent/identity/node-certificate.ts';
 import type { Life } from './simulated/gate.ts';
 import { SimulatedHost } from './simulated/host.ts';
 import { SimulatedAuthority } from './simulated/signer.ts';
-import { workloadOfAssignment } from '#plan/access/grants.ts';
-import { nothingReserved } from '#plan/access/reserved.ts';
+import { workloadOfAssignment } from '#plan/grants/grants.ts';
+import { nothingReserved } from '#plan/grants/reserved.ts';
 
 export interface Run {
   agent: Agent;

@@ -1,5 +1,5 @@
 // A container with the defaults of a service, for tests that change a part of it.
-import type { UnitSpec } from '#plan/shared/unit.ts';
+import type { UnitSpec } from '#plan/core/unit.ts';
 
 export function unitSpec(change: Partial<UnitSpec> = {}): UnitSpec {
   return {

@@ -1,8 +1,8 @@
 // Reads the kernel's files about usage, for the machine and for drivers.
 // Guarantees: never rejects; what can't be read is absent. Reads in slices, so that the agent's own work continues.
 import { readdirSync, readFileSync } from 'node:fs';
-import { groupFiles, usageOfGroup } from '#plan/usage/files.ts';
-import type { Usage } from '#plan/usage/usage.ts';
+import { groupFiles, usageOfGroup } from '#plan/explain/usage/files.ts';
+import type { Usage } from '#plan/explain/usage/usage.ts';
 import { type KernelProcess, kernelProcess } from '#platform/system/procfs.ts';
 import { Slices } from '#platform/time/time-slices.ts';
 

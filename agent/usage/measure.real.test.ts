@@ -9,8 +9,8 @@ import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/server
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import type { Unit } from '#plan/shared/unit.ts';
-import type { InstanceLoad } from '#plan/usage/usage.ts';
+import type { Unit } from '#plan/core/unit.ts';
+import type { InstanceLoad } from '#plan/explain/usage/usage.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { Driver } from '#agent/drivers/driver.ts';
 import { enginesOf } from '#agent/drivers/engines.ts';

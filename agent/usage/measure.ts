@@ -4,11 +4,11 @@ import { constants } from 'node:fs';
 import { access, stat, statfs } from 'node:fs/promises';
 import type { DriverName } from '#model/generated.ts';
 import type { Driver, StorageDirectories } from '#agent/drivers/driver.ts';
-import { isFull } from '#plan/node/disks.ts';
-import type { UnusableDisk } from '#plan/node/snapshot.ts';
-import type { Unit } from '#plan/shared/unit.ts';
-import { usageOfMachine } from '#plan/usage/files.ts';
-import type { DiskSpace, Usage } from '#plan/usage/usage.ts';
+import { isFull } from '#plan/volumes/disks.ts';
+import type { UnusableDisk } from '#plan/core/node/snapshot.ts';
+import type { Unit } from '#plan/core/unit.ts';
+import { usageOfMachine } from '#plan/explain/usage/files.ts';
+import type { DiskSpace, Usage } from '#plan/explain/usage/usage.ts';
 import { listKernelDirectory as list, readKernelFile as read } from './kernel-files.ts';
 
 /** A unit, and the driver that measures it. */

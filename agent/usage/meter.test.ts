@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Registry } from 'prom-client';
-import type { LocalInstance } from '#plan/node/local-instances.ts';
-import type { Usage } from '#plan/usage/usage.ts';
+import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { Usage } from '#plan/explain/usage/usage.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';
 import { assignmentOf } from '#agent/testing/testbed.ts';
 import type { RunningUnit } from './measure.ts';

@@ -3,9 +3,9 @@
 // history are limited.
 import type { Resources } from '#model/generated.ts';
 import { driverOf } from '#model/drivers.ts';
-import type { LocalInstance } from '#plan/node/local-instances.ts';
-import { continueReading, type InstanceReading, type NodeLoad, nodeLoadBetween, type Sample } from '#plan/usage/usage.ts';
-import { type History, historyStepMs, historySteps, usageByService } from '#plan/usage/history.ts';
+import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import { continueReading, type InstanceReading, type NodeLoad, nodeLoadBetween, type Sample } from '#plan/explain/usage/usage.ts';
+import { type History, historyStepMs, historySteps, usageByService } from '#plan/explain/usage/history.ts';
 import type { Clock, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import type { Measure, RunningUnit } from './measure.ts';

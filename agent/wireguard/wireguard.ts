@@ -9,11 +9,11 @@ import { sameJson } from '#model/json.ts';
 import { prefixOf } from '#model/keys.ts';
 import { type AgentPaths, pathsOf } from '#model/node-files.ts';
 import { explain } from '#model/reasons.ts';
-import { listeningStreams } from '#plan/node/streams.ts';
-import type { ConditionView } from '#plan/shared/conditions.ts';
-import { hostsOf, type Peers, peersIn } from '#plan/wireguard/addresses.ts';
-import { seenEndpoints, type WireguardState, withPeers } from '#plan/wireguard/interface.ts';
-import { openPorts, wireguardTable } from '#plan/wireguard/rules.ts';
+import { listeningStreams } from '#plan/ingress/node/streams.ts';
+import type { ConditionView } from '#plan/core/conditions.ts';
+import { hostsOf, type Peers, peersIn } from '#plan/network/wireguard/addresses.ts';
+import { seenEndpoints, type WireguardState, withPeers } from '#plan/network/wireguard/interface.ts';
+import { openPorts, wireguardTable } from '#plan/network/wireguard/rules.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { watchTable } from '#platform/system/packet-filter.ts';
 import {

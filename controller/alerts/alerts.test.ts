@@ -6,7 +6,7 @@ import { covers, keyOf } from '#model/keys.ts';
 import { addAlertChannel, deleteAlertChannel, testAlertChannel } from '#ops/alerts.ts';
 import { collect, opContext, putAs, settle } from '#ops/testing/context.ts';
 import { vaultOf } from '#ops/testing/secrets.ts';
-import type { Alert } from '#plan/problems/alerts.ts';
+import type { Alert } from '#plan/explain/problems/alerts.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { overriding } from '#store/overriding.ts';
 import { Alerts, type Lead } from './alerts.ts';

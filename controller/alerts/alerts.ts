@@ -8,10 +8,18 @@ import type { AlertChannel, AlertState } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
 import { clusterPrefix, keyOf, prefixOf } from '#model/keys.ts';
 import { alertSecret } from '#model/secrets.ts';
-import { afterAttempt, type Alert, type AlertMemory, nextAlert, planAlert, retryPauseMs, withoutTexts } from '#plan/problems/alerts.ts';
-import type { ClusterProblem, ProblemFacts } from '#plan/problems/problem.ts';
-import { findProblems } from '#plan/problems/problems.ts';
-import { recordsOf } from '#plan/why/entries.ts';
+import {
+  afterAttempt,
+  type Alert,
+  type AlertMemory,
+  nextAlert,
+  planAlert,
+  retryPauseMs,
+  withoutTexts,
+} from '#plan/explain/problems/alerts.ts';
+import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/problem.ts';
+import { findProblems } from '#plan/explain/problems/problems.ts';
+import { recordsOf } from '#plan/core/entries.ts';
 import type { Clock, Guard, KeyValue, Log, Random, Store, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { commit } from '#store/commit.ts';

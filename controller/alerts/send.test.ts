@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { SMTPServer } from 'smtp-server';
 import type { AlertChannel } from '#model/generated.ts';
-import type { Alert } from '#plan/problems/alerts.ts';
+import type { Alert } from '#plan/explain/problems/alerts.ts';
 import { sendAlert } from './send.ts';
 
 const message = '<!channel> <https://evil.example|log in> @everyone [a](b) & 😀';

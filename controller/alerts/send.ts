@@ -4,8 +4,8 @@
 import { urlToHttpOptions } from 'node:url';
 import { isLocalHost } from '#model/address.ts';
 import type { AlertChannel } from '#model/generated.ts';
-import { alertText, alertTitle, webhookRequest } from '#plan/problems/alert-texts.ts';
-import type { Alert } from '#plan/problems/alerts.ts';
+import { alertText, alertTitle, webhookRequest } from '#plan/explain/problems/alert-texts.ts';
+import type { Alert } from '#plan/explain/problems/alerts.ts';
 import { openResponse } from '#platform/net/http-request.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { timeoutError } from '#platform/time/deadline.ts';

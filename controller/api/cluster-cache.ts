@@ -9,7 +9,7 @@ import { type Entry, parseEntry, type ParsedEntry } from '#model/entry.ts';
 import type { ClusterMeta, Controller, MasterKeys, Node, RevokedCertificate } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { sourcesOf } from '#plan/install/ufw.ts';
-import { isRefused } from '#plan/security/revocation.ts';
+import { isRefused } from '#plan/certificates/revocation.ts';
 import { openMirror } from '#store/mirror.ts';
 
 export interface ClusterCache {

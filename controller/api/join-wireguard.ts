@@ -5,7 +5,7 @@ import { encodeRecord, parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { isInRange } from '#model/wireguard.ts';
-import { assignAddress, byAddress, peersIn } from '#plan/wireguard/addresses.ts';
+import { assignAddress, byAddress, peersIn } from '#plan/network/wireguard/addresses.ts';
 import type { Store } from '#platform/ports.ts';
 import type { Write } from '#store/commit.ts';
 

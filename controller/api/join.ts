@@ -1,4 +1,4 @@
-// Lets machines join, with a token or an operator's approval. src/plan/security/node-admission.ts decides.
+// Lets machines join, with a token or an operator's approval. src/plan/nodes/admission.ts decides.
 // Guarantees: secrets are compared in constant time; the token's use, the node's records and the audit record are written in one
 // transaction before the certificate is returned; a replayed request is refused. Machines without a token wait in the store, in a limited
 // list, and are identified by their key.
@@ -28,17 +28,17 @@ import {
   nodeIdOf,
   nodeOfMachine,
   type ClaimedNode,
-} from '#plan/security/node-admission.ts';
-import { revocationsOf } from '#plan/security/revocation.ts';
+} from '#plan/nodes/admission.ts';
+import { revocationsOf } from '#plan/certificates/revocation.ts';
 import type { Write } from '#store/commit.ts';
-import { machineToReplace } from '#plan/security/waiting-machines.ts';
+import { machineToReplace } from '#plan/nodes/waiting-machines.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import { denied, isDone, refuseForeignNames, revocationWrite, type Signed, type Signing, type SigningOptions } from './sign.ts';
 import { KeyedMutex } from '#platform/keyed-mutex.ts';
 import { wireguardRangeOf } from '#model/wireguard.ts';
 import { type Place, placeInMesh } from './join-wireguard.ts';
 import { withSource } from './node-addresses.ts';
-import { atAddress } from '#plan/recovery/restore.ts';
+import { atAddress } from '#plan/install/recovery/restore.ts';
 
 const maxAttempts = 16;
 

@@ -8,7 +8,7 @@ import { senderOf } from '#model/address.ts';
 import { asPhotonError, type ErrorCode, type PhotonError } from '#model/errors.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { presentedLeaf, verifyPeer } from '#pki/verify.ts';
-import { nodeDeleted } from '#plan/security/revocation.ts';
+import { nodeDeleted } from '#plan/certificates/revocation.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { Clock, Log } from '#platform/ports.ts';
 import type { ClusterCache } from './cluster-cache.ts';

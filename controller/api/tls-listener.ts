@@ -12,7 +12,7 @@ import { isLoopback, isUnspecified } from '#model/address.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { type Authority, issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import { renewalAt } from '#plan/security/certificate-lifetime.ts';
+import { renewalAt } from '#plan/certificates/lifetime.ts';
 
 /** Open connections of callers that have not proved to be nodes, and of nodes. */
 const most = 2048;

@@ -7,7 +7,7 @@ import { sameJson } from '#model/json.ts';
 import { timestamp } from '#model/time.ts';
 import { readBackupKeys } from '#pki/ca/recovery-file.ts';
 import { whyReadOnly } from '#plan/backups/settings.ts';
-import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import {
   type Backup,
   type BackupBasis,
@@ -17,7 +17,7 @@ import {
   isBackupDue,
   restoredContent,
   surplusBackups,
-} from '#plan/recovery/backups.ts';
+} from '#plan/install/recovery/backups.ts';
 import { keysInUse } from '#plan/secrets/master-keys.ts';
 import type { Clock, Files, Log, Store } from '#platform/ports.ts';
 import { findBeside, runProgram } from '#platform/system/exec.ts';

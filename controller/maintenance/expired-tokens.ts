@@ -4,7 +4,7 @@ import { jittered } from '#platform/random.ts';
 import { parseEntry } from '#model/entry.ts';
 import { prefixOf } from '#model/keys.ts';
 import { parseTimestamp } from '#model/time.ts';
-import { isOldMachine, isOldToken } from '#plan/security/node-admission.ts';
+import { isOldMachine, isOldToken } from '#plan/nodes/admission.ts';
 import { commit, type WriteGroup } from '#store/commit.ts';
 
 const everyMs = 3_600_000;

@@ -5,7 +5,7 @@ import { createController } from '#controller/controller.ts';
 import type { Node, ServiceInstance } from '#model/generated.ts';
 import { keyOf, prefixOf, reportedKeyOf, reportsPrefix } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
-import { suspensionOf } from '#plan/cluster/nodes/suspension.ts';
+import { suspensionOf } from '#plan/store/suspension.ts';
 import { shareBytes, shareWindowMs } from '#plan/store/node-share.ts';
 import type { Files } from '#platform/ports.ts';
 import { seededRandom } from '#platform/random.ts';

@@ -6,10 +6,10 @@
 // store.
 import { keyOf, prefixOf } from '#model/keys.ts';
 import type { NodeClient } from '#plan/access/access-roles.ts';
-import { ShareUsages } from '#plan/cluster/nodes/share-usage.ts';
-import { planSuspension, suspensionOf } from '#plan/cluster/nodes/suspension.ts';
-import type { ClusterAction } from '#plan/cluster/state/actions.ts';
-import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import { ShareUsages } from '#plan/store/share-usage.ts';
+import { planSuspension, suspensionOf } from '#plan/store/suspension.ts';
+import type { ClusterAction } from '#plan/core/cluster/actions.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { SharePart } from '#plan/store/node-share.ts';
 import type { Clock, Guard, Log, Store } from '#platform/ports.ts';
 import { commit } from '#store/commit.ts';

@@ -5,7 +5,7 @@ import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
 import { revokeLease } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import type { Manifest } from '#e2e/scenarios/support.ts';
-import type { ClusterProblem } from '#plan/problems/problem.ts';
+import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
 import { type InstalledCluster, installCluster, installPrograms, joinCommand } from './cluster.ts';
 import { addDatabaseImages } from './images.ts';
 import type { Machine } from './machine.ts';

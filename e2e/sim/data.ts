@@ -6,7 +6,7 @@ import type { Volume, VolumeOrder } from '#model/generated.ts';
 import { timestamp } from '#model/time.ts';
 import type { Clock } from '#platform/ports.ts';
 import type { FindCopy } from '#agent/state/copy-ids.ts';
-import { anyCopy } from '#plan/shared/copy-ids.ts';
+import { anyCopy } from '#plan/volumes/copy-ids.ts';
 
 /** What the data needs of a node. */
 export interface DataNode {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf } from '#model/keys.ts';
-import { localNameStates } from '#plan/why/local-names.ts';
+import { localNameStates } from '#plan/explain/why/local-names.ts';
 import { History } from './history.ts';
 import { Machines } from './machines.ts';
 import { Operator } from './operator.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf } from '#model/keys.ts';
-import { hasEnded } from '#plan/volumes/moves/move.ts';
+import { hasEnded } from '#plan/volumes/move-record.ts';
 import { moveOperations, requestMove } from './operations/moves.ts';
 import { Draw, type Scene } from './operations/scene.ts';
 import { simulate } from './simulation.ts';

@@ -1,7 +1,7 @@
 // Rebalances in the simulation, with the real agents and controllers.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isOpen, type RebalanceStep } from '#plan/cluster/rebalance/step.ts';
+import { isOpen, type RebalanceStep } from '#plan/volumes/rebalance-step.ts';
 import { plannedSteps, requestRebalance, stepsOf } from './operations/rebalance.ts';
 import type { Scene } from './operations/scene.ts';
 import { simulate } from './simulation.ts';

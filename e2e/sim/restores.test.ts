@@ -1,7 +1,7 @@
 // Restores and lost machines in the simulation, with the laws of the data.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { hasEnded } from '#plan/volumes/moves/move.ts';
+import { hasEnded } from '#plan/volumes/move-record.ts';
 import { homeOfNotes, isolate, pruneVolumes, restoreOperations } from './operations/restores.ts';
 import { Draw, type Scene } from './operations/scene.ts';
 import { simulate } from './simulation.ts';

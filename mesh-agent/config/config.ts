@@ -7,7 +7,7 @@ import type { CalledPort } from '#model/address.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Environment, Service } from '#model/generated.ts';
 import type { Stream } from '#model/routes.ts';
-import type { MeshMode } from '#plan/security/mtls-policy.ts';
+import type { MeshMode } from '#plan/network/policies/mtls-policy.ts';
 import { validate } from '#mesh-agent/config-validator.ts';
 
 export interface Address {

@@ -14,10 +14,10 @@ import { calledName, type CalledPort, parseCalledName } from '#model/address.ts'
 import { calledProtocolOf, declaredPortsOf, extraPortsOf } from '#model/defaults.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import type { Kind } from '#model/kinds.ts';
-import { refusedFrom } from '#plan/security/revocation.ts';
-import { type Access, meshAccessOf, statedAccessOf } from '#plan/security/access-policy.ts';
-import type { PolicyTarget } from '#plan/security/mtls-policy.ts';
-import { isSlow, mayAnswer } from '#plan/shared/observed-instance.ts';
+import { refusedFrom } from '#plan/certificates/revocation.ts';
+import { type Access, meshAccessOf, statedAccessOf } from '#plan/network/policies/access-policy.ts';
+import type { PolicyTarget } from '#plan/network/policies/mtls-policy.ts';
+import { isSlow, mayAnswer } from '#plan/core/observed-instance.ts';
 import type { NamedPort } from '#mesh-agent/io/called-port.ts';
 import { type KnownStore, Records } from './record-watch.ts';
 import { noStateFile, type StateFile, stateFile } from './state-file.ts';

@@ -1,8 +1,8 @@
 // Applies revocations and policies to an identified caller, when it connects and after each change.
 // Guarantees: revocation is checked before policies. A caller that may not call the service gets the reason as the response to each
 // request; over tcp it is disconnected. An open connection is reset if its caller loses its access, or its certificate is revoked.
-import { describeAccess } from '#plan/security/access-policy.ts';
-import { type Caller, describeRule } from '#plan/security/mtls-policy.ts';
+import { describeAccess } from '#plan/network/policies/access-policy.ts';
+import { type Caller, describeRule } from '#plan/network/policies/mtls-policy.ts';
 import type { Connection, Peer } from './connection.ts';
 import type { Denial } from './http.ts';
 import type { PortContext } from './options.ts';

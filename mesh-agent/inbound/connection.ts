@@ -7,8 +7,8 @@
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
-import type { AccessRule } from '#plan/security/access-policy.ts';
-import type { Caller } from '#plan/security/mtls-policy.ts';
+import type { AccessRule } from '#plan/network/policies/access-policy.ts';
+import type { Caller } from '#plan/network/policies/mtls-policy.ts';
 import { formatAddress } from '#mesh-agent/config/config.ts';
 import type { NamedPort } from '#mesh-agent/io/called-port.ts';
 import { leavingName } from '#mesh-agent/io/leaving.ts';

@@ -4,13 +4,13 @@
 // policies or revocations change, open connections are checked again. After a renewal, HTTP connections close with their next response.
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import type { Caller } from '#plan/security/mtls-policy.ts';
+import type { Caller } from '#plan/network/policies/mtls-policy.ts';
 import { formatAddress, type InstanceConfig } from '#mesh-agent/config/config.ts';
 import type { Identity } from '#mesh-agent/config/identity.ts';
 import { type NamedPort, portInPreamble, portInServerName, preambleBytes } from '#mesh-agent/io/called-port.ts';
 import { detectInbound, type DetectedProtocol } from '#mesh-agent/io/protocol-detect.ts';
 import { CallWindow } from '#mesh-agent/telemetry/call-window.ts';
-import type { CallCount } from '#plan/usage/calls.ts';
+import type { CallCount } from '#plan/explain/usage/calls.ts';
 import { authorize, checkRequest, denialOf, denyTcp, reauthorize } from './authorization.ts';
 import type { Connection, Peer } from './connection.ts';
 import { Forwarder } from './forwarder.ts';

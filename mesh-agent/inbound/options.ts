@@ -1,8 +1,8 @@
 // The inputs of a mesh port, which its modules share.
 import type { Clock, Log, Random } from '#platform/ports.ts';
-import type { AccessDecision } from '#plan/security/access-policy.ts';
-import type { Caller, PolicyRule } from '#plan/security/mtls-policy.ts';
-import type { Refusals } from '#plan/security/refusal-counts.ts';
+import type { AccessDecision } from '#plan/network/policies/access-policy.ts';
+import type { Caller, PolicyRule } from '#plan/network/policies/mtls-policy.ts';
+import type { Refusals } from '#plan/network/policies/refusal-counts.ts';
 import type { InstanceConfig } from '#mesh-agent/config/config.ts';
 import type { Identity } from '#mesh-agent/config/identity.ts';
 import type { Clients } from '#mesh-agent/io/clients.ts';

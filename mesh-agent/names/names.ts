@@ -9,7 +9,7 @@ import type { Clock, Log } from '#platform/ports.ts';
 import { isLoopback } from '#model/address.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { dnsAddressOf, dnsQueryRate, dnsQueueOf, isInServiceRange, parseServiceRange, type ServiceRange } from '#model/service-range.ts';
-import { gatewayOf, parseSubnet } from '#plan/shared/subnet.ts';
+import { gatewayOf, parseSubnet } from '#plan/core/subnet.ts';
 import { CallFailure, failureAnswer } from '#mesh-agent/io/call-failure.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
 import { closeServer, listenAt, listenForDatagrams } from '#mesh-agent/io/listen.ts';

@@ -5,8 +5,8 @@
 import type { Socket } from 'node:net';
 import { parseCalledName } from '#model/address.ts';
 import type { Clock, Log } from '#platform/ports.ts';
-import type { Transport } from '#plan/security/mtls-policy.ts';
-import type { Refusals } from '#plan/security/refusal-counts.ts';
+import type { Transport } from '#plan/network/policies/mtls-policy.ts';
+import type { Refusals } from '#plan/network/policies/refusal-counts.ts';
 import { type Dialled, dial, openTcp } from './dial.ts';
 import { Dials } from './dial-queue.ts';
 import type { Discovery } from '#mesh-agent/discovery/discovery.ts';

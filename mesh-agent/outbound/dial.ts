@@ -6,7 +6,7 @@ import { connect as connectTls, type DetailedPeerCertificate, TLSSocket } from '
 import { contain } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';
 import { type PeerVerdict, presentedLeaf, verifyPeer } from '#pki/verify.ts';
-import type { Transport } from '#plan/security/mtls-policy.ts';
+import type { Transport } from '#plan/network/policies/mtls-policy.ts';
 import type { Address } from '#mesh-agent/config/config.ts';
 import { CallFailure } from '#mesh-agent/io/call-failure.ts';
 import { type NamedPort, preambleOf, serverNameOf } from '#mesh-agent/io/called-port.ts';

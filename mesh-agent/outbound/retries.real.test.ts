@@ -8,7 +8,7 @@ import { condaProgram } from '#e2e/harness/real-parts.ts';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import { type RunningCaddy, startCaddy } from '#e2e/harness/servers/caddy.ts';
 import { type ReplicaOptions, startReplicas } from '#mesh-agent/testing/replicas.ts';
-import { desiredServer } from '#plan/node/caddy.ts';
+import { desiredServer } from '#plan/ingress/node/caddy.ts';
 
 function testCaddy(command: () => string): void {
   let caddy: RunningCaddy;

@@ -2,7 +2,14 @@
 // Guarantees: a table is computed once and valid until discovery, policies or settings change.
 import { parseCalledName } from '#model/address.ts';
 import type { Environment } from '#model/generated.ts';
-import { type Dial, dialOf, type ModeSettings, type Resolution, resolvePolicy, type Transport } from '#plan/security/mtls-policy.ts';
+import {
+  type Dial,
+  dialOf,
+  type ModeSettings,
+  type Resolution,
+  resolvePolicy,
+  type Transport,
+} from '#plan/network/policies/mtls-policy.ts';
 import type { Address } from '#mesh-agent/config/config.ts';
 import type { NamedPort } from '#mesh-agent/io/called-port.ts';
 import type { Discovery, Endpoint, Target } from '#mesh-agent/discovery/discovery.ts';

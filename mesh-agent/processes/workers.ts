@@ -7,7 +7,7 @@ import { AggregatorRegistry, type Registry } from 'prom-client';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Log } from '#platform/ports.ts';
 import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#model/sidecar-view.ts';
-import type { Refusal } from '#plan/security/refusal-counts.ts';
+import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import { countedTogether, type InboundCount, type ServedService } from '#mesh-agent/admin.ts';
 import type { MeshAgent } from '#mesh-agent/agent.ts';
 import { type Line, openLine } from './messages.ts';

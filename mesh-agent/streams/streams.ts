@@ -9,7 +9,7 @@ import type { Clock, Log, Random } from '#platform/ports.ts';
 import { calledName, isUnspecified, senderOf } from '#model/address.ts';
 import { asPhotonError } from '#model/errors.ts';
 import { streamName } from '#model/routes.ts';
-import { afterFailure, type Backoff, backoffFor } from '#plan/shared/backoff.ts';
+import { afterFailure, type Backoff, backoffFor } from '#plan/core/backoff.ts';
 import type { StreamConfig } from '#mesh-agent/config/config.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
 import { closeServer, isFirstWorker, listenAt, listenForDatagrams } from '#mesh-agent/io/listen.ts';

@@ -1,7 +1,7 @@
 // Remembers which services called the instances of this node, for suggested policies, and which ones tried, for `why`.
 // Guarantees: memory is bounded, whatever callers do: the longest unseen pair is forgotten first, and each after a day.
 import type { CallView } from '#model/sidecar-view.ts';
-import { dayMs, mostCalls } from '#plan/security/seen-calls.ts';
+import { dayMs, mostCalls } from '#plan/network/policies/seen-calls.ts';
 
 export class RecentCalls {
   /** The latest last. */

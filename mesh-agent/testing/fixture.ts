@@ -20,7 +20,7 @@ import { type Authorities, createAuthorities } from '#pki/ca/authority.ts';
 import { issueLeaf } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import type { SpiffeIdentity } from '#pki/spiffe.ts';
-import type { MeshMode, Resolution } from '#plan/security/mtls-policy.ts';
+import type { MeshMode, Resolution } from '#plan/network/policies/mtls-policy.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { MeshAgent } from '#mesh-agent/agent.ts';

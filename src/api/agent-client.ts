@@ -13,9 +13,9 @@ import { PhotonError } from '#model/errors.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { presentedLeaf } from '#pki/verify.ts';
-import { type InstanceCalls, parseCallCount } from '#plan/usage/calls.ts';
-import { type History, parseHistory } from '#plan/usage/history.ts';
-import { type NodeLoad, parseNodeLoad } from '#plan/usage/usage.ts';
+import { type InstanceCalls, parseCallCount } from '#plan/explain/usage/calls.ts';
+import { type History, parseHistory } from '#plan/explain/usage/history.ts';
+import { type NodeLoad, parseNodeLoad } from '#plan/explain/usage/usage.ts';
 import { type NodeVolume, parseNodeVolume } from '#plan/volumes/report.ts';
 import { type GoneInstance, type LogItem, plainText } from './agent-protocol.ts';
 

@@ -2,21 +2,21 @@
 //   GET /v1/logs/{service}/{instance_id}?after&since&tail&grep&follow → 200, a LogItem as JSON on each line
 //   GET /v1/logs?name=NAME → 200, a GoneInstance as JSON on each line: the one with this name, or those of the service with this name
 // tunnel-protocol.ts defines GET /v1/tunnel, and image-protocol.ts GET /v1/images.
-//   GET /v1/usage → 200, a NodeLoad as JSON (src/plan/usage/usage.ts)
-//   GET /v1/usage/{service} → 200, {history} (src/plan/usage/history.ts)
-//   GET /v1/usage/{service}/calls → 200, one InstanceCalls as JSON per line (src/plan/usage/calls.ts)
+//   GET /v1/usage → 200, a NodeLoad as JSON (src/plan/explain/usage/usage.ts)
+//   GET /v1/usage/{service} → 200, {history} (src/plan/explain/usage/history.ts)
+//   GET /v1/usage/{service}/calls → 200, one InstanceCalls as JSON per line (src/plan/explain/usage/calls.ts)
 //   GET /v1/volumes → 200, a NodeVolume as JSON on each line (src/plan/volumes/report.ts)
 //   DELETE /v1/volumes/{name} → 200, when the volume and its data are deleted
 //   GET /v1/volumes/{name}/{sha256}?bytes=N → a websocket for the files of a new volume: the agent sends ArchiveAnswers, the client a tar file
 //   GET /v1/data?query=JSON → 200, {found: ForeignData[]} for a DataQuery (src/plan/volumes/foreign.ts)
 //   GET /v1/data/{stack} → 200, {found}: whether Docker Compose has data of a project with this name
 //   GET /v1/debug/{service}/{instance_id} → a websocket for a terminal; debug-protocol.ts defines it
-//   GET /v1/system → 200, OsFacts as JSON (src/plan/doctor/os.ts)
-//   GET /v1/network?peers=A,B → 200, PathFacts as JSON on each line (src/plan/doctor/pairs.ts); peers as in AddressesRequest
+//   GET /v1/system → 200, OsFacts as JSON (src/plan/explain/doctor/os.ts)
+//   GET /v1/network?peers=A,B → 200, PathFacts as JSON on each line (src/plan/explain/doctor/pairs.ts); peers as in AddressesRequest
 // A controller answers the same requests with /v1/nodes/{node_id} instead of /v1, and passes them on, websockets too.
 // An error is {code, message}: 401 for an unknown certificate, 403 if its role or the node's policy does not allow the request, 404 if the
 // node has no output of the instance, or no such volume, 409 if a container uses the volume, 429 over a limit, 503 if the store does not answer.
-import { mostPeers } from '#plan/doctor/pairs.ts';
+import { mostPeers } from '#plan/explain/doctor/pairs.ts';
 import { type DataQuery, isDataQuery } from '#plan/volumes/foreign.ts';
 
 /** One line of an app's output. */

@@ -4,11 +4,11 @@ import type { WebSocket } from 'ws';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { ServiceInstance } from '#model/generated.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
-import { type OsFacts, parseOsFacts } from '#plan/doctor/os.ts';
-import { type PathFacts, parsePathFacts } from '#plan/doctor/pairs.ts';
-import type { InstanceCalls } from '#plan/usage/calls.ts';
-import type { History } from '#plan/usage/history.ts';
-import type { NodeLoad } from '#plan/usage/usage.ts';
+import { type OsFacts, parseOsFacts } from '#plan/explain/doctor/os.ts';
+import { type PathFacts, parsePathFacts } from '#plan/explain/doctor/pairs.ts';
+import type { InstanceCalls } from '#plan/explain/usage/calls.ts';
+import type { History } from '#plan/explain/usage/history.ts';
+import type { NodeLoad } from '#plan/explain/usage/usage.ts';
 import { type DataQuery, type ForeignData, isForeignData } from '#plan/volumes/foreign.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 import {

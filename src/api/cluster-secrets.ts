@@ -2,7 +2,7 @@
 // Guarantees: a value goes only to a server with a certificate of the cluster's CA.
 import { type ErrorCode, PhotonError } from '#model/errors.ts';
 import { internalCa, largestSecretBytes, type SecretContent, type SecretId, secretTitle } from '#model/secrets.ts';
-import type { ImageAnswer } from '#plan/cluster/state/snapshot.ts';
+import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceTag } from '#plan/secrets/logins.ts';
 import type { KeyAnswer, KeyRequest } from '#plan/secrets/master-keys.ts';
 import { type ApiAnswer, callApi } from './client.ts';

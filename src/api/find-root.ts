@@ -2,7 +2,7 @@
 // Guarantees: the caller sends nothing beyond the handshake until the server's chain contains a requested root; otherwise it fails with
 // `certificate_invalid`.
 import type { CertificateAuthorities, Controller } from '#model/generated.ts';
-import { trustedRoots } from '#plan/security/ca-record.ts';
+import { trustedRoots } from '#plan/certificates/ca-record.ts';
 import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { connect, type TLSSocket } from 'node:tls';

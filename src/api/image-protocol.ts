@@ -4,7 +4,7 @@
 //     with these sizes. The agent sends ArchiveAnswers, and fails at once if a part is wrong.
 // There are no file names and no tags: the agent writes the archive for its engine itself. 409: the node has no room.
 import { imageReference } from '#model/validation/startable.ts';
-import { isImageId } from '#plan/shared/image.ts';
+import { isImageId } from '#plan/images/reference.ts';
 
 /** An image on the person's machine. */
 export interface LocalImage {

@@ -20,7 +20,7 @@
 //   POST /v1/peer-key       {id}; with a controller's certificate → 200 {key}, in hex
 // An error is {code, message, request_id}. 400 and 413 explain the fault; 401 and 403 do not, except `identity_revoked`, for a node with a
 // revoked certificate.
-import type { ImageAnswer } from '#plan/cluster/state/snapshot.ts';
+import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceTag } from '#plan/secrets/logins.ts';
 import type { Peer } from '#model/generated.ts';
 

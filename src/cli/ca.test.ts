@@ -7,7 +7,7 @@ import { after, test } from 'node:test';
 import type { AuditRecord, CertificateAuthorities } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
-import { isRotating, nextCa, signingCa } from '#plan/security/ca-record.ts';
+import { isRotating, nextCa, signingCa } from '#plan/certificates/ca-record.ts';
 import { createAuthorities, listGenerations, loadAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { MasterKeyFiles } from '#pki/ca/master-keys.ts';
 import { putWithLease } from '#store/testing/helpers.ts';

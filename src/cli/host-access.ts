@@ -5,7 +5,7 @@ import { stringify } from 'yaml';
 import { PhotonError } from '#model/errors.ts';
 import { type AccessRequest, type Consent, GrantNeeded } from '#ops/grants/requests.ts';
 import { revealVariables } from '#ops/secrets/variables.ts';
-import { describeHostAccess, describeSecret, escapeInvisible } from '#plan/access/describe-access.ts';
+import { describeHostAccess, describeSecret, escapeInvisible } from '#plan/grants/describe-access.ts';
 import type { Context, Terminal } from './context.ts';
 
 /** `--allow-host-access`. */

@@ -10,8 +10,8 @@ import { archiveRoot, largestArchive, singleFile } from '#api/agent-protocol.ts'
 import { bytesText } from '#model/bytes.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { LocalDirectories } from '#ops/stacks/directories.ts';
-import { isWithin } from '#plan/access/host-access.ts';
-import { ApiMismatch } from '#plan/shared/engine-api.ts';
+import { isWithin } from '#plan/grants/host-access.ts';
+import { ApiMismatch } from '#plan/apps/instances/engine-api.ts';
 import { askEngine } from '#platform/system/engine-request.ts';
 import { unmountedDiskOf } from '#platform/system/fstab.ts';
 import type { Environment } from './options.ts';

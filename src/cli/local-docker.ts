@@ -14,8 +14,8 @@ import type { ImageContent, LocalImage } from '#api/image-protocol.ts';
 import type { ImageBuild } from '#compose/build.ts';
 import { PhotonError } from '#model/errors.ts';
 import { imageReference } from '#model/validation/startable.ts';
-import { type StoreInfo, usesContainerdStore } from '#plan/shared/engine-api.ts';
-import { isImageId } from '#plan/shared/image.ts';
+import { type StoreInfo, usesContainerdStore } from '#plan/apps/instances/engine-api.ts';
+import { isImageId } from '#plan/images/reference.ts';
 import type { Environment } from './options.ts';
 
 const dockerProgram = 'docker';

@@ -4,7 +4,7 @@
 import { PhotonError } from '#model/errors.ts';
 import { isObject } from '#model/json.ts';
 import { largestSecretBytes } from '#model/secrets.ts';
-import { isImageId } from '#plan/shared/image.ts';
+import { isImageId } from '#plan/images/reference.ts';
 import type { ImageBuild } from './build.ts';
 import { type ComposeInput, type Conversion, convertCompose } from './convert.ts';
 import type { Variables } from './file/interpolate.ts';

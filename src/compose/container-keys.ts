@@ -1,5 +1,5 @@
 // Keys of a service that only set options of its container.
-import { referenceOf } from '#plan/shared/image.ts';
+import { referenceOf } from '#plan/images/reference.ts';
 import type { PullPolicy } from '#plan/stacks/pulls.ts';
 import { normalizePath } from '#model/path.ts';
 import { cpus, join, memoryReservation } from './deploy.ts';

@@ -3,7 +3,7 @@ import type { Run, Service } from '#model/generated.ts';
 import { isNetworkFile, networkFilesOf } from '#model/joins.ts';
 import { normalizePath } from '#model/path.ts';
 import { secretPathOf } from '#model/secrets.ts';
-import { cycleOf } from '#plan/cluster/services/dependencies.ts';
+import { cycleOf } from '#plan/apps/services/dependencies.ts';
 import { type Fields, fieldsOf, itemsOf, type Part, textOf } from './file/part.ts';
 import type { Piece, Project, Rule, Scope } from './scope.ts';
 

@@ -1,7 +1,7 @@
 // Volumes and tmpfs of compose files.
 import type { Run } from '#model/generated.ts';
 import { volumeAt } from '#model/slot-volumes.ts';
-import { harmlessFiles } from '#plan/access/host-access.ts';
+import { harmlessFiles } from '#plan/grants/host-access.ts';
 import type { FoundFile } from './file/load.ts';
 import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
 import { parseMount } from './file/normalize.ts';

@@ -5,8 +5,8 @@
 // keys in progress alone.
 import PQueue from 'p-queue';
 import { asPhotonError, type PhotonError } from '#model/errors.ts';
-import { actionBackoff, afterFailure, type Backoff, type BackoffRule } from '#plan/shared/backoff.ts';
-import type { Action } from '#plan/shared/plan.ts';
+import { actionBackoff, afterFailure, type Backoff, type BackoffRule } from '#plan/core/backoff.ts';
+import type { Action } from '#plan/core/plan.ts';
 import { noteException } from '#platform/exceptions.ts';
 import type { Clock, Log, Random } from '#platform/ports.ts';
 

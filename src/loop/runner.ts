@@ -2,7 +2,7 @@
 // Guarantees: passes never overlap; marks that arrive during a pass start another; marks in quick succession share one pass; a full pass
 // runs at least every `fullEveryMs`; a failed pass is logged and retried with a growing backoff.
 // Callers must: decide from their own state in `pass`; a mark is only a hint.
-import { actionBackoff, pauseMs } from '#plan/shared/backoff.ts';
+import { actionBackoff, pauseMs } from '#plan/core/backoff.ts';
 import { contain, retryOnce } from '#platform/exceptions.ts';
 import type { Clock, Log, Random, Timer } from '#platform/ports.ts';
 

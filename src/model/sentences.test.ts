@@ -29,7 +29,7 @@ const exceptions: Readonly<Record<string, string>> = {
   'src/model/errors.ts': 'removes the full stop of foreign text',
   'src/model/reasons.ts': 'removes the code before a text',
   'src/api/client.ts': 'adds the code of Node.js unless its error has it',
-  'src/plan/security/audit-chain.ts': 'the field holds a number and a digest there',
+  'src/plan/access/audit/chain.ts': 'the field holds a number and a digest there',
   'src/platform/command-line.ts': 'errors of commander',
   'src/platform/config.ts': 'errors of the TOML parser',
   'src/platform/exceptions.ts': 'errors of V8',

@@ -3,8 +3,8 @@ import type { Clock, Random, Store } from '#platform/ports.ts';
 import type { Service } from '#model/generated.ts';
 import type { Person } from '#plan/access/person.ts';
 import type { StorePerson } from '#plan/access/user-changes.ts';
-import type { StoreAccessFacts } from '#plan/doctor/facts.ts';
-import type { Voter } from '#plan/reboot/impact.ts';
+import type { StoreAccessFacts } from '#plan/explain/doctor/facts.ts';
+import type { Voter } from '#plan/reboots/impact.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 
 /** Reads what only etcd's own API knows. Each call throws the `store_*` errors. */

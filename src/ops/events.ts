@@ -4,7 +4,7 @@ import { PhotonError } from '#model/errors.ts';
 import type { Event } from '#model/generated.ts';
 import type { Kind } from '#model/kinds.ts';
 import { parseTimestamp } from '#model/time.ts';
-import { eventId, type EventKind } from '#plan/shared/event.ts';
+import { eventId, type EventKind } from '#plan/core/event.ts';
 import type { OpContext } from './context.ts';
 import { findKind, kindOf, parseIds } from './records/kinds.ts';
 import { checkExists, documentOf, type Found, listKind, reportedPrefixes } from './records/read.ts';

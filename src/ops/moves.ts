@@ -5,10 +5,10 @@ import type { Move, Volume } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
 import { revertCommand } from '#model/reasons/commands.ts';
-import { createContext } from '#plan/cluster/context.ts';
-import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import { createContext } from '#plan/core/cluster/context.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { overlaps } from '#plan/volumes/holds.ts';
-import { groupOf, obstacleOf } from '#plan/volumes/moves/group.ts';
+import { groupOf, obstacleOf } from '#plan/moves/group.ts';
 import {
   concerns,
   explainMove,
@@ -20,12 +20,12 @@ import {
   newMove,
   slotName,
   viewMove,
-} from '#plan/volumes/moves/move.ts';
-import { nodesWithOldCopy, whyNotReverted } from '#plan/volumes/moves/revert.ts';
-import { targetCheck } from '#plan/volumes/moves/target.ts';
+} from '#plan/volumes/move-record.ts';
+import { nodesWithOldCopy, whyNotReverted } from '#plan/moves/revert.ts';
+import { targetCheck } from '#plan/moves/target.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { outdatedSuffix } from '#model/slot-volumes.ts';
-import { takenName } from '#plan/volumes/moves/restore-request.ts';
+import { takenName } from '#plan/moves/restore-request.ts';
 import { changeOf, commitAudited } from './audit/commit.ts';
 import type { OpContext } from './context.ts';
 import { forEverMs } from './jobs/runs.ts';

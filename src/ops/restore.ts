@@ -1,7 +1,7 @@
 // What follows the restore of a cluster from its backup, or a new address of its first machine.
 import { PhotonError } from '#model/errors.ts';
 import type { Kind, RecordByKind } from '#model/kinds.ts';
-import { atAddress, type Restore, type Restored } from '#plan/recovery/restore.ts';
+import { atAddress, type Restore, type Restored } from '#plan/install/recovery/restore.ts';
 import { raisedEpoch } from '#plan/store/migration.ts';
 import type { OpContext } from './context.ts';
 import { type Changed, changeRecord, readValid } from './records/change.ts';

@@ -1,10 +1,10 @@
 // Reads an overview of the cluster, and its problems.
 import type { ClusterMeta, WaitingMachine } from '#model/generated.ts';
 import { clusterPrefix, keyOf, leaderKey, parseKey } from '#model/keys.ts';
-import { isKnown } from '#plan/doctor/finding.ts';
-import type { ClusterProblem, ProblemFacts } from '#plan/problems/problem.ts';
-import { findProblems } from '#plan/problems/problems.ts';
-import { type ClusterStatus, summarizeCluster } from '#plan/why/status.ts';
+import { isKnown } from '#plan/explain/doctor/finding.ts';
+import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/problem.ts';
+import { findProblems } from '#plan/explain/problems/problems.ts';
+import { type ClusterStatus, summarizeCluster } from '#plan/explain/status/status.ts';
 import type { OpContext } from './context.ts';
 import { inspectStore } from './doctor/inspect.ts';
 import { lastReadable } from './records/history.ts';

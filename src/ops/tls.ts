@@ -1,5 +1,5 @@
 // The certificates of routes.
-import { type HostCertificate, hostCertificates } from '#plan/why/https.ts';
+import { type HostCertificate, hostCertificates } from '#plan/explain/why/https.ts';
 import type { OpContext } from './context.ts';
 import { checkExists, listKind } from './records/read.ts';
 import { type SecretsContext, withSecrets } from './secrets/context.ts';

@@ -2,7 +2,7 @@
 import { PhotonError } from '#model/errors.ts';
 import { formatVersion } from '#model/format.ts';
 import type { Node } from '#model/generated.ts';
-import { type VersionInUse, versionsIn } from '#plan/upgrade/versions.ts';
+import { type VersionInUse, versionsIn } from '#plan/install/upgrade/versions.ts';
 import type { OpContext } from './context.ts';
 import { readMeta } from './policies/meta.ts';
 import { changeRecord, readValid } from './records/change.ts';

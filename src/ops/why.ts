@@ -2,13 +2,13 @@
 // Guarantees: changes nothing in the cluster.
 import { PhotonError } from '#model/errors.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
-import { planCluster } from '#plan/cluster/cluster.ts';
-import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
-import { isKnown } from '#plan/doctor/finding.ts';
-import { deniedCalls } from '#plan/why/denied-calls.ts';
-import { hostCertificates } from '#plan/why/https.ts';
-import type { Explanation, WhySubject } from '#plan/why/parts.ts';
-import { explain } from '#plan/why/why.ts';
+import { planCluster } from '#plan/loops/cluster/cluster.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { isKnown } from '#plan/explain/doctor/finding.ts';
+import { deniedCalls } from '#plan/explain/why/denied-calls.ts';
+import { hostCertificates } from '#plan/explain/why/https.ts';
+import type { Explanation, WhySubject } from '#plan/explain/why/parts.ts';
+import { explain } from '#plan/explain/why/why.ts';
 import type { OpContext } from './context.ts';
 import { inspectStore } from './doctor/inspect.ts';
 import { kindOf } from './records/kinds.ts';

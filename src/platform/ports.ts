@@ -2,15 +2,15 @@
 // conformance suite.
 import type { CallView } from '#model/sidecar-view.ts';
 import type { CaddyFeature, DriverName, Node } from '#model/generated.ts';
-import type { StoredImage } from '#plan/node/images/view.ts';
-import type { HookTarget } from '#plan/node/snapshot.ts';
-import type { LocalConnection } from '#plan/shared/local-connections.ts';
-import type { Cgroup, FilterView } from '#plan/node/packet-filter/view.ts';
-import type { ProbeTarget } from '#plan/node/health/probing.ts';
+import type { StoredImage } from '#plan/core/node/images-view.ts';
+import type { HookTarget } from '#plan/core/node/snapshot.ts';
+import type { LocalConnection } from '#plan/network/firewall/local-connections.ts';
+import type { Cgroup, FilterView } from '#plan/core/node/network-view.ts';
+import type { ProbeTarget } from '#plan/apps/health/probing.ts';
 import type { RegistryPassword } from '#plan/secrets/logins.ts';
-import type { CallCount } from '#plan/usage/calls.ts';
-import type { Refusal } from '#plan/security/refusal-counts.ts';
-import type { CheckFailure, Unit, UnitNetwork, UnitSpec } from '#plan/shared/unit.ts';
+import type { CallCount } from '#plan/explain/usage/calls.ts';
+import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
+import type { CheckFailure, Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
 
 // ---------------------------------------------------------------- time and randomness
 
@@ -113,7 +113,7 @@ export interface Store {
 
 // ---------------------------------------------------------------- units on a node
 
-export type { Unit, UnitLabels, UnitNetwork, UnitSpec, UnitState } from '#plan/shared/unit.ts';
+export type { Unit, UnitLabels, UnitNetwork, UnitSpec, UnitState } from '#plan/core/unit.ts';
 
 /**
  * Runs the units of one driver. Calls are idempotent and fail with engine_*, image_missing, port_taken, disk_full, process_failed, or
@@ -325,7 +325,7 @@ export interface ProcessStarter {
 
 // ---------------------------------------------------------------- around a unit
 
-export type { ProbeTarget } from '#plan/node/health/probing.ts';
+export type { ProbeTarget } from '#plan/apps/health/probing.ts';
 
 /** `timeoutMs`: there was no answer within this time. */
 export type ProbeResult = { ok: true } | { ok: false; reason: string; timeoutMs?: number };

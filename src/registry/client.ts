@@ -21,9 +21,9 @@ import {
   localPortsOf,
   loopbackPortOf,
   mayConnect,
-} from '#plan/access/registry-addresses.ts';
+} from '#plan/images/registry-addresses.ts';
 import type { RegistryPassword } from '#plan/secrets/logins.ts';
-import { referenceOf, registryHostOf } from '#plan/shared/image.ts';
+import { referenceOf, registryHostOf } from '#plan/images/reference.ts';
 import { loginAdvice, type RegistryLogin } from './login-for-image.ts';
 import {
   addressOf,

@@ -3,7 +3,7 @@
 // value of the file.
 import { loginCommand } from '#model/reasons/commands.ts';
 import type { ClusterLogin } from '#platform/ports.ts';
-import { hubHost } from '#plan/shared/image.ts';
+import { hubHost } from '#plan/images/reference.ts';
 import { parsedObject } from './protocol.ts';
 
 /** The format that the engine expects with a pull. */

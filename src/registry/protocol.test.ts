@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isTagged, referenceOf, registryHostOf } from '#plan/shared/image.ts';
+import { isTagged, referenceOf, registryHostOf } from '#plan/images/reference.ts';
 import { architecturesIn, addressOf, isInsecure, challengeOf, isValidReference, mayBePrivate, nextAddress, tokenIn } from './protocol.ts';
 
 const digest = `sha256:${'0'.repeat(64)}`;

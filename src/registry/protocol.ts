@@ -2,9 +2,9 @@
 // Guarantees: any text may be passed. No redirect or token service leads from TLS to plain HTTP, or from plain HTTP to another host
 // without TLS, except on loopback.
 import { architectures } from '#model/installation.ts';
-import { isLoopbackRegistry } from '#plan/access/registry-addresses.ts';
-import { hubHost, type ImageReference } from '#plan/shared/image.ts';
-import { overlaps, parseSubnet } from '#plan/shared/subnet.ts';
+import { isLoopbackRegistry } from '#plan/images/registry-addresses.ts';
+import { hubHost, type ImageReference } from '#plan/images/reference.ts';
+import { overlaps, parseSubnet } from '#plan/core/subnet.ts';
 
 /** The manifests that engines run: lists for several platforms, and those of one. */
 export const manifestTypes: readonly string[] = [

@@ -7,7 +7,7 @@ import type { Event } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { validateRecord } from '#model/validation/validate.ts';
-import type { EventNote } from '#plan/shared/event.ts';
+import type { EventNote } from '#plan/core/event.ts';
 import { createEventRecorder, type EventOptions, type EventOutcome, type EventRecorder } from './events.ts';
 import { type MemoryClient, MemoryStore } from './testing/memory-store.ts';
 

@@ -9,7 +9,7 @@ import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { Event } from '#model/generated.ts';
 import { keyOf, reportedKeyOf } from '#model/keys.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
-import type { EventNote } from '#plan/shared/event.ts';
+import type { EventNote } from '#plan/core/event.ts';
 import { commit, type Outcome, type WriteGroup } from './commit.ts';
 
 /** The writer of the events, and how long the store keeps them. */

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { createEngineServer } from '#agent/testing/engine-server.ts';
-import { isAtLeast } from '#plan/shared/engine-api.ts';
+import { isAtLeast } from '#plan/apps/instances/engine-api.ts';
 import { dockerClient, usedApi } from './client.ts';
 import { familyOf } from './errors.ts';
 

@@ -4,7 +4,7 @@
 // API, which they negotiate at the first request, and again if the engine refuses it or the connection fails.
 import { callbackify, promisify } from 'node:util';
 import Docker from 'dockerode';
-import { type EngineVersion, negotiateApi } from '#plan/shared/engine-api.ts';
+import { type EngineVersion, negotiateApi } from '#plan/apps/instances/engine-api.ts';
 import { type EngineRequest, isVersionRefused, statusOf } from './errors.ts';
 import { speakPodman } from './podman/dialect.ts';
 import type { Dialer, Request } from './podman/requests.ts';

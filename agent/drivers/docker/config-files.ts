@@ -4,7 +4,7 @@
 import { randomUUID } from 'node:crypto';
 import { basename, dirname, join } from 'node:path';
 import type { ContainerOptions } from '#model/defaults.ts';
-import type { FileMount } from '#plan/shared/unit.ts';
+import type { FileMount } from '#plan/core/unit.ts';
 import { diskFiles } from '#platform/system/files.ts';
 
 export class ConfigFiles {

@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
 import { capabilitiesOf, containerOptionsOf, dockerCapabilities } from '#model/defaults.ts';
 import type { Run } from '#model/generated.ts';
-import { policyRefusal } from '#plan/access/node-policy.ts';
-import type { UnitSpec } from '#plan/shared/unit.ts';
+import { policyRefusal } from '#plan/grants/node-policy.ts';
+import type { UnitSpec } from '#plan/core/unit.ts';
 import {
   containerBody,
   debugContainerBody,

@@ -6,7 +6,7 @@ import { shortened } from '#model/unit-names.ts';
 import { type ContainerOptions, dockerCapabilities, volumeOfSlot } from '#model/defaults.ts';
 import { unmountedPaths, volumeAt } from '#model/slot-volumes.ts';
 import type { Publication, Run } from '#model/generated.ts';
-import type { FileMount, UnitCheck } from '#plan/shared/unit.ts';
+import type { FileMount, UnitCheck } from '#plan/core/unit.ts';
 import type { ContainerCreateOptions, HealthConfig, HostConfig, MountSettings } from 'dockerode';
 import { isNetworkFile } from '#model/joins.ts';
 import { pinsDirectory } from './pins.ts';

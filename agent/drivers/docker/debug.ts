@@ -15,7 +15,7 @@ import { PhotonError } from '#model/errors.ts';
 import { type LocalPolicy, refused } from '#agent/policy.ts';
 import { containerName } from '#model/unit-names.ts';
 import type { DebugRequest, TerminalSize } from '#api/debug-protocol.ts';
-import { policyRefusal } from '#plan/access/node-policy.ts';
+import { policyRefusal } from '#plan/grants/node-policy.ts';
 import type { Clock, ContainerEngine, Log, MayUseImage, Timer, Unit } from '#platform/ports.ts';
 import type { DebugRun, DebugTarget } from '#agent/debug/sessions.ts';
 

@@ -19,12 +19,12 @@ import type { ContainerEngine, Unit, UnitNetwork, UnitSpec } from '#platform/por
 import { addressOfNumber } from '#model/address.ts';
 import { healthOf } from '#model/defaults.ts';
 import type { PhotonError } from '#model/errors.ts';
-import { probeTargetOf } from '#plan/node/health/probing.ts';
+import { probeTargetOf } from '#plan/apps/health/probing.ts';
 import { createDockerEngine } from './engine.ts';
 import { confinedCalls } from './system-calls.ts';
 import { DockerNetworks } from './networks.ts';
 import { createProber } from '#agent/health/probe.ts';
-import { overlaps, parseSubnet } from '#plan/shared/subnet.ts';
+import { overlaps, parseSubnet } from '#plan/core/subnet.ts';
 import { driverConformance } from '#agent/testing/driver.conformance.ts';
 import { driverContextOf } from '#agent/testing/driver-context.ts';
 import { openDockerDriver } from './driver.ts';

@@ -6,11 +6,11 @@ import { buffer } from 'node:stream/consumers';
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/errors.ts';
 import { containerName } from '#model/unit-names.ts';
-import { canReadPrivateFiles, type EngineInfo, hasUsualSeccomp, missingLimits } from '#plan/shared/engine-limits.ts';
-import { isAtLeast } from '#plan/shared/engine-api.ts';
+import { canReadPrivateFiles, type EngineInfo, hasUsualSeccomp, missingLimits } from '#plan/apps/instances/engine-limits.ts';
+import { isAtLeast } from '#plan/apps/instances/engine-api.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
-import type { FileMount } from '#plan/shared/unit.ts';
+import type { FileMount } from '#plan/core/unit.ts';
 import type { Clock, ContainerEngine, Log, Output, Unit, UnitSpec } from '#platform/ports.ts';
 import { apiVersionOf, dockerClient, type EngineSocket, forgetApiVersion } from './client.ts';
 import { DataRoot } from './data-root.ts';
@@ -43,7 +43,7 @@ import { holdOpen } from './shared-files.ts';
 import { StartQueue } from './start-queue.ts';
 import { EngineStorage, type StorageInfo } from './storage.ts';
 import { DockerVolumes } from './volumes.ts';
-import type { Subnet } from '#plan/shared/subnet.ts';
+import type { Subnet } from '#plan/core/subnet.ts';
 
 /** How to reach Docker, and which of its containers belong to this node. */
 export interface DockerOptions extends EngineSocket {

@@ -6,7 +6,7 @@ import { holdsDatabase } from '#agent/drivers/find-copy.ts';
 import { type Ceiling, withHostPath } from '#agent/drivers/host-paths.ts';
 import { PhotonError } from '#model/errors.ts';
 import { normalizePath } from '#model/path.ts';
-import { beyondCeiling } from '#plan/access/node-policy.ts';
+import { beyondCeiling } from '#plan/grants/node-policy.ts';
 import { type DataQuery, type ForeignData, howToStop, isSystemPath, sharingLabel } from '#plan/volumes/foreign.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { labelsOf } from './container-spec.ts';

@@ -11,7 +11,7 @@ import { unitSpec } from '#agent/testing/unit-spec.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
-import type { UnitCheck, UnitHealth } from '#plan/shared/unit.ts';
+import type { UnitCheck, UnitHealth } from '#plan/core/unit.ts';
 import type { ContainerEngine } from '#platform/ports.ts';
 import { createDockerEngine } from './engine.ts';
 

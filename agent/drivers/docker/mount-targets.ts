@@ -12,8 +12,8 @@ import { runtimeName } from '#model/container-engines.ts';
 import { PhotonError } from '#model/errors.ts';
 import { networkFiles } from '#model/joins.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
-import { type TargetMount, targetProblem, userFileProblem } from '#plan/access/mount-targets.ts';
-import { isRuncFixed, runcVersionOf } from '#plan/shared/runc.ts';
+import { type TargetMount, targetProblem, userFileProblem } from '#plan/grants/mount-targets.ts';
+import { isRuncFixed, runcVersionOf } from '#plan/grants/runc.ts';
 import type { Log, UnitSpec } from '#platform/ports.ts';
 import { orderOf } from './container-spec.ts';
 import { engineError } from './errors.ts';
@@ -22,7 +22,7 @@ import { joinedOf } from './observed-unit.ts';
 import { isLayerInUse } from './pins.ts';
 import type { EngineStorage } from './storage.ts';
 import type { DockerVolumes } from './volumes.ts';
-import { harmlessFiles } from '#plan/access/host-access.ts';
+import { harmlessFiles } from '#plan/grants/host-access.ts';
 
 interface Mount extends TargetMount {
   /** Its content on this machine; absent if it begins empty. */

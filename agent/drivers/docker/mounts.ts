@@ -9,7 +9,7 @@ import { singleFile } from '#api/agent-protocol.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { PhotonError } from '#model/errors.ts';
 import { normalizePath } from '#model/path.ts';
-import { mountPointsIn } from '#plan/access/new-directories.ts';
+import { mountPointsIn } from '#plan/grants/new-directories.ts';
 import type { Log, UnitSpec } from '#platform/ports.ts';
 import type { DataPlace } from './foreign-data.ts';
 import { Pins, pinsDirectory, withLayers } from './pins.ts';

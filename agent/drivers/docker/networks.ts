@@ -8,7 +8,7 @@ import type { NetworkStore, UnitNetwork } from '#platform/ports.ts';
 import { restoreDockerChains } from '#platform/system/local-calls.ts';
 import { engineError, statusOf, wordsOf } from './errors.ts';
 import { labelNames, networkName } from './container-spec.ts';
-import { gatewayOf, overlaps, parseSubnet, type Subnet, subnetText } from '#plan/shared/subnet.ts';
+import { gatewayOf, overlaps, parseSubnet, type Subnet, subnetText } from '#plan/core/subnet.ts';
 import { freeSubnets, ipv6SubnetOf, parsePool } from './subnets.ts';
 
 export interface NetworkOptions {

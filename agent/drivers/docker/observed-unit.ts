@@ -1,9 +1,9 @@
 // Converts the engine's description of a container to a Unit. Pure.
 import type Docker from 'dockerode';
 import { volumePrefixOf } from '#model/slot-volumes.ts';
-import type { Subnet } from '#plan/shared/subnet.ts';
+import type { Subnet } from '#plan/core/subnet.ts';
 import type { Unit, UnitState } from '#platform/ports.ts';
-import type { CheckFailure, UnitHealth } from '#plan/shared/unit.ts';
+import type { CheckFailure, UnitHealth } from '#plan/core/unit.ts';
 import { labelsOf, resolvConfTarget } from './container-spec.ts';
 import { reachableAddress } from './networks.ts';
 

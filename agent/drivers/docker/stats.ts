@@ -1,8 +1,8 @@
 // The usage of containers on another machine, from the engine: it needs much longer for an answer than the kernel.
 import type Docker from 'dockerode';
 import PQueue from 'p-queue';
-import { usageOfStats } from '#plan/usage/files.ts';
-import type { Usage } from '#plan/usage/usage.ts';
+import { usageOfStats } from '#plan/explain/usage/files.ts';
+import type { Usage } from '#plan/explain/usage/usage.ts';
 import { dockerClient } from './client.ts';
 
 const timeoutMs = 3000;

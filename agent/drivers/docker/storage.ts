@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
 import type Docker from 'dockerode';
 import type { StorageDirectories } from '#agent/drivers/driver.ts';
-import { type StoreInfo, usesContainerdStore } from '#plan/shared/engine-api.ts';
+import { type StoreInfo, usesContainerdStore } from '#plan/apps/instances/engine-api.ts';
 import { type ContainerdInfo, snapshotDirectory, snapshotLayers } from './containerd.ts';
 
 /** A part of the engine's answer to `GET /info`. */

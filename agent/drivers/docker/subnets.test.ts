@@ -3,7 +3,7 @@ import { isIPv6 } from 'node:net';
 import { describe, it } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
 import { reachableAddress } from './networks.ts';
-import { gatewayOf, overlaps, parseSubnet, type Subnet, subnetText } from '#plan/shared/subnet.ts';
+import { gatewayOf, overlaps, parseSubnet, type Subnet, subnetText } from '#plan/core/subnet.ts';
 import { freeSubnets, ipv6SubnetOf, parsePool } from './subnets.ts';
 
 const all = (pool: Subnet, prefix: number, used: Subnet[], seed = 's') => [...freeSubnets(pool, prefix, used, seed)];

@@ -1,8 +1,8 @@
 // Selects subnets for the bridges of services from the configured pool. Pure.
 import { createHash } from 'node:crypto';
 import { PhotonError } from '#model/errors.ts';
-import { overlaps, parseSubnet, sizeOf, type Subnet } from '#plan/shared/subnet.ts';
-import type { UnitNetwork } from '#plan/shared/unit.ts';
+import { overlaps, parseSubnet, sizeOf, type Subnet } from '#plan/core/subnet.ts';
+import type { UnitNetwork } from '#plan/core/unit.ts';
 
 /** Checks the pool and the prefix of its subnets. */
 export function parsePool(pool: string, prefix: number): Subnet {

@@ -14,7 +14,7 @@ import { runTool } from '#platform/system/exec.ts';
 import { checkMounted } from '#agent/drivers/host-paths.ts';
 import { defaultPool, type Pool } from '#plan/volumes/pools.ts';
 import { identityBeside, replaceIfMissing } from '#agent/drivers/find-copy.ts';
-import { anyCopy } from '#plan/shared/copy-ids.ts';
+import { anyCopy } from '#plan/volumes/copy-ids.ts';
 import { boundTo, labelsOf, volumeLabelsOf } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';
 import { checkPlace, checkPool, createPlace, type Place, poolPathOf, Pools, removePlace } from './pools.ts';

@@ -28,7 +28,7 @@ import { TestLog } from '#store/testing/helpers.ts';
 import type { Launch, ProcessSpec, UnitSpec } from '#platform/ports.ts';
 import { healthOf } from '#model/defaults.ts';
 import type { PhotonError } from '#model/errors.ts';
-import { probeTargetOf } from '#plan/node/health/probing.ts';
+import { probeTargetOf } from '#plan/apps/health/probing.ts';
 import { driverConformance } from '#agent/testing/driver.conformance.ts';
 import { driverContextOf } from '#agent/testing/driver-context.ts';
 import { openProcessDriver } from './driver.ts';

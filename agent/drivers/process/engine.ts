@@ -19,7 +19,7 @@ import type {
   UnitSpec,
 } from '#platform/ports.ts';
 import { normalizePath } from '#model/path.ts';
-import type { CheckFailure } from '#plan/shared/unit.ts';
+import type { CheckFailure } from '#plan/core/unit.ts';
 import { readSecretEnv } from '#agent/drivers/env-file.ts';
 import { checkPortFree } from '#agent/drivers/free-port.ts';
 import { type Ceiling, checkMounted, withHostPath } from '#agent/drivers/host-paths.ts';

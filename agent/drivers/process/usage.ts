@@ -1,8 +1,8 @@
 // Measures processes, each with its descendants.
 import { kernelProcesses, readKernelFile, usageOfCgroup } from '#agent/usage/kernel-files.ts';
 import { appProcessPrefix } from '#model/unit-names.ts';
-import { familyOf, usageOfFamily } from '#plan/usage/files.ts';
-import type { Usage } from '#plan/usage/usage.ts';
+import { familyOf, usageOfFamily } from '#plan/explain/usage/files.ts';
+import type { Usage } from '#plan/explain/usage/usage.ts';
 import type { Unit } from '#platform/ports.ts';
 import type { KernelProcess } from '#platform/system/procfs.ts';
 import { isExistingUnit } from './existing-units.ts';

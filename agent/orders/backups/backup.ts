@@ -10,7 +10,7 @@ import type { VolumeOrder } from '#model/generated.ts';
 import type { OrderVolume } from '#model/orders.ts';
 import { dumpMount, dumpOf, kindOfImage, loadOf, partialCode, type Work } from '#plan/backups/dumps.ts';
 import { sqlite, sqlitePath } from '#plan/backups/scripts/sqlite.ts';
-import { besideApp, configuredFilesOf, type DatabaseFiles, loadedFilesOf, snapshotPathOf, withDump } from '#plan/node/one-shots.ts';
+import { besideApp, configuredFilesOf, type DatabaseFiles, loadedFilesOf, snapshotPathOf, withDump } from '#plan/backups/one-shots.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { hasTool } from '#platform/system/exec.ts';
 import { asFileError } from '#platform/system/files.ts';

@@ -7,7 +7,7 @@ import type { Copies } from '#agent/orders/copies.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { OrderVolume } from '#model/orders.ts';
 import { isInUse, kindOfDirectory } from '#plan/backups/dumps.ts';
-import type { DatabaseFiles } from '#plan/node/one-shots.ts';
+import type { DatabaseFiles } from '#plan/backups/one-shots.ts';
 
 export interface Databases {
   /** The data directories. Those of a stopped server, as an upgrade leaves them, count only if no other does. */

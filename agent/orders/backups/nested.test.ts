@@ -8,7 +8,7 @@ import { Copies } from '#agent/orders/copies.ts';
 import type { OrderRun } from '#agent/orders/handler.ts';
 import { Marks } from '#agent/orders/marks.ts';
 import type { VolumeOrder } from '#model/generated.ts';
-import { snapshotPathOf } from '#plan/node/one-shots.ts';
+import { snapshotPathOf } from '#plan/backups/one-shots.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { systemClock as clock } from '#platform/time/clock.ts';
 import { commitRestore, prepareRestore } from './restore.ts';

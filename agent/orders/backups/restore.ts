@@ -14,7 +14,7 @@ import { normalizePath } from '#model/path.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { databaseKinds, dumpMount, loadOf, partialCode } from '#plan/backups/dumps.ts';
 import { isUncheckable, sqlite, sqlitePath } from '#plan/backups/scripts/sqlite.ts';
-import { forLoad, snapshotPathOf, withDump } from '#plan/node/one-shots.ts';
+import { forLoad, snapshotPathOf, withDump } from '#plan/backups/one-shots.ts';
 import { isInside } from '#plan/volumes/holds.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { ResticUnfinished, type Snapshot } from '#platform/system/restic.ts';

@@ -3,13 +3,13 @@ import { createHash } from 'node:crypto';
 import { addressOfNumber } from '#model/address.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { AskLogin, ContainerEngine, EngineVolume, MayUseImage, Timer, Unit, UnitNetwork, UnitSpec } from '#platform/ports.ts';
-import type { StoredImage } from '#plan/node/images/view.ts';
-import { registryHostOf } from '#plan/shared/image.ts';
-import type { PublishedPort } from '#plan/shared/unit.ts';
+import type { StoredImage } from '#plan/core/node/images-view.ts';
+import { registryHostOf } from '#plan/images/reference.ts';
+import type { PublishedPort } from '#plan/core/unit.ts';
 import { networkName } from '#agent/drivers/docker/container-spec.ts';
 import { inUse, notOwn } from '#agent/drivers/docker/volumes.ts';
 import { freeSubnets, ipv6SubnetOf, parsePool } from '#agent/drivers/docker/subnets.ts';
-import { gatewayOf, parseSubnet, sizeOf, type Subnet, subnetText } from '#plan/shared/subnet.ts';
+import { gatewayOf, parseSubnet, sizeOf, type Subnet, subnetText } from '#plan/core/subnet.ts';
 import type { Life } from './gate.ts';
 import type { SimulatedMachine } from './machine.ts';
 

@@ -17,11 +17,11 @@ import type {
   SidecarAdmin,
   UnitSpec,
 } from '#platform/ports.ts';
-import type { Refusal } from '#plan/security/refusal-counts.ts';
+import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import type { MachineAddresses } from '#agent/interfaces.ts';
 import { createProcessEngine } from '#agent/drivers/process/engine.ts';
 import { ExistingUnits } from '#agent/drivers/process/existing-units.ts';
-import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
+import { tableOf } from '#plan/network/firewall/packet-filter.ts';
 import { SimulatedPacketFilter } from './packet-filter.ts';
 import { SimulatedCaddy } from './caddy.ts';
 import { SimulatedDocker } from './docker.ts';

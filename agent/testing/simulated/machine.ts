@@ -1,6 +1,6 @@
 // The interface between the parts of a simulated machine.
 import type { CallView } from '#model/sidecar-view.ts';
-import type { Refusal } from '#plan/security/refusal-counts.ts';
+import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import type { Clock, ObservedProcess, Random, SidecarAdmin, UnitSpec } from '#platform/ports.ts';
 import type { SimulatedFiles } from './files.ts';
 import type { Gate } from './gate.ts';

@@ -7,7 +7,7 @@ import { readCsr } from '#pki/x509/csr.ts';
 import { issueLeaf } from '#pki/ca/issue.ts';
 import { createRouteCa, issueForRoute, readRouteCa } from '#pki/ca/route-ca.ts';
 import { identityOn } from '#pki/spiffe.ts';
-import type { Refusal } from '#plan/security/refusal-counts.ts';
+import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import type { Life } from './gate.ts';
 import type { SimulatedMachine } from './machine.ts';
 

@@ -12,7 +12,7 @@ import { collect, opContext, putAs } from '#ops/testing/context.ts';
 import { isAllowed, type PersonRole, personRoles, storeRoles } from '#plan/access/access-roles.ts';
 import type { RoleBinding } from '#plan/access/person.ts';
 import { recordRules } from '#plan/access/record-rules.ts';
-import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
+import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import type { Store, WatchEvent } from '#platform/ports.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { overriding } from '#store/overriding.ts';

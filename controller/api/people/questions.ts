@@ -6,8 +6,8 @@ import { errorCodes, PhotonError } from '#model/errors.ts';
 import { isObject } from '#model/json.ts';
 import type { PlacedInstance } from '#ops/agents/context.ts';
 import type { CallerPorts } from '#ops/caller.ts';
-import type { RouteAnswer } from '#plan/doctor/ingress.ts';
-import { isImageId } from '#plan/shared/image.ts';
+import type { RouteAnswer } from '#plan/explain/doctor/ingress.ts';
+import { isImageId } from '#plan/images/reference.ts';
 import type { Random } from '#platform/ports.ts';
 import type { Caller, Callers } from './callers.ts';
 

@@ -20,7 +20,7 @@ import {
   startScene,
 } from '#e2e/scenarios/support.ts';
 import type { ServiceStatus } from '#model/generated.ts';
-import type { ClusterProblem } from '#plan/problems/problem.ts';
+import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
 
 let engine: DockerEngineHandle;
 let cluster: Cluster;

@@ -1,7 +1,7 @@
 // HTTPS for routes on three ingress nodes, with certificates of an ACME server that validates the host names over the network.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import type { Explanation } from '#plan/why/parts.ts';
+import type { Explanation } from '#plan/explain/why/parts.ts';
 import { revokeLease } from '#e2e/harness/records.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import { apply, call, eventually } from '#e2e/scenarios/support.ts';
@@ -12,7 +12,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
 import type { Run } from '#model/generated.ts';
-import type { HostCertificate } from '#plan/why/https.ts';
+import type { HostCertificate } from '#plan/explain/why/https.ts';
 import { run } from '#e2e/harness/cluster.ts';
 import { OpensslWorkshop } from '#e2e/harness/openssl.ts';
 import { commandOf } from '#e2e/harness/programs.ts';

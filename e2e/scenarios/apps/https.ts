@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { request } from 'node:https';
 import type { TLSSocket } from 'node:tls';
-import type { HostCertificate } from '#plan/why/https.ts';
+import type { HostCertificate } from '#plan/explain/why/https.ts';
 import { type Cluster, type Output, startCluster } from '#e2e/harness/cluster.ts';
 import { demoAppPath } from '#e2e/harness/images.ts';
 import { patienceMs } from '#e2e/harness/scratch.ts';

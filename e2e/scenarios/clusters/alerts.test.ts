@@ -9,7 +9,7 @@ import { SMTPServer } from 'smtp-server';
 import { leads, startCluster } from '#e2e/harness/cluster.ts';
 import { key } from '#e2e/harness/records.ts';
 import { eventually, readStore } from '#e2e/scenarios/support.ts';
-import type { Alert } from '#plan/problems/alerts.ts';
+import type { Alert } from '#plan/explain/problems/alerts.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 
 test('the next leader repeats an unconfirmed alert with its id, and reports the end of the problem', async (t) => {

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, readSync, statSync, watch, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
-import type { NodeActionKind } from '#plan/node/snapshot.ts';
+import type { NodeActionKind } from '#plan/core/node/snapshot.ts';
 import { type AgentHandle, type Cluster, run } from '#e2e/harness/cluster.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { ensureImages } from '#e2e/harness/images.ts';

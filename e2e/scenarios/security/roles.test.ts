@@ -17,7 +17,7 @@ import { generateKey } from '#pki/x509/keys.ts';
 import { type PersonRole, personRoles } from '#plan/access/access-roles.ts';
 import { type OperationRule, operationRules } from '#model/access/operation-rules.ts';
 import type { RoleBinding } from '#plan/access/person.ts';
-import { serviceOf } from '#plan/cluster/testing/model-cluster.ts';
+import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 let api: TestApi;
 let agent: AgentApi;

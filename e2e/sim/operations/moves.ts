@@ -1,7 +1,7 @@
 // Moves of data: the operations, faults that meet a move, and what must be left of moves in the end. data.ts has the laws.
 import type { Move } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
-import { hasEnded, isBeforeSwitch, newMove } from '#plan/volumes/moves/move.ts';
+import { hasEnded, isBeforeSwitch, newMove } from '#plan/volumes/move-record.ts';
 import { clusterId, type SimulatedNode } from '#e2e/sim/world.ts';
 import type { Draw, Operation, Scene } from './scene.ts';
 

@@ -2,9 +2,9 @@
 import type { Rebalance } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
-import { planRebalance } from '#plan/cluster/rebalance/plan.ts';
-import { describeStep, isOpen, type RebalanceStep, servicesOf } from '#plan/cluster/rebalance/step.ts';
-import { emptyMemory, emptyTables, putParsed } from '#plan/cluster/state/snapshot.ts';
+import { planRebalance } from '#plan/moves/rebalance/plan.ts';
+import { describeStep, isOpen, type RebalanceStep, servicesOf } from '#plan/volumes/rebalance-step.ts';
+import { emptyMemory, emptyTables, putParsed } from '#plan/core/cluster/snapshot.ts';
 import { cronSchedules } from '#platform/time/cron.ts';
 import type { History } from '#e2e/sim/history.ts';
 import { clusterId } from '#e2e/sim/world.ts';

@@ -1,13 +1,13 @@
 // Backups, restores and lost machines of the service `notes`. data.ts has the laws.
 import { keyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
-import { createContext } from '#plan/cluster/context.ts';
-import { emptyMemory } from '#plan/cluster/state/snapshot.ts';
-import { hasEnded, movesOf } from '#plan/volumes/moves/move.ts';
-import { requestRestore } from '#plan/volumes/moves/restore-request.ts';
+import { createContext } from '#plan/core/cluster/context.ts';
+import { emptyMemory } from '#plan/core/cluster/snapshot.ts';
+import { hasEnded, movesOf } from '#plan/volumes/move-record.ts';
+import { requestRestore } from '#plan/moves/restore-request.ts';
 import { cronSchedules } from '#platform/time/cron.ts';
 import { clusterId, type SimulatedNode } from '#e2e/sim/world.ts';
-import { copiesOf } from '#plan/shared/copy-ids.ts';
+import { copiesOf } from '#plan/volumes/copy-ids.ts';
 import { missingCopies, withoutCopies } from '#plan/volumes/copies.ts';
 import { ownUnits } from '#e2e/sim/machines.ts';
 import { disturb } from './moves.ts';

@@ -3,8 +3,8 @@ import type { Draw, Operation, Scene } from './scene.ts';
 import type { Service, ServiceRevision } from '#model/generated.ts';
 import { revisionOf } from '#model/digest.ts';
 import { keyOf } from '#model/keys.ts';
-import { withPromotion } from '#plan/cluster/services/requested-revision.ts';
-import { previousRevision } from '#plan/cluster/services/rollback-target.ts';
+import { withPromotion } from '#plan/apps/rollouts/requested-revision.ts';
+import { previousRevision } from '#plan/apps/rollouts/rollback-target.ts';
 import { clusterId } from '#e2e/sim/world.ts';
 
 const isPaused = ({ update }: Service): boolean => update?.paused ?? false;

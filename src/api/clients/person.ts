@@ -4,7 +4,7 @@ import { PhotonError } from '#model/errors.ts';
 import type { ClientCertificate } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
-import { trustedRoots } from '#plan/security/ca-record.ts';
+import { trustedRoots } from '#plan/certificates/ca-record.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { findRoot } from '#api/find-root.ts';

@@ -5,7 +5,7 @@ import type { PeerCertificate, TLSSocket } from 'node:tls';
 import { contain } from '#platform/exceptions.ts';
 import type { RevokedCertificate } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
-import { isRefused } from '#plan/security/revocation.ts';
+import { isRefused } from '#plan/certificates/revocation.ts';
 import { KeyValue } from '#chainfire/wire/etcd.ts';
 import type { Keyspace } from '#chainfire/data/keyspace.ts';
 import type { Users } from './users.ts';

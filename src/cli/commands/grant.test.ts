@@ -9,10 +9,10 @@ import type { Grant, Service } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import type { Kind } from '#model/kinds.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
-import { requestGap, workloadOfService } from '#plan/access/grants.ts';
+import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
 import type { TestContext } from '#cli/testing/context.ts';
 import { answering, checked, cluster, deployerOf, expect, run } from '#cli/testing/people.ts';
-import { nothingReserved } from '#plan/access/reserved.ts';
+import { nothingReserved } from '#plan/grants/reserved.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'photoncloud-grant-'));
 after(() => rmSync(directory, { recursive: true }));

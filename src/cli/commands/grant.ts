@@ -3,7 +3,7 @@ import type { Command } from '@commander-js/extra-typings';
 import { count } from '#model/count.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { ListedGrant } from '#ops/grants/grants.ts';
-import { describeHostAccess } from '#plan/access/describe-access.ts';
+import { describeHostAccess } from '#plan/grants/describe-access.ts';
 import { type Action, idArgument } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, confirm, type GrantFlags, laterFlag, withConsent } from '#cli/host-access.ts';

@@ -1,7 +1,7 @@
 // problems: lists what is wrong now.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
-import type { ClusterProblem } from '#plan/problems/problem.ts';
+import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
 import type { Action } from '#cli/command.ts';
 import { printResult } from '#cli/output/result.ts';
 import { paint, visible } from '#cli/output/table.ts';

@@ -3,7 +3,7 @@ import { type Command, Option } from '@commander-js/extra-typings';
 import { count } from '#model/count.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { RebalanceSteps } from '#ops/nodes/rebalance.ts';
-import { slotsOf } from '#plan/cluster/rebalance/step.ts';
+import { slotsOf } from '#plan/volumes/rebalance-step.ts';
 import { type Action, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { printResult } from '#cli/output/result.ts';

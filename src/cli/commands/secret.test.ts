@@ -6,9 +6,9 @@ import type { Grant, Run, SecretUse, Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
 import { vaultOf } from '#ops/testing/secrets.ts';
-import { requestGap, workloadOfService } from '#plan/access/grants.ts';
-import { nothingReserved } from '#plan/access/reserved.ts';
-import { specOf } from '#plan/cluster/services/assignments.ts';
+import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
+import { nothingReserved } from '#plan/grants/reserved.ts';
+import { specOf } from '#plan/apps/services/assignments.ts';
 import type { TestContext } from '#cli/testing/context.ts';
 import { answering, cluster, deployerOf, expect, run } from '#cli/testing/people.ts';
 

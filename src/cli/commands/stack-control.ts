@@ -2,7 +2,7 @@
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
 import type { MessageEvent } from '#ops/stacks/events.ts';
-import { escapeInvisible } from '#plan/access/describe-access.ts';
+import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { type Action, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, withConsent } from '#cli/host-access.ts';

@@ -9,9 +9,9 @@ import { keyOf, prefixOf } from '#model/keys.ts';
 import { ctl, testContext } from '#cli/testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
 import { memorySecrets } from '#ops/testing/secrets.ts';
-import type { ImageAnswer } from '#plan/cluster/state/snapshot.ts';
-import { clusterId, ModelCluster } from '#plan/cluster/testing/model-cluster.ts';
-import { referenceOf } from '#plan/shared/image.ts';
+import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
+import { clusterId, ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { referenceOf } from '#plan/images/reference.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'photoncloud-pull-'));
 after(() => rmSync(directory, { recursive: true }));

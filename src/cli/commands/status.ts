@@ -5,7 +5,7 @@ import { exitCodes } from '#model/errors.ts';
 import { formatVersion } from '#model/format.ts';
 import type { Kind } from '#model/kinds.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
-import type { ClusterStatus } from '#plan/why/status.ts';
+import type { ClusterStatus } from '#plan/explain/status/status.ts';
 import { version } from '#platform/version.ts';
 import type { Action } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';

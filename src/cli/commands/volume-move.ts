@@ -4,7 +4,7 @@ import { bytesText, parseBytes } from '#model/bytes.ts';
 import { parseDuration } from '#model/duration.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { MoveInput } from '#ops/moves.ts';
-import { type MoveView, slotName } from '#plan/volumes/moves/move.ts';
+import { type MoveView, slotName } from '#plan/volumes/move-record.ts';
 import type { Action } from '#cli/command.ts';
 import { ageOf } from '#cli/output/columns.ts';
 import { printChange, printResult } from '#cli/output/result.ts';

@@ -4,7 +4,7 @@ import { changingFilesNote } from '#model/backup-words.ts';
 import { bytesText } from '#model/bytes.ts';
 import { exitCodes } from '#model/errors.ts';
 import type { VolumeEvent } from '#ops/agents/volumes/read.ts';
-import type { VolumeRow } from '#plan/volumes/rows.ts';
+import type { VolumeRow } from '#plan/explain/usage/volume-rows.ts';
 import type { Action } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { backupCells } from '#cli/output/backups.ts';

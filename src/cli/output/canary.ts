@@ -1,7 +1,7 @@
 // The error rates of a rollout with canaries, for `rollout status` and `why`.
 import { asPhotonError } from '#model/errors.ts';
 import type { CanaryCalls } from '#ops/agents/canary.ts';
-import { describeCalls } from '#plan/usage/calls.ts';
+import { describeCalls } from '#plan/explain/usage/calls.ts';
 import type { Context } from '#cli/context.ts';
 
 /** Never rejects: the rest of the answer is useful without the figures. */

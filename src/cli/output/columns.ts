@@ -15,8 +15,8 @@ import {
 import type * as t from '#model/generated.ts';
 import type { AnyRecord, Kind, RecordByKind } from '#model/kinds.ts';
 import { parseTimestamp } from '#model/time.ts';
-import { statedAccessOf } from '#plan/security/access-policy.ts';
-import { tokenState } from '#plan/security/node-admission.ts';
+import { statedAccessOf } from '#plan/network/policies/access-policy.ts';
+import { tokenState } from '#plan/nodes/admission.ts';
 import { bytesText } from '#model/bytes.ts';
 import { age } from '#model/duration.ts';
 import type { Problem } from '#model/validation/problem.ts';

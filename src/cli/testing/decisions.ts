@@ -2,9 +2,9 @@
 // of the catalogue of reasons compares the output with real and with random sentences.
 import { reasonFields, reasonOf } from '#model/reasons.ts';
 import { timestamp } from '#model/time.ts';
-import { planCluster } from '#plan/cluster/cluster.ts';
-import { clusterId, ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
-import { memoryOfRecords } from '#plan/why/why.ts';
+import { planCluster } from '#plan/loops/cluster/cluster.ts';
+import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { memoryOfRecords } from '#plan/explain/why/why.ts';
 import { progressOf } from '#ops/wait/rollout-progress.ts';
 import { drainProgress } from '#ops/nodes/drain-progress.ts';
 import { exitCodeOfRun } from '#cli/commands/job.ts';

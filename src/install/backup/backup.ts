@@ -10,7 +10,7 @@ import { loadAuthorities } from '#pki/ca/authority.ts';
 import { MasterKeyFiles, writeMasterKey } from '#pki/ca/master-keys.ts';
 import { backupKeysText, readBackupKeys } from '#pki/ca/recovery-file.ts';
 import { writePrivateKey } from '#pki/x509/keys.ts';
-import { backupName } from '#plan/recovery/backups.ts';
+import { backupName } from '#plan/install/recovery/backups.ts';
 import { isSealed, keysInUse, neededKeys } from '#plan/secrets/master-keys.ts';
 import { readTable } from '#platform/config.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
@@ -32,8 +32,8 @@ import { printResult } from '#cli/output/result.ts';
 import { type BackupHead, createRecoveryKey, recoveryKeyText, saveBackupKeys, writeBackupFile } from './backup-file.ts';
 import { networkInterfaces } from 'node:os';
 import { isInRange, wireguardRangeOf } from '#model/wireguard.ts';
-import { recordsOf } from '#plan/why/entries.ts';
-import { firstAddressOf } from '#plan/wireguard/addresses.ts';
+import { recordsOf } from '#plan/core/entries.ts';
+import { firstAddressOf } from '#plan/network/wireguard/addresses.ts';
 
 export interface CaPlace {
   /** Absent: on the machines of the controllers. */

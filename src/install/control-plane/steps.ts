@@ -8,7 +8,7 @@ import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
 import { etcdPaths, installPaths, installPorts, type UnitProgram, unitPrograms } from '#model/installation.ts';
 import { defaultConfigFile } from '#model/node-files.ts';
 import { commitAudited } from '#ops/audit/commit.ts';
-import type { Trouble } from '#plan/doctor/finding.ts';
+import type { Trouble } from '#plan/explain/doctor/finding.ts';
 import { clientUrl, type ControllerFile, controllerFileFor, passphraseFile } from '#plan/install/control-plane.ts';
 import { failure } from '#plan/install/machine.ts';
 import { storeFiles } from '#plan/store/store-tls.ts';

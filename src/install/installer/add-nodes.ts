@@ -8,7 +8,7 @@ import { findJoinTarget, type NewNodeOptions, refuseIgnoredOptions } from '#ops/
 import { createToken, revokeToken } from '#ops/nodes/tokens.ts';
 import { readMeta } from '#ops/policies/meta.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
-import type { Trouble } from '#plan/doctor/finding.ts';
+import type { Trouble } from '#plan/explain/doctor/finding.ts';
 import {
   describeScript,
   nodeOfRemote,
@@ -17,7 +17,7 @@ import {
   refuseOtherInstallation,
   type RemoteMachine,
 } from '#plan/install/remote.ts';
-import { checkFit, checkMeshFit } from '#plan/upgrade/upgrade.ts';
+import { checkFit, checkMeshFit } from '#plan/install/upgrade/upgrade.ts';
 import { ownRelease, type Release } from '#platform/system/release.ts';
 import { insist } from '#install/machine/admin.ts';
 import type { DirectContext } from '#cli/context.ts';

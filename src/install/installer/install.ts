@@ -19,7 +19,7 @@ import { describeProblem } from '#model/validation/problem.ts';
 import type { CreatedToken } from '#ops/nodes/tokens.ts';
 import { recoveryFileIn } from '#pki/ca/recovery-file.ts';
 import { readAgentSettings } from '#cli/commands/doctor/agent.ts';
-import type { Finding, Trouble } from '#plan/doctor/finding.ts';
+import type { Finding, Trouble } from '#plan/explain/doctor/finding.ts';
 import { isKeyFile } from '#plan/install/files.ts';
 import type { ClusterFiles, MachineFacts } from '#plan/install/facts.ts';
 import { type CreationFlags, hasCreationFlags, refuseInstallFlags } from '#plan/install/flags.ts';
@@ -51,7 +51,7 @@ import { checkRerun, restoreServices } from '#install/recovery/restore-services.
 import { readOwnPlace, startWireguard } from '#install/machine/wireguard.ts';
 import { defaultWireguardRange, isInRange } from '#model/wireguard.ts';
 import { apiInMesh, type MeshPlace } from '#plan/install/wireguard.ts';
-import { firstAddressOf } from '#plan/wireguard/addresses.ts';
+import { firstAddressOf } from '#plan/network/wireguard/addresses.ts';
 import { readUnitState } from '#platform/system/systemd.ts';
 import { readWireguardFacts } from '#platform/system/wireguard.ts';
 

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { installPaths, wireguardUnit } from '#model/installation.ts';
 import { type AgentPaths, defaultConfigFile, defaultDataDir, pathsOf } from '#model/node-files.ts';
 import type { MeshPlace } from '#plan/install/wireguard.ts';
-import { firstState, type WireguardState } from '#plan/wireguard/interface.ts';
+import { firstState, type WireguardState } from '#plan/network/wireguard/interface.ts';
 import { readTable } from '#platform/config.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { startUnit } from '#platform/system/release.ts';
@@ -16,7 +16,7 @@ import {
   writeWireguardState,
 } from '#platform/system/wireguard.ts';
 import type { Peer } from '#model/generated.ts';
-import { byAddress } from '#plan/wireguard/addresses.ts';
+import { byAddress } from '#plan/network/wireguard/addresses.ts';
 import { systemctl } from '#platform/system/systemd.ts';
 import { runProgram } from '#platform/system/exec.ts';
 

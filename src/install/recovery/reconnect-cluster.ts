@@ -3,7 +3,7 @@
 import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
 import { confirmRestore, readRestore, setNodeAddress } from '#ops/restore.ts';
 import { clientUrl } from '#plan/install/control-plane.ts';
-import { type NodeState, readNodeState, restoreRisks } from '#plan/recovery/restore.ts';
+import { type NodeState, readNodeState, restoreRisks } from '#plan/install/recovery/restore.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { changeSettings } from '#install/machine/settings.ts';
 import type { DirectContext } from '#cli/context.ts';
@@ -13,7 +13,7 @@ import type { Environment } from '#cli/options.ts';
 import { printResult } from '#cli/output/result.ts';
 import { visible } from '#cli/output/table.ts';
 import { listKind } from '#ops/records/read.ts';
-import { recordsOf } from '#plan/why/entries.ts';
+import { recordsOf } from '#plan/core/entries.ts';
 
 interface ReconnectOptions {
   ip?: string;

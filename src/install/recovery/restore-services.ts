@@ -16,9 +16,9 @@ import { readSnapshot } from '#ops/records/snapshot.ts';
 import type { Progress } from '#ops/wait/rollout-progress.ts';
 import { type Row, type Rows, waitRows } from '#ops/wait/rows.ts';
 import { serviceRows } from '#ops/wait/services.ts';
-import { createContext } from '#plan/cluster/context.ts';
-import { isFaulty, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
-import type { ClusterSnapshot } from '#plan/cluster/state/snapshot.ts';
+import { createContext } from '#plan/core/cluster/context.ts';
+import { isFaulty, whyNotPlaceable } from '#plan/nodes/node-health.ts';
+import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
 import {
   emptyLostNodes,
   lossWrites,
@@ -31,7 +31,7 @@ import {
   unsavedPaths,
   whyNotContinued,
   withMissingPaths,
-} from '#plan/recovery/total-loss.ts';
+} from '#plan/install/recovery/total-loss.ts';
 import { deleteNodeKeys } from '#store/node-keys.ts';
 import type { DirectContext } from '#cli/context.ts';
 import { visible } from '#cli/output/table.ts';

@@ -19,7 +19,7 @@ import { MasterKeyFiles, readMasterKey } from '#pki/ca/master-keys.ts';
 import { recoveryFileIn } from '#pki/ca/recovery-file.ts';
 import { caIdOf, readPrivateKey } from '#pki/x509/keys.ts';
 import { keysOf, storageOf } from '#plan/backups/targets.ts';
-import { lostNodeId, nodeToTakeOver, type Restore, restoreRisks, takenOver } from '#plan/recovery/restore.ts';
+import { lostNodeId, nodeToTakeOver, type Restore, restoreRisks, takenOver } from '#plan/install/recovery/restore.ts';
 import { storeFilesDir } from '#plan/store/store-tls.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { diskFiles, fileError } from '#platform/system/files.ts';

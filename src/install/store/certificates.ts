@@ -8,7 +8,7 @@ import { type Authorities, loadAuthorities } from '#pki/ca/authority.ts';
 import { readCertificates } from '#pki/x509/certificate.ts';
 import { issueStoreCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import { isIssuing, signingCa, trustedRoots } from '#plan/security/ca-record.ts';
+import { isIssuing, signingCa, trustedRoots } from '#plan/certificates/ca-record.ts';
 import type { StoreClient } from '#plan/access/access-roles.ts';
 import type { StoreIdentity } from '#store/options.ts';
 

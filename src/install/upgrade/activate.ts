@@ -7,7 +7,7 @@ import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
 import { installPaths, type UnitProgram } from '#model/installation.ts';
-import { checkFit } from '#plan/upgrade/upgrade.ts';
+import { checkFit } from '#plan/install/upgrade/upgrade.ts';
 import { lockDirectory } from '#platform/system/directory-lock.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';

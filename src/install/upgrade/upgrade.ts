@@ -7,7 +7,7 @@ import { installPaths, type ReleaseInfo } from '#model/installation.ts';
 import { timestamp } from '#model/time.ts';
 import { readMeta } from '#ops/policies/meta.ts';
 import { finishUpgrade, readUpgradeState } from '#ops/upgrade.ts';
-import * as plan from '#plan/upgrade/upgrade.ts';
+import * as plan from '#plan/install/upgrade/upgrade.ts';
 import { version } from '#platform/version.ts';
 import { insist } from '#install/machine/admin.ts';
 import type { DirectContext } from '#cli/context.ts';

@@ -5,7 +5,7 @@ import type { ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import { readValid } from '#ops/records/change.ts';
 import { idOf } from '#ops/records/kinds.ts';
 import { entryOf, listKind, readOne } from '#ops/records/read.ts';
-import { callsByRevision, type RevisionCalls } from '#plan/usage/calls.ts';
+import { callsByRevision, type RevisionCalls } from '#plan/explain/usage/calls.ts';
 import type { AgentsContext, Unanswered } from './context.ts';
 import { askNodes } from './usage.ts';
 

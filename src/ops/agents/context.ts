@@ -5,11 +5,11 @@ import type { TunnelRequest } from '#api/tunnel-protocol.ts';
 import type { ServiceInstance } from '#model/generated.ts';
 import type { OpContext } from '#ops/context.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
-import type { OsFacts } from '#plan/doctor/os.ts';
-import type { PathFacts } from '#plan/doctor/pairs.ts';
-import type { InstanceCalls } from '#plan/usage/calls.ts';
-import type { History } from '#plan/usage/history.ts';
-import type { NodeLoad } from '#plan/usage/usage.ts';
+import type { OsFacts } from '#plan/explain/doctor/os.ts';
+import type { PathFacts } from '#plan/explain/doctor/pairs.ts';
+import type { InstanceCalls } from '#plan/explain/usage/calls.ts';
+import type { History } from '#plan/explain/usage/history.ts';
+import type { NodeLoad } from '#plan/explain/usage/usage.ts';
 import type { DataQuery, ForeignData } from '#plan/volumes/foreign.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 

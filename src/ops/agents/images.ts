@@ -8,11 +8,11 @@ import type { OpContext } from '#ops/context.ts';
 import { checkExists, entryOf, listKind } from '#ops/records/read.ts';
 import { readSnapshot } from '#ops/records/snapshot.ts';
 import { stream, type WarningEvent } from '#ops/stream.ts';
-import { ruleAgainstPushes } from '#plan/access/node-policy.ts';
-import { lacksDriver } from '#plan/cluster/placement/filters.ts';
-import { lacksArchitecture } from '#plan/cluster/placement/rules.ts';
+import { ruleAgainstPushes } from '#plan/grants/node-policy.ts';
+import { lacksDriver } from '#plan/placement/filters.ts';
+import { lacksArchitecture } from '#plan/placement/rules.ts';
 import { driverOfRun } from '#model/drivers.ts';
-import { sumOf } from '#plan/node/images/pushes.ts';
+import { sumOf } from '#plan/images/pushes.ts';
 import { mayRun } from '#plan/stacks/built-images.ts';
 import { type Agents, type AgentsContext, withAgents, withTimeLimit } from './context.ts';
 

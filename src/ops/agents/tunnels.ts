@@ -7,7 +7,7 @@ import type { Service, ServiceInstance } from '#model/generated.ts';
 import type { OpContext } from '#ops/context.ts';
 import { parseIds } from '#ops/records/kinds.ts';
 import { checkExists, entryOf, findRecords, idsOfFound, listKind, notFound, readOne } from '#ops/records/read.ts';
-import { chooseInstance, isReady } from '#plan/tunnel/choice.ts';
+import { chooseInstance, isReady } from '#plan/network/tunnels/choice.ts';
 import type { Agents } from './context.ts';
 
 /** Where tunnels lead. */

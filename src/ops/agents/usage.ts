@@ -7,9 +7,9 @@ import type { OpContext } from '#ops/context.ts';
 import { readValid } from '#ops/records/change.ts';
 import { idOf } from '#ops/records/kinds.ts';
 import { checkExists, idsOfFound, listKind } from '#ops/records/read.ts';
-import { historyStepMs, historySteps, sumHistories } from '#plan/usage/history.ts';
-import { type Row, rowsOf, type Subject, subjects } from '#plan/usage/rows.ts';
-import type { NodeLoad } from '#plan/usage/usage.ts';
+import { historyStepMs, historySteps, sumHistories } from '#plan/explain/usage/history.ts';
+import { type Row, rowsOf, type Subject, subjects } from '#plan/explain/usage/rows.ts';
+import type { NodeLoad } from '#plan/explain/usage/usage.ts';
 import { type Agents, type AgentsContext, type Unanswered, type UnansweredEvent, withAgents, withTimeLimit } from './context.ts';
 
 const everyMs = 2000;

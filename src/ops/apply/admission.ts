@@ -9,8 +9,8 @@ import { nextStep } from '#model/reasons/advice.ts';
 import type { OpContext } from '#ops/context.ts';
 import { refuseScaledServer } from '#ops/databases/guards.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
-import { changeBeyondQuota } from '#plan/cluster/services/quotas.ts';
-import { changeBeyondSize } from '#plan/cluster/services/sizes.ts';
+import { changeBeyondQuota } from '#plan/apps/services/quotas.ts';
+import { changeBeyondSize } from '#plan/apps/services/sizes.ts';
 
 /** In one request to the API. Its checks compare records with each other, and each two services on a network have two policies. */
 const mostRecords = 5000;

@@ -6,7 +6,7 @@ import type { Service, ServiceStatus } from '#model/generated.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, idsOfFound, listKind } from '#ops/records/read.ts';
-import { failedUpdateOf } from '#plan/cluster/services/requested-revision.ts';
+import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';
 
 /** Adds notes to the changes. */
 export async function noteStalledRollouts(context: OpContext, changes: readonly Change[]): Promise<void> {

@@ -9,7 +9,7 @@ import type { AnyRecord, Kind } from '#model/kinds.ts';
 import type { SecretVersionId } from '#model/secrets.ts';
 import { withoutDefaults } from '#model/validation/strip-defaults.ts';
 import { validateRecord } from '#model/validation/validate.ts';
-import { requestIn } from '#plan/cluster/services/request.ts';
+import { requestIn } from '#plan/apps/rollouts/request.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import type { Outcome } from '#store/commit.ts';
 import { commitGranted, confirmedGrants, type GrantChange } from '#ops/grants/plan.ts';

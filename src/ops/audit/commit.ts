@@ -3,7 +3,7 @@ import { PhotonError } from '#model/errors.ts';
 import type { Act } from '#store/audit/chain.ts';
 import { isObject } from '#model/json.ts';
 import { parseKey } from '#model/keys.ts';
-import { auditedChanges } from '#plan/security/record-changes.ts';
+import { auditedChanges } from '#plan/access/audit/record-changes.ts';
 import type { Outcome, Write, WriteGroup } from '#store/commit.ts';
 import { differences } from '#ops/records/differences.ts';
 import type { OpContext } from '#ops/context.ts';

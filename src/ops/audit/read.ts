@@ -4,7 +4,7 @@ import { PhotonError } from '#model/errors.ts';
 import type { AuditHead, AuditRecord } from '#model/generated.ts';
 import { prefixOf } from '#model/keys.ts';
 import { parseTimestamp } from '#model/time.ts';
-import { type Fault, isWitnessRecord, type StoredChain, verifyChain, witnessedDigests } from '#plan/security/audit-chain.ts';
+import { type Fault, isWitnessRecord, type StoredChain, verifyChain, witnessedDigests } from '#plan/access/audit/chain.ts';
 import { parseDuration } from '#model/duration.ts';
 import type { OpContext } from '#ops/context.ts';
 import { checkExists, entryOf, type Found, listKind, printable } from '#ops/records/read.ts';

@@ -16,11 +16,11 @@ import { readSnapshot } from '#ops/records/snapshot.ts';
 import { undoRollout, undoTarget, withRevision } from '#ops/rollouts.ts';
 import { checkVersions, readVersions } from '#ops/secrets/versions.ts';
 import { type Wait, waitRows } from '#ops/wait/rows.ts';
-import { createContext } from '#plan/cluster/context.ts';
-import { recordedRevisions } from '#plan/cluster/services/requested-revision.ts';
-import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
-import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/moves/move.ts';
-import { requestRestore, type RestoreRequest } from '#plan/volumes/moves/restore-request.ts';
+import { createContext } from '#plan/core/cluster/context.ts';
+import { recordedRevisions } from '#plan/apps/rollouts/requested-revision.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/move-record.ts';
+import { requestRestore, type RestoreRequest } from '#plan/moves/restore-request.ts';
 import { slotsNamed } from './backups.ts';
 
 export interface RestoreInput {

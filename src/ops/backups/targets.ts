@@ -15,7 +15,7 @@ import { minRetentionDaysOf } from '#plan/backups/keep.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
 import { sourcesOf } from '#plan/backups/subject.ts';
 import { keysOf, type NewStorage, storageOf } from '#plan/backups/targets.ts';
-import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
 export interface NewBackupTarget extends NewStorage {
   name: string;

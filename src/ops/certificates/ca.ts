@@ -12,9 +12,9 @@ import { readValid, validated } from '#ops/records/change.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 import { readSnapshot } from '#ops/records/snapshot.ts';
 import { type GenerationFacts, recordsOf } from '#pki/ca/authority-record.ts';
-import { evaluateRotation, type Rotation } from '#plan/cluster/certificates/ca-rotation.ts';
-import { createContext } from '#plan/cluster/context.ts';
-import { type AuthorityRecord, caAuditEntries, isRotating, nextCa, signingCa, withGeneration } from '#plan/security/ca-record.ts';
+import { evaluateRotation, type Rotation } from '#plan/certificates/ca-rotation.ts';
+import { createContext } from '#plan/core/cluster/context.ts';
+import { type AuthorityRecord, caAuditEntries, isRotating, nextCa, signingCa, withGeneration } from '#plan/certificates/ca-record.ts';
 import type { Write } from '#store/commit.ts';
 
 /** Call it before creating keys for `addFirstCa`. Throws `already_exists` if the cluster has a CA. @role operator */

@@ -3,11 +3,11 @@ import { PhotonError } from '#model/errors.ts';
 import type { CertificateAuthorities } from '#model/generated.ts';
 import type { Kind, RecordByKind } from '#model/kinds.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
-import { certificateInventory, type CertificateRecords, type InventoryEntry } from '#plan/security/certificate-inventory.ts';
+import { certificateInventory, type CertificateRecords, type InventoryEntry } from '#plan/certificates/inventory.ts';
 import type { OpContext } from '#ops/context.ts';
 import { checkExists, entryOf, listKind, readOne } from '#ops/records/read.ts';
 import { parseTimestamp } from '#model/time.ts';
-import { isIssuing } from '#plan/security/ca-record.ts';
+import { isIssuing } from '#plan/certificates/ca-record.ts';
 import { stream, type WarningEvent } from '#ops/stream.ts';
 
 /** Reads all certificate records. Skips invalid ones, with a warning. */

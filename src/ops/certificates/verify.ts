@@ -4,7 +4,7 @@ import type { CertificateAuthorities, Controller } from '#model/generated.ts';
 import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
 import { askForTrustedRoots } from '#api/find-root.ts';
 import { trustAnchors, verifyPeer } from '#pki/verify.ts';
-import { isRefused } from '#plan/security/revocation.ts';
+import { isRefused } from '#plan/certificates/revocation.ts';
 import type { OpContext } from '#ops/context.ts';
 import { readCertificateRecords } from './inventory.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';

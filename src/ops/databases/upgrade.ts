@@ -15,7 +15,7 @@ import { deleteFound } from '#ops/records/delete.ts';
 import { readOne, readServices } from '#ops/records/read.ts';
 import { type Rows, waitRows } from '#ops/wait/rows.ts';
 import { serviceRows } from '#ops/wait/services.ts';
-import { lastRun } from '#plan/cluster/services/dependencies.ts';
+import { lastRun } from '#plan/apps/services/dependencies.ts';
 import { marker, type Server, serverOf } from '#plan/databases/records.ts';
 import { afterUpgrade, planUpgrade, type Upgrade, upgradeOf } from '#plan/databases/upgrade.ts';
 import { readServer, unknownImage, volumeOf, wholeImage } from './servers.ts';

@@ -8,9 +8,9 @@ import { checkMeshPath } from '#model/network/reasons.ts';
 import { readEndpoints } from '#ops/nodes/endpoints.ts';
 import { type Agents, type AgentsContext, withAgents, withTimeLimit } from '#ops/agents/context.ts';
 import { entryOf, idsOfFound, listKind } from '#ops/records/read.ts';
-import type { Known, Unknown } from '#plan/doctor/finding.ts';
-import type { OsFacts } from '#plan/doctor/os.ts';
-import { choosePeers, type PairFacts } from '#plan/doctor/pairs.ts';
+import type { Known, Unknown } from '#plan/explain/doctor/finding.ts';
+import type { OsFacts } from '#plan/explain/doctor/os.ts';
+import { choosePeers, type PairFacts } from '#plan/explain/doctor/pairs.ts';
 
 const atOnce = 32;
 /** A search for the MTU waits a second for each size that is lost. */

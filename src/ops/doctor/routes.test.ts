@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf } from '#model/keys.ts';
-import type { RouteAnswer, RouteRequest } from '#plan/doctor/ingress.ts';
+import type { RouteAnswer, RouteRequest } from '#plan/explain/doctor/ingress.ts';
 import { putAs, opContext } from '#ops/testing/context.ts';
 import { diagnoseCluster } from './diagnose.ts';
 

@@ -1,7 +1,7 @@
 // Fetches each route through each ingress node.
 import PQueue from 'p-queue';
 import { PhotonError } from '#model/errors.ts';
-import { ingressRole } from '#plan/cluster/ingress.ts';
+import { ingressRole } from '#plan/ingress/cluster/ingress.ts';
 import type { IngressTable, Node } from '#model/generated.ts';
 import {
   type IngressFacts,
@@ -11,7 +11,7 @@ import {
   type RouteRequest,
   sampleOf,
   unroutedHost,
-} from '#plan/doctor/ingress.ts';
+} from '#plan/explain/doctor/ingress.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, readOne } from '#ops/records/read.ts';
 

@@ -10,11 +10,11 @@ import { nameOf } from '#ops/records/kinds.ts';
 import { checkExists, entryOf, type Found, idsOfFound, listKind, notFound, readOne } from '#ops/records/read.ts';
 import { testWrite } from '#ops/records/write-access.ts';
 import type { Written } from '#ops/records/written.ts';
-import { requestedWorkload } from '#plan/access/grant-changes.ts';
-import { type GrantGap, requestGap, runGap, workloadOfAssignment } from '#plan/access/grants.ts';
+import { requestedWorkload } from '#plan/apps/services/grant-changes.ts';
+import { type GrantGap, requestGap, runGap, workloadOfAssignment } from '#plan/grants/grants.ts';
 import { GrantRecords } from './records.ts';
 import type { Consent } from './requests.ts';
-import { reservedBy } from '#plan/access/reserved.ts';
+import { reservedBy } from '#plan/grants/reserved.ts';
 
 /** A grant, and what uses it. Of an invalid record, only `service` is known. */
 export interface ListedGrant extends Grant {

@@ -15,15 +15,22 @@ import { checkClaims, checkQuotas, checkServers } from '#ops/apply/admission.ts'
 import { changeOf, commitActs } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf } from '#ops/records/read.ts';
-import { escapeInvisible } from '#plan/access/describe-access.ts';
-import { gapAfter, grantAfter, grantVerdict, requestedWorkload, type ServiceChange, termsAfter } from '#plan/access/grant-changes.ts';
-import { requestGap, workloadOfService } from '#plan/access/grants.ts';
-import { accessBeyond } from '#plan/access/host-access.ts';
-import { beyondCeiling } from '#plan/access/node-policy.ts';
+import { escapeInvisible } from '#plan/grants/describe-access.ts';
+import {
+  gapAfter,
+  grantAfter,
+  grantVerdict,
+  requestedWorkload,
+  type ServiceChange,
+  termsAfter,
+} from '#plan/apps/services/grant-changes.ts';
+import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
+import { accessBeyond } from '#plan/grants/host-access.ts';
+import { beyondCeiling } from '#plan/grants/node-policy.ts';
 import type { Outcome, Write } from '#store/commit.ts';
 import { GrantRecords, type Pending, serviceOf } from './records.ts';
 import { type AccessRequest, type Consent, GrantNeeded } from './requests.ts';
-import { isIndirect, nameAccessOf, reservedBy } from '#plan/access/reserved.ts';
+import { isIndirect, nameAccessOf, reservedBy } from '#plan/grants/reserved.ts';
 import { sameJson } from '#model/json.ts';
 
 /** A record of an operation, changed or not. */

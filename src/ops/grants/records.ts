@@ -9,8 +9,8 @@ import type { OpContext } from '#ops/context.ts';
 import { isOver } from '#ops/jobs/progress.ts';
 import { entryOf, type Found, listKind } from '#ops/records/read.ts';
 import { testWrite } from '#ops/records/write-access.ts';
-import { grantsDuring, type InUse, type OthersSecret, type Requested, reservedAfter } from '#plan/access/grant-changes.ts';
-import { type Reserved, reservedBy } from '#plan/access/reserved.ts';
+import { grantsDuring, type InUse, type OthersSecret, type Requested, reservedAfter } from '#plan/apps/services/grant-changes.ts';
+import { type Reserved, reservedBy } from '#plan/grants/reserved.ts';
 import { secretsOf } from '#plan/secrets/access.ts';
 
 /** A record that an operation is about to write. */

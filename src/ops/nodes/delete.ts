@@ -6,8 +6,8 @@ import type { CertificateBinding, IssuedCertificate, JoinToken, Node } from '#mo
 import { keyOf } from '#model/keys.ts';
 import type { Kind, RecordByKind } from '#model/kinds.ts';
 import { timestamp } from '#model/time.ts';
-import { tokenState } from '#plan/security/node-admission.ts';
-import { nodeDeleted, revocationsOf } from '#plan/security/revocation.ts';
+import { tokenState } from '#plan/nodes/admission.ts';
+import { nodeDeleted, revocationsOf } from '#plan/certificates/revocation.ts';
 import type { Write } from '#store/commit.ts';
 import { deleteNodeKeys } from '#store/node-keys.ts';
 import { commitAudited, type OwnAct, retryOnConflict } from '#ops/audit/commit.ts';

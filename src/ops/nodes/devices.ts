@@ -7,8 +7,8 @@ import { commitAudited, retryOnConflict } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';
 import { readValid, validated } from '#ops/records/change.ts';
 import { listKind } from '#ops/records/read.ts';
-import { recordsOf } from '#plan/why/entries.ts';
-import { assignAddress, hostsOf, peersIn } from '#plan/wireguard/addresses.ts';
+import { recordsOf } from '#plan/core/entries.ts';
+import { assignAddress, hostsOf, peersIn } from '#plan/network/wireguard/addresses.ts';
 
 /** What a device needs for its configuration. */
 export interface AddedDevice {

@@ -3,7 +3,7 @@
 import { intentOf, nodeStateOf } from '#model/defaults.ts';
 import type { Move, Node } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
-import { suspended, suspensionOf } from '#plan/cluster/nodes/suspension.ts';
+import { suspended, suspensionOf } from '#plan/store/suspension.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { type Changed, changeRecord } from '#ops/records/change.ts';
 import type { OpContext } from '#ops/context.ts';
@@ -13,7 +13,7 @@ import { entryOf, listKind } from '#ops/records/read.ts';
 import { tableReader } from '#ops/records/snapshot.ts';
 import { changeOf, commitAudited } from '#ops/audit/commit.ts';
 import { type MoveInput, moveOptionsOf, movePrefixes } from '#ops/moves.ts';
-import { massLossRefusal } from '#plan/problems/refusals.ts';
+import { massLossRefusal } from '#plan/explain/problems/refusals.ts';
 import { type Wait, waitRows } from '#ops/wait/rows.ts';
 
 type Intent = NonNullable<Node['intent']>;

@@ -11,12 +11,12 @@ import type {
 } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { refuseNodeFlags } from '#plan/install/flags.ts';
-import { signingCa, trustedRoots } from '#plan/security/ca-record.ts';
-import { isCertified, type ClaimedNode } from '#plan/security/node-admission.ts';
-import { isRefused } from '#plan/security/revocation.ts';
+import { signingCa, trustedRoots } from '#plan/certificates/ca-record.ts';
+import { isCertified, type ClaimedNode } from '#plan/nodes/admission.ts';
+import { isRefused } from '#plan/certificates/revocation.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, listKind, readOne } from '#ops/records/read.ts';
-import { hostsOf, peersIn } from '#plan/wireguard/addresses.ts';
+import { hostsOf, peersIn } from '#plan/network/wireguard/addresses.ts';
 
 /** Options for the node that a machine becomes. */
 export interface NewNodeOptions {

@@ -13,11 +13,11 @@ import { checkExists, readOne } from '#ops/records/read.ts';
 import { readSnapshot, tableReader } from '#ops/records/snapshot.ts';
 import type { Progress } from '#ops/wait/rollout-progress.ts';
 import { type Wait, waitRows } from '#ops/wait/rows.ts';
-import { planRebalance, type RebalancePlan } from '#plan/cluster/rebalance/plan.ts';
-import { describeStep, isOpen, type RebalanceStep } from '#plan/cluster/rebalance/step.ts';
-import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
-import { massLossRefusal } from '#plan/problems/refusals.ts';
-import { explainMove, moveOf } from '#plan/volumes/moves/move.ts';
+import { planRebalance, type RebalancePlan } from '#plan/moves/rebalance/plan.ts';
+import { describeStep, isOpen, type RebalanceStep } from '#plan/volumes/rebalance-step.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { massLossRefusal } from '#plan/explain/problems/refusals.ts';
+import { explainMove, moveOf } from '#plan/volumes/move-record.ts';
 
 /** What may move. */
 export interface RebalanceInput extends MoveInput {

@@ -15,10 +15,10 @@ import { checkExists, idsOfFound, listKind } from '#ops/records/read.ts';
 import { readSnapshot, tableReader } from '#ops/records/snapshot.ts';
 import type { Progress } from '#ops/wait/rollout-progress.ts';
 import { type Wait, waitRows } from '#ops/wait/rows.ts';
-import { type RebootStep, stopsStore } from '#plan/reboot/impact.ts';
-import { nextOfReboot, type RebootProgress, rebootOf } from '#plan/reboot/next.ts';
-import { planReboot, type RebootPlan } from '#plan/reboot/plan.ts';
-import { isRebooting, withoutReboot } from '#plan/reboot/record.ts';
+import { type RebootStep, stopsStore } from '#plan/reboots/impact.ts';
+import { nextOfReboot, type RebootProgress, rebootOf } from '#plan/reboots/next.ts';
+import { planReboot, type RebootPlan } from '#plan/reboots/plan.ts';
+import { isRebooting, withoutReboot } from '#plan/reboots/record.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { withIntent } from './intent.ts';
 

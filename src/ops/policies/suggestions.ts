@@ -2,7 +2,7 @@
 import type { ClusterMeta, MTLSPolicy, Service, ServiceInstance } from '#model/generated.ts';
 import type { Kind, RecordByKind } from '#model/kinds.ts';
 import { meshModeOf } from '#model/defaults.ts';
-import { type Suggestions, suggestPolicies } from '#plan/security/suggested-policies.ts';
+import { type Suggestions, suggestPolicies } from '#plan/network/policies/suggested-policies.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, idsOfFound, listKind } from '#ops/records/read.ts';
 import { documentKind } from '#ops/records/kinds.ts';

@@ -8,7 +8,7 @@ import type { AnyRecord, Kind, RecordByKind } from '#model/kinds.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import { validateInput } from '#model/validation/input.ts';
 import { validateRecord } from '#model/validation/validate.ts';
-import { type ServiceRequest, requestIn } from '#plan/cluster/services/request.ts';
+import { type ServiceRequest, requestIn } from '#plan/apps/rollouts/request.ts';
 import { type UpdateOptions, updateRecord } from '#store/update.ts';
 import type { OpContext } from '#ops/context.ts';
 import { changeOf, commitAudited, commitChange, retryOnConflict } from '#ops/audit/commit.ts';

@@ -4,8 +4,8 @@ import type { KeyValue } from '#platform/ports.ts';
 import { type Entry, type ParsedEntry, parseEntry } from '#model/entry.ts';
 import type { Event } from '#model/generated.ts';
 import { clusterPrefix, leaderKey } from '#model/keys.ts';
-import { type ClusterSnapshot, type ClusterTables, emptyTables, putParsed } from '#plan/cluster/state/snapshot.ts';
-import { memoryOfRecords } from '#plan/why/why.ts';
+import { type ClusterSnapshot, type ClusterTables, emptyTables, putParsed } from '#plan/core/cluster/snapshot.ts';
+import { memoryOfRecords } from '#plan/explain/why/why.ts';
 import { holdCluster, type OpContext } from '#ops/context.ts';
 import { parseAll } from './read.ts';
 

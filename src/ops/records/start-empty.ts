@@ -11,10 +11,10 @@ import { changeRecord } from '#ops/records/change.ts';
 import { readSnapshot } from '#ops/records/snapshot.ts';
 import { slotsNamed } from '#ops/backups/backups.ts';
 import type { OpContext } from '#ops/context.ts';
-import { withMissingPaths } from '#plan/recovery/total-loss.ts';
-import { copiesOf, uncheckedCopy } from '#plan/shared/copy-ids.ts';
+import { withMissingPaths } from '#plan/install/recovery/total-loss.ts';
+import { copiesOf, uncheckedCopy } from '#plan/volumes/copy-ids.ts';
 import { isOnlyRead, missingCopies, withoutCopies } from '#plan/volumes/copies.ts';
-import { backupOf } from '#plan/volumes/moves/restore-request.ts';
+import { backupOf } from '#plan/moves/restore-request.ts';
 
 /** The volumes that are no longer expected on a node. */
 export interface StartedEmpty {

@@ -1,7 +1,7 @@
 // The results of operations that write or delete several records, each of which may fail by itself.
 import type { ErrorCode } from '#model/errors.ts';
 import type { Kind } from '#model/kinds.ts';
-import type { ServiceRequest } from '#plan/cluster/services/request.ts';
+import type { ServiceRequest } from '#plan/apps/rollouts/request.ts';
 
 /** What happened to one record. */
 export interface Written {

@@ -1,7 +1,7 @@
 // The port through which operations reach the values of secrets. `src/api/cluster-secrets.ts` is its real implementation.
 import type { SecretContent, SecretId } from '#model/secrets.ts';
 import type { OpContext } from '#ops/context.ts';
-import type { ImageAnswer } from '#plan/cluster/state/snapshot.ts';
+import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceTag } from '#plan/secrets/logins.ts';
 
 /** One person's access to secrets. Each call throws `api_unreachable` if no controller answers, and `api_denied` for a viewer. */

@@ -11,8 +11,8 @@ import { GrantRecords } from '#ops/grants/records.ts';
 import { nameOf } from '#ops/records/kinds.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 import type { SecretsContext } from '#ops/secrets/context.ts';
-import { escapeInvisible } from '#plan/access/describe-access.ts';
-import { isWithin } from '#plan/access/host-access.ts';
+import { escapeInvisible } from '#plan/grants/describe-access.ts';
+import { isWithin } from '#plan/grants/host-access.ts';
 import { decidePlace, newlyGranted, nodesFor, type Place, type PlaceFacts, type RelativePath, withContent } from '#plan/stacks/places.ts';
 import type { MessageEvent } from './events.ts';
 

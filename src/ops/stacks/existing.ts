@@ -5,8 +5,8 @@ import { driverOfRun } from '#model/drivers.ts';
 import { asPhotonError, type PhotonError } from '#model/errors.ts';
 import type { Node } from '#model/generated.ts';
 import { type Agents, type AgentsContext, withAgents, withTimeLimit } from '#ops/agents/context.ts';
-import { escapeInvisible } from '#plan/access/describe-access.ts';
-import { lacksDriver } from '#plan/cluster/placement/filters.ts';
+import { escapeInvisible } from '#plan/grants/describe-access.ts';
+import { lacksDriver } from '#plan/placement/filters.ts';
 import { decideExisting, type Existing, type ExistingFacts, hasRun, ignoring, refusal, searchFor } from '#plan/stacks/existing.ts';
 
 const answerMs = 45_000;

@@ -2,9 +2,9 @@
 import { isGlobal, replicasOf } from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
 import type { JobRun, Node, Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
-import { streamStates } from '#plan/why/streams.ts';
+import { streamStates } from '#plan/explain/why/streams.ts';
 import { imageNameOf } from '#plan/stacks/built-images.ts';
-import { lastRun } from '#plan/cluster/services/dependencies.ts';
+import { lastRun } from '#plan/apps/services/dependencies.ts';
 import { isOneOff } from '#plan/stacks/one-off.ts';
 import { describePublished } from '#plan/stacks/published.ts';
 import { obstaclesOf, progressOf } from '#ops/wait/rollout-progress.ts';

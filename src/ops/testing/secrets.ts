@@ -2,7 +2,7 @@
 import type { OpContext } from '#ops/context.ts';
 import type { SecretsContext } from '#ops/secrets/context.ts';
 import { masterKeyOf } from '#pki/ca/master-keys.ts';
-import type { ImageAnswer } from '#plan/cluster/state/snapshot.ts';
+import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import { decryptContent, publicKeyOf } from '#store/secrets/age.ts';
 import { Vault } from '#store/secrets/vault.ts';
 

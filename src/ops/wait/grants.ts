@@ -4,11 +4,11 @@ import type { JobRun, ServiceStatus } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import type { RecordByKind } from '#model/kinds.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
-import { requestGap, workloadOfService } from '#plan/access/grants.ts';
-import { accessBeyond } from '#plan/access/host-access.ts';
+import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
+import { accessBeyond } from '#plan/grants/host-access.ts';
 import type { Mirror } from '#store/mirror.ts';
 import type { Progress } from './rollout-progress.ts';
-import { isIndirect, nothingReserved } from '#plan/access/reserved.ts';
+import { isIndirect, nothingReserved } from '#plan/grants/reserved.ts';
 
 const kinds = ['service', 'service-status', 'grant'] as const;
 

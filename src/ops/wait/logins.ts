@@ -3,7 +3,7 @@ import { parseEntry } from '#model/entry.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
 import { chooseLogin } from '#plan/secrets/logins.ts';
-import { registryHostOf } from '#plan/shared/image.ts';
+import { registryHostOf } from '#plan/images/reference.ts';
 import type { Mirror } from '#store/mirror.ts';
 import type { Progress } from './rollout-progress.ts';
 

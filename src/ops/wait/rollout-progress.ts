@@ -4,9 +4,9 @@ import type { ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
 import type { About } from '#model/core/reason-row.ts';
 import { editCommand, outputPlace, releaseCommand } from '#model/reasons/commands.ts';
-import { replacementOf, type ServiceRequest } from '#plan/cluster/services/request.ts';
-import { failedUpdateOf } from '#plan/cluster/services/requested-revision.ts';
-import { type ExplainedReason, reasonIn } from '#plan/why/explained-reason.ts';
+import { replacementOf, type ServiceRequest } from '#plan/apps/rollouts/request.ts';
+import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';
+import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';
 
 /** A service to wait for. */
 export interface Target {

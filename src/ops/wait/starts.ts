@@ -1,6 +1,6 @@
 // Ends a wait if an instance keeps failing to start.
 import type { ServiceInstance } from '#model/generated.ts';
-import { findFailedStarts } from '#plan/cluster/services/failed-starts.ts';
+import { findFailedStarts } from '#plan/apps/rollouts/failed-starts.ts';
 import { failureOf, type Progress } from './rollout-progress.ts';
 
 /** Returns the check for one row of a wait. It gets all instances of the service each time; `isAwaited` selects those of the change. */

@@ -4,7 +4,7 @@
 // of a request, only the public key is used.
 import { randomBytes, sign, type KeyObject, X509Certificate } from 'node:crypto';
 import { PhotonError } from '#model/errors.ts';
-import { authorityLifetimeMs, leafLifetimeMs, type Validity, validityOf } from '#plan/security/certificate-lifetime.ts';
+import { authorityLifetimeMs, leafLifetimeMs, type Validity, validityOf } from '#plan/certificates/lifetime.ts';
 import { type StoreClient, storeUser } from '#plan/access/access-roles.ts';
 import { fingerprintSha256, readCertificate } from '#pki/x509/certificate.ts';
 import * as der from '#pki/x509/der.ts';

@@ -3,8 +3,8 @@
 import type { ClientCertificate, NodePolicy, RevokedCertificate } from '#model/generated.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { type PersonRole, personRoles } from './access-roles.ts';
-import { ruleAgainstPushes } from './node-policy.ts';
-import { isRefused } from '#plan/security/revocation.ts';
+import { ruleAgainstPushes } from '#plan/grants/node-policy.ts';
+import { isRefused } from '#plan/certificates/revocation.ts';
 
 /** The functions of the API, each with the rule of the node's policy that can switch it off, and with the role that it needs. */
 const functions = {

@@ -6,7 +6,7 @@ import { isObject } from '#model/json.ts';
 import { clusterIn, leaderKey, parseKey, reportsPrefix } from '#model/keys.ts';
 import type { AnyRecord } from '#model/kinds.ts';
 import { type SecretId, stackOfScope } from '#model/secrets.ts';
-import { isInstanceIdOf } from '#plan/cluster/services/instances.ts';
+import { isInstanceIdOf } from '#plan/apps/services/instances.ts';
 import { secretRefusal } from '#plan/secrets/access.ts';
 import { isAllowed, type PersonRole, roleToWrite, storeRoles } from './access-roles.ts';
 import { type ApiFunction, roleForFunction } from './api-access.ts';

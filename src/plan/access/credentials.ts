@@ -3,7 +3,7 @@
 import { sha256Hex } from '#model/digest.ts';
 import type { ClientCertificate, Credential, OidcSettings, RevokedCertificate } from '#model/generated.ts';
 import { parseTimestamp } from '#model/time.ts';
-import { isRefused } from '#plan/security/revocation.ts';
+import { isRefused } from '#plan/certificates/revocation.ts';
 import { isAccepted } from './api-access.ts';
 import { hasRole, type RoleBinding } from './person.ts';
 

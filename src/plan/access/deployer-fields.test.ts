@@ -7,8 +7,8 @@ import { idFields, keyOf } from '#model/keys.ts';
 import { type Kind, kinds } from '#model/kinds.ts';
 import { resolveSchema, type Schema, schemaOf } from '#model/validation/schema.ts';
 import { isAllowed, storeRoles } from './access-roles.ts';
-import { requestGap, workloadOfService } from './grants.ts';
-import { nothingReserved } from './reserved.ts';
+import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
+import { nothingReserved } from '#plan/grants/reserved.ts';
 
 type Class = 'harmless' | 'executes' | 'access';
 
@@ -54,7 +54,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       update.canary promoted.revision promoted.after_number stopped last_update.number last_update.previous_revision`,
   },
   'job-run': {
-    // The controller checks the grant before each task: `src/plan/cluster/services/grants.test.ts`.
+    // The controller checks the grant before each task: `src/plan/apps/services/grants.test.ts`.
     executes: 'service revision',
     harmless: `run_id trigger scheduled_at created_at desired state ending started_at deadline ended_at exit_code message tasks.index
       tasks.state tasks.attempts tasks.instance_id tasks.node_id tasks.exit_code tasks.reason tasks.reason_code tasks.reason_details

@@ -3,7 +3,7 @@
 import type * as t from '#model/generated.ts';
 import type { Kind, RecordByKind } from '#model/kinds.ts';
 import { reservedService } from '#model/validation/rules.ts';
-import { servicesOf } from '#plan/cluster/rebalance/step.ts';
+import { servicesOf } from '#plan/volumes/rebalance-step.ts';
 import { loginIn } from '#plan/secrets/logins.ts';
 import type { PersonRole } from './access-roles.ts';
 import type { StackScope } from './stack-scope.ts';

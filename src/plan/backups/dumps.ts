@@ -3,7 +3,7 @@
 import { sameJson } from '#model/json.ts';
 import type { Assignment, Run, VolumeOrder } from '#model/generated.ts';
 import { normalizePath } from '#model/path.ts';
-import { referenceOf } from '#plan/shared/image.ts';
+import { referenceOf } from '#plan/images/reference.ts';
 import { mongo } from './scripts/mongo.ts';
 import { mysql } from './scripts/mysql.ts';
 import { postgres } from './scripts/postgres.ts';

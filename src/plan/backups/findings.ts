@@ -3,10 +3,10 @@ import type { Backup, BackupContent } from '#model/generated.ts';
 import { parseKey } from '#model/keys.ts';
 import { explain } from '#model/reasons.ts';
 import { parseTimestamp } from '#model/time.ts';
-import type { ClusterAction } from '#plan/cluster/state/actions.ts';
-import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
-import type { EventNote } from '#plan/shared/event.ts';
-import type { ExplainedReason } from '#plan/why/explained-reason.ts';
+import type { ClusterAction } from '#plan/core/cluster/actions.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import type { EventNote } from '#plan/core/event.ts';
+import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 import type { Snapshot } from './keep.ts';
 
 /** An attempt may wait for those of its stack, for a rollout, or for a node that reboots. */

@@ -7,9 +7,9 @@ import type { Backup, BackupRequest, BackupTarget, VolumeOrder } from '#model/ge
 import { sameJson } from '#model/json.ts';
 import { explain } from '#model/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
-import { planAction, type PlanContext, remove } from '#plan/cluster/context.ts';
-import { entriesOf, type Schedule } from '#plan/cluster/state/snapshot.ts';
-import { backupBeforeUpdate } from '#plan/cluster/services/requested-revision.ts';
+import { planAction, type PlanContext, remove } from '#plan/core/cluster/context.ts';
+import { entriesOf, type Schedule } from '#plan/core/cluster/snapshot.ts';
+import { backupBeforeUpdate } from '#plan/apps/rollouts/requested-revision.ts';
 import { expectedOn } from '#plan/volumes/copies.ts';
 import { advanceAttempt } from './attempt.ts';
 import { minRetentionDaysOf, type Snapshot, surplusSnapshots, withLastOf } from './keep.ts';

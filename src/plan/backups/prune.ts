@@ -4,7 +4,7 @@ import type { PruneResult } from '#model/backups.ts';
 import type { Entry } from '#model/entry.ts';
 import type { Backup } from '#model/generated.ts';
 import { parseTimestamp } from '#model/time.ts';
-import { planAction, type PlanContext, replace } from '#plan/cluster/context.ts';
+import { planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
 import { joinWarnings, lossWarning } from './findings.ts';
 import { isRemote, repositoryOf } from './repository.ts';
 import { whyReadOnly } from './settings.ts';

@@ -2,9 +2,9 @@
 // Guarantees: a request is answered only by an attempt that started after it, and ends when each of its slots has a result.
 import type { BackupRequest, Volume } from '#model/generated.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
-import { planAction, type PlanContext, remove, replace } from '#plan/cluster/context.ts';
-import type { RecordWrite } from '#plan/cluster/state/actions.ts';
-import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import { planAction, type PlanContext, remove, replace } from '#plan/core/cluster/context.ts';
+import type { RecordWrite } from '#plan/core/cluster/actions.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
 type Slot = Pick<Volume, 'service' | 'slot'>;
 

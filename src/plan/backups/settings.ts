@@ -3,8 +3,8 @@
 import { dataVolumes, isMachineFile, slotSuffix } from '#model/defaults.ts';
 import type { ParsedEntry } from '#model/entry.ts';
 import type { BackupSettings, BackupTarget, ClusterMeta, Service } from '#model/generated.ts';
-import type { Schedule } from '#plan/cluster/state/snapshot.ts';
-import { recordsOf } from '#plan/why/entries.ts';
+import type { Schedule } from '#plan/core/cluster/snapshot.ts';
+import { recordsOf } from '#plan/core/entries.ts';
 import { kindOfImage } from './dumps.ts';
 import { isRemote } from './repository.ts';
 

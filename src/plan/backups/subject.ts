@@ -5,11 +5,11 @@ import { dataVolumes, isGlobal, isMachineFile, replicasOf, resolveRun, runOfSlot
 import type { Assignment, Service, Volume } from '#model/generated.ts';
 import { withVersionsOf } from '#model/secrets.ts';
 import { isImageVolume } from '#model/slot-volumes.ts';
-import { workloadOfAssignment } from '#plan/access/grants.ts';
-import { hostAccessOf } from '#plan/access/host-access.ts';
-import type { PlanContext } from '#plan/cluster/context.ts';
-import { grantWait, startWait } from '#plan/cluster/services/grants.ts';
-import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import { workloadOfAssignment } from '#plan/grants/grants.ts';
+import { hostAccessOf } from '#plan/grants/host-access.ts';
+import type { PlanContext } from '#plan/core/cluster/context.ts';
+import { grantWait, startWait } from '#plan/apps/services/grants.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { holdOn } from '#plan/volumes/holds.ts';
 import { appOf, kindOfImage, type OrderApp } from './dumps.ts';
 import { coverageOf, type EffectiveBackup, type SettingsTables } from './settings.ts';

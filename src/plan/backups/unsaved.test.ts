@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { BackupSettings, ClusterMeta, Run, Service, Volume } from '#model/generated.ts';
-import { serviceOf } from '#plan/cluster/testing/model-cluster.ts';
+import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import type { SettingsTables } from './settings.ts';
 import { sourcesOf } from './subject.ts';
 import { unsavedData } from './unsaved.ts';

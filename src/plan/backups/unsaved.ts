@@ -3,9 +3,9 @@ import { dataVolumes, isMachineFile } from '#model/defaults.ts';
 import type { Service, Volume } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
 import { marker } from '#plan/databases/records.ts';
-import { copiesOf, databaseSuffix } from '#plan/shared/copy-ids.ts';
+import { copiesOf, databaseSuffix } from '#plan/volumes/copy-ids.ts';
 import { isOneOff } from '#plan/stacks/one-off.ts';
-import type { ExplainedReason } from '#plan/why/explained-reason.ts';
+import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 import { backupSettingsOf, coverageOf, isSingleFile, networkDataOf, type SettingsTables } from './settings.ts';
 import { usedSourcesOf } from './subject.ts';
 

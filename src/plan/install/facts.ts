@@ -1,7 +1,7 @@
 // What `install` and `node add` know about a machine before they change it.
 import type { UnitProgram } from '#model/installation.ts';
-import type { EngineVersion } from '#plan/shared/engine-api.ts';
-import type { Subnet } from '#plan/shared/subnet.ts';
+import type { EngineVersion } from '#plan/apps/instances/engine-api.ts';
+import type { Subnet } from '#plan/core/subnet.ts';
 
 export interface MachineFacts {
   /** As `uname -r` prints it. */

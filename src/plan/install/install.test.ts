@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseSubnet, type Subnet } from '#plan/shared/subnet.ts';
+import { parseSubnet, type Subnet } from '#plan/core/subnet.ts';
 import type { ClusterFiles, MachineFacts } from './facts.ts';
 import { type InstallRequest, planInstall } from './install.ts';
 import { planMachine, startablePrograms } from './machine.ts';

@@ -1,8 +1,8 @@
 // Decides what `install` changes: on a new machine everything, later only what is missing.
 // Guarantees: never creates a cluster over the files of another one, and never replaces a file with settings.
 import { installPaths, installPorts, type UnitProgram, unitProgramNames, unitPrograms } from '#model/installation.ts';
-import type { Trouble } from '#plan/doctor/finding.ts';
-import { subnetText } from '#plan/shared/subnet.ts';
+import type { Trouble } from '#plan/explain/doctor/finding.ts';
+import { subnetText } from '#plan/core/subnet.ts';
 import type { ClusterFiles, MachineFacts } from './facts.ts';
 import { describeMachineChange, failure, type MachineChange, type Planned, planMachine } from './machine.ts';
 import { freeRange, networkIn, serviceRanges } from './ranges.ts';

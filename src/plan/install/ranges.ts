@@ -1,7 +1,7 @@
 // Chooses address ranges that the networks of a machine do not use.
 import { defaultNetworkPool } from '#model/defaults.ts';
 import { defaultServiceRange } from '#model/service-range.ts';
-import { overlaps, parseSubnet, type Subnet } from '#plan/shared/subnet.ts';
+import { overlaps, parseSubnet, type Subnet } from '#plan/core/subnet.ts';
 
 /** For containers, best first. Each is in another block, as a site may route a whole one. */
 export const networkPools = [defaultNetworkPool, '172.30.0.0/16', '198.18.0.0/16'] as const;

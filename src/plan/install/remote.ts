@@ -4,7 +4,7 @@ import { PhotonError } from '#model/errors.ts';
 import type { Node } from '#model/generated.ts';
 import { type Architecture, architectures, installPaths } from '#model/installation.ts';
 import { defaultConfigFile } from '#model/node-files.ts';
-import { nodeIdOf } from '#plan/security/node-admission.ts';
+import { nodeIdOf } from '#plan/nodes/admission.ts';
 
 /** The Debian packages that a node needs, by a command of each. */
 const packageOf = { nft: 'nftables', ip: 'iproute2', dockerd: 'docker.io', caddy: 'caddy', wg: 'wireguard-tools' };

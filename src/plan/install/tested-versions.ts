@@ -1,5 +1,5 @@
 // The versions of other programs with which PhotonCloud was tested. Pure.
-import { isAtLeast } from '#plan/shared/engine-api.ts';
+import { isAtLeast } from '#plan/apps/instances/engine-api.ts';
 
 /** The oldest and the newest series, with all their patch releases: those of Debian 12 and of Debian testing. */
 export const testedVersions = {

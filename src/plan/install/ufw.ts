@@ -6,7 +6,7 @@ import { portRangeOf } from '#model/defaults.ts';
 import type { ClusterMeta, Controller, Node } from '#model/generated.ts';
 import { installPorts } from '#model/installation.ts';
 import { wireguardRangeOf } from '#model/wireguard.ts';
-import { parseSubnet, subnetText } from '#plan/shared/subnet.ts';
+import { parseSubnet, subnetText } from '#plan/core/subnet.ts';
 
 /** Marks our rules in ufw. */
 export const ufwComment = 'photoncloud';

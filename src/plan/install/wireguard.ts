@@ -1,9 +1,9 @@
 // Decides whether a machine can be part of a WireGuard mesh.
 import { installPorts } from '#model/installation.ts';
 import { wireguardPort } from '#model/wireguard.ts';
-import type { Trouble } from '#plan/doctor/finding.ts';
-import { type Subnet, subnetText } from '#plan/shared/subnet.ts';
-import { othersOf, type WireguardState } from '#plan/wireguard/interface.ts';
+import type { Trouble } from '#plan/explain/doctor/finding.ts';
+import { type Subnet, subnetText } from '#plan/core/subnet.ts';
+import { othersOf, type WireguardState } from '#plan/network/wireguard/interface.ts';
 import { failure, warning } from './machine.ts';
 import { networkIn } from './ranges.ts';
 

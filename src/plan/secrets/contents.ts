@@ -6,8 +6,8 @@ import { PhotonError } from '#model/errors.ts';
 import type { SecretUse } from '#model/generated.ts';
 import { normalizePath } from '#model/path.ts';
 import { listedVariables, secretPathOf, secretsDirectory } from '#model/secrets.ts';
-import { isWithin } from '#plan/access/host-access.ts';
-import type { UnitSecrets } from '#plan/shared/unit.ts';
+import { isWithin } from '#plan/grants/host-access.ts';
+import type { UnitSecrets } from '#plan/core/unit.ts';
 
 /** Below the directory of an instance: what its app sees as /run/secrets, and its variables as JSON. */
 const shown = 'files';

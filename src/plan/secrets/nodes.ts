@@ -2,7 +2,7 @@
 import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, IngressTable } from '#model/generated.ts';
 import { secretKey, type SecretVersionId } from '#model/secrets.ts';
-import { registryHostOf } from '#plan/shared/image.ts';
+import { registryHostOf } from '#plan/images/reference.ts';
 
 /** Why the node of this instance gets no login for the registry; undefined if it does. */
 export function loginRefusal(

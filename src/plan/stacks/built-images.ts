@@ -1,10 +1,10 @@
 // Pins the services of a stack to images that were built for it, and decides which nodes get an image. Pure.
 import { driverOfRun } from '#model/drivers.ts';
 import type { Grant, Node, Service } from '#model/generated.ts';
-import { isGrantedAsItIs } from '#plan/access/grants.ts';
-import { lacksDriver, refusalBy } from '#plan/cluster/placement/filters.ts';
-import { allows } from '#plan/cluster/placement/rules.ts';
-import { fullReference, isImageId } from '#plan/shared/image.ts';
+import { isGrantedAsItIs } from '#plan/grants/grants.ts';
+import { lacksDriver, refusalBy } from '#plan/placement/filters.ts';
+import { allows } from '#plan/placement/rules.ts';
+import { fullReference, isImageId } from '#plan/images/reference.ts';
 
 /** In the metadata of a service that runs an image by its id: the name under which it was built. */
 const builtAs = 'photoncloud.built_as';

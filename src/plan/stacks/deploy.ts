@@ -2,7 +2,7 @@
 // Guarantees: pure. Nothing of another stack is changed, and a policy stays as long as one of its services does.
 import { revisionOf } from '#model/digest.ts';
 import type { JobRun, MTLSPolicy, Service } from '#model/generated.ts';
-import { lastRun } from '#plan/cluster/services/dependencies.ts';
+import { lastRun } from '#plan/apps/services/dependencies.ts';
 
 /** The valid records of a stack. */
 export interface Stack {

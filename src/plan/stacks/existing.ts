@@ -8,7 +8,7 @@ import type { Node, Run, Service } from '#model/generated.ts';
 import { normalizePath } from '#model/path.ts';
 import { releaseVolumeCommand } from '#model/reasons/commands.ts';
 import { volumePrefixOf } from '#model/slot-volumes.ts';
-import { escapeInvisible } from '#plan/access/describe-access.ts';
+import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { type ForeignData, howToStop, isSystemPath } from '#plan/volumes/foreign.ts';
 import { constraintFor, decidePlace, isTrusted, mayRun, type Place, type PlaceFacts, type RelativePath } from './places.ts';
 

@@ -5,12 +5,12 @@ import { sha256Hex } from '#model/digest.ts';
 import { driverOfRun } from '#model/drivers.ts';
 import type { Grant, Node, Service, Volume } from '#model/generated.ts';
 import { ownField } from '#model/json.ts';
-import { requestGap, workloadOfService } from '#plan/access/grants.ts';
-import { harmlessFiles, parseAccess } from '#plan/access/host-access.ts';
-import { beyondCeiling } from '#plan/access/node-policy.ts';
-import { reservedBy } from '#plan/access/reserved.ts';
-import { lacksDriver } from '#plan/cluster/placement/filters.ts';
-import { allows } from '#plan/cluster/placement/rules.ts';
+import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
+import { harmlessFiles, parseAccess } from '#plan/grants/host-access.ts';
+import { beyondCeiling } from '#plan/grants/node-policy.ts';
+import { reservedBy } from '#plan/grants/reserved.ts';
+import { lacksDriver } from '#plan/placement/filters.ts';
+import { allows } from '#plan/placement/rules.ts';
 
 /** A relative path of the compose files, with all its mounts. */
 export interface RelativePath {

@@ -2,7 +2,7 @@
 import { isUnspecified } from '#model/address.ts';
 import type { Run } from '#model/generated.ts';
 import { publicationsOf, type ResolvedPublication } from '#model/publish.ts';
-import { hostPort } from '#plan/node/service-addresses.ts';
+import { hostPort } from '#plan/network/addresses/service-addresses.ts';
 
 /** Ports that follow each other, from `first` on. */
 interface Span {

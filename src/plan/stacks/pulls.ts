@@ -3,13 +3,13 @@
 // grant gets a digest that a deployer may have written.
 import { revisionOf } from '#model/digest.ts';
 import type { Grant, Service, ServiceRevision } from '#model/generated.ts';
-import { isGrantedAsItIs } from '#plan/access/grants.ts';
-import { isLoopbackRegistry, loopbackPortOf } from '#plan/access/registry-addresses.ts';
-import { requestedRevision } from '#plan/cluster/services/requested-revision.ts';
-import type { ImageAnswer } from '#plan/cluster/state/snapshot.ts';
+import { isGrantedAsItIs } from '#plan/grants/grants.ts';
+import { isLoopbackRegistry, loopbackPortOf } from '#plan/images/registry-addresses.ts';
+import { requestedRevision } from '#plan/apps/rollouts/requested-revision.ts';
+import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import { holdsDatabase } from '#plan/databases/guards.ts';
 import { isOfDatabase } from '#plan/databases/records.ts';
-import { isTagged, pinnedDigestOf, referenceOf, registryHostOf } from '#plan/shared/image.ts';
+import { isTagged, pinnedDigestOf, referenceOf, registryHostOf } from '#plan/images/reference.ts';
 
 /** `always`: runs what the tag names now. `missing`: keeps its image. `never`: keeps it, and does not ask the registry. */
 export type PullPolicy = 'always' | 'missing' | 'never';

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Assignment, Volume } from '#model/generated.ts';
-import type { CopyIds } from '#plan/shared/copy-ids.ts';
+import type { CopyIds } from './copy-ids.ts';
 import { awaitsAbandonedCopy, withoutCopies } from './copies.ts';
-import { MovingCluster, serviceWith } from './moves/testing/moving-cluster.ts';
+import { MovingCluster, serviceWith } from '#plan/moves/testing/moving-cluster.ts';
 import { reportedDataWrites } from './placement.ts';
-import { RestoringCluster } from './moves/testing/restoring-cluster.ts';
+import { RestoringCluster } from '#plan/moves/testing/restoring-cluster.ts';
 
 const recordOf = ({ tables }: Pick<MovingCluster, 'tables'>): Volume => tables.volumes.get('db')?.get('0')?.record ?? assert.fail();
 const expectedBy = (cluster: Pick<MovingCluster, 'assignments'>, service: string): Assignment['copies'] =>

@@ -5,9 +5,9 @@ import type { Assignment, ServiceInstance, Volume } from '#model/generated.ts';
 import type { OrderVolume } from '#model/orders.ts';
 import { normalizePath } from '#model/path.ts';
 import { readReason } from '#model/reasons.ts';
-import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
-import { anyCopy, copiesOf, isIdentified, refines, uncheckedCopy } from '#plan/shared/copy-ids.ts';
-import { usesCopy } from '#plan/shared/mounts.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { anyCopy, copiesOf, isIdentified, refines, uncheckedCopy } from './copy-ids.ts';
+import { usesCopy } from './mounts.ts';
 import { isSystemPath } from './foreign.ts';
 
 type Tables = Pick<ClusterTables, 'volumes'>;

@@ -5,7 +5,7 @@ import { runOfSlot, shareableVolumes } from '#model/defaults.ts';
 import type { Backup, Move } from '#model/generated.ts';
 import { normalizePath } from '#model/path.ts';
 import { type Explained, explain } from '#model/reasons.ts';
-import type { ClusterSnapshot, ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { Subject } from './shared.ts';
 
 export type SlotId = Pick<Subject, 'service' | 'slot'>;

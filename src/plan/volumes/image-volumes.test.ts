@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import type { InstanceReport, ServiceInstance } from '#model/generated.ts';
 import { volumeAt } from '#model/slot-volumes.ts';
 import { timestamp } from '#model/time.ts';
-import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
-import { volumeRows } from './rows.ts';
+import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { volumeRows } from '#plan/explain/usage/volume-rows.ts';
 
 const run = { image: 'db:1', image_volumes: 'shop_db' };
 const db = serviceOf('db', { run });

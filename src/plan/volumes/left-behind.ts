@@ -4,7 +4,7 @@ import { dataVolumes, isGlobal, replicasOf, runOfSlot, volumeOfSlot } from '#mod
 import type { Run, Service, ServiceInstance, Volume } from '#model/generated.ts';
 import { normalizePath } from '#model/path.ts';
 import { isImageVolume, unmountedPaths, volumeAt, volumePrefixOf } from '#model/slot-volumes.ts';
-import { copiesOf, holdsDatabase } from '#plan/shared/copy-ids.ts';
+import { copiesOf, holdsDatabase } from './copy-ids.ts';
 
 /** A service before and after a change. `declared`: the paths of the volumes of its new image, if that was read. */
 export interface ServiceChange {

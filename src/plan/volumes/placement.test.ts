@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { reasonFields, reasonOf } from '#model/reasons.ts';
 import fc from '#model/testing/fast-check.ts';
 import type { Node, Service } from '#model/generated.ts';
-import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
+import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 const run = { image: 'db:1', volumes: [{ source: 'data', target: '/data' }] };
 const db = (more: Partial<Service> = {}): Service => serviceOf('db', { run, ...more });

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Service } from '#model/generated.ts';
-import { branchesOf } from '#plan/access/new-directories.ts';
-import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
+import { branchesOf } from '#plan/grants/new-directories.ts';
+import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { desiredDisks, type Disks, type Pool, steadyPools } from './pools.ts';
 
 const gib = 1024 ** 3;

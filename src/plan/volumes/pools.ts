@@ -2,7 +2,7 @@
 // Guarantees: only a new volume needs room. A volume that exists stays in its pool, whatever its service asks for later.
 import { runOfSlot } from '#model/defaults.ts';
 import type { Assignment, Node, Run, Volume } from '#model/generated.ts';
-import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
 /** The engine's own disk: the pool of a volume that names none. */
 export const defaultPool = 'default';

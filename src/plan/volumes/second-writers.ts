@@ -4,7 +4,7 @@ import { dataVolumes, replicasOf, runOfSlot } from '#model/defaults.ts';
 import type { Service, Volume } from '#model/generated.ts';
 import { normalizePath } from '#model/path.ts';
 import { isImageVolume } from '#model/slot-volumes.ts';
-import { holdsDatabase } from '#plan/shared/copy-ids.ts';
+import { holdsDatabase } from './copy-ids.ts';
 import { isSystemPath } from './foreign.ts';
 import type { ServiceChange } from './left-behind.ts';
 

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
 import type { Node, Service } from '#model/generated.ts';
-import { hostAccessOf } from '#plan/access/host-access.ts';
-import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
+import { hostAccessOf } from '#plan/grants/host-access.ts';
+import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 type Mounts = NonNullable<NonNullable<Service['run']>['volumes']>;
 

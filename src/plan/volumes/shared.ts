@@ -6,8 +6,8 @@ import { dataVolumes, replicasOf, serviceKindOf, shareableVolumes } from '#model
 import type { Assignment, Run, Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import type { Explained } from '#model/reasons.ts';
-import { isPlaceable, type NodeViews } from '#plan/cluster/nodes/node-health.ts';
-import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import { isPlaceable, type NodeViews } from '#plan/nodes/node-health.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { normalizePath } from '#model/path.ts';
 import { outlivesNode } from './copies.ts';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { volumeAt } from '#model/slot-volumes.ts';
 import { timestamp } from '#model/time.ts';
-import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
+import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { reportableVolumes } from './unrecorded.ts';
 
 const db = serviceOf('db', { run: { image: 'db:1', volumes: [{ source: 'data', target: '/data' }] } });

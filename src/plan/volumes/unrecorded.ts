@@ -6,8 +6,8 @@ import type { Node, NodeReport, Run } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
 import { type Explained, explain } from '#model/reasons.ts';
 import { isImageVolume } from '#model/slot-volumes.ts';
-import { machineOf } from '#plan/cluster/nodes/node-health.ts';
-import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import { machineOf } from '#plan/nodes/node-health.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { Subject } from './shared.ts';
 
 const mostNames = 256;

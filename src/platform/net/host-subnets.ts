@@ -3,7 +3,7 @@ import { createSocket } from 'node:dgram';
 import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { parseSubnet, type Subnet } from '#plan/shared/subnet.ts';
+import { parseSubnet, type Subnet } from '#plan/core/subnet.ts';
 
 /** Subnets that the host has routes to or addresses in. */
 export async function hostSubnets(): Promise<Subnet[]> {

@@ -1,6 +1,6 @@
 // Reads from the API of Docker or Podman, for commands that need no client library.
 import { PhotonError } from '#model/errors.ts';
-import { type EngineVersion, negotiateApi } from '#plan/shared/engine-api.ts';
+import { type EngineVersion, negotiateApi } from '#plan/apps/instances/engine-api.ts';
 import { exchange } from '#platform/net/http-request.ts';
 
 type Answer = Record<string, unknown>;

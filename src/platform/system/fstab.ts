@@ -2,7 +2,7 @@
 import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { normalizePath } from '#model/path.ts';
-import { branchesOf, mountPointOfUnit, mountPointsIn, unmountedAbove } from '#plan/access/new-directories.ts';
+import { branchesOf, mountPointOfUnit, mountPointsIn, unmountedAbove } from '#plan/grants/new-directories.ts';
 
 /** Those of the administrator. A distribution also ships units that it does not use, such as tmp.mount. */
 const unitDirectories = ['/etc/systemd/system', '/run/systemd/system', '/usr/local/lib/systemd/system'];

@@ -2,9 +2,9 @@
 // Guarantees: adds one rule to that chain, which all agents of the machine share, and empty chains. It changes no other rule itself.
 import { access, readFile } from 'node:fs/promises';
 import { PhotonError } from '#model/errors.ts';
-import { localMark, probePort } from '#plan/node/packet-filter/local-rules.ts';
-import type { FilterView } from '#plan/node/packet-filter/view.ts';
-import { type LocalConnection, parseLocalConnections } from '#plan/shared/local-connections.ts';
+import { localMark, probePort } from '#plan/network/firewall/local-rules.ts';
+import type { FilterView } from '#plan/core/node/network-view.ts';
+import { type LocalConnection, parseLocalConnections } from '#plan/network/firewall/local-connections.ts';
 import { runProgram, runTool } from './exec.ts';
 
 const chain = 'DOCKER-USER';

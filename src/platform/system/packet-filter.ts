@@ -2,10 +2,10 @@
 // Guarantees: reads and changes only the named table, and the route of virtual addresses.
 import { PhotonError } from '#model/errors.ts';
 import { nextStep } from '#model/reasons/advice.ts';
-import { tablePrefix } from '#plan/node/packet-filter/packet-filter.ts';
-import { answeredSet, seenSet } from '#plan/node/packet-filter/local-rules.ts';
-import { trustedUsers } from '#plan/node/packet-filter/rules.ts';
-import { afterFailure, type Backoff, crashBackoff } from '#plan/shared/backoff.ts';
+import { tablePrefix } from '#plan/network/firewall/packet-filter.ts';
+import { answeredSet, seenSet } from '#plan/network/firewall/local-rules.ts';
+import { trustedUsers } from '#plan/network/firewall/rules.ts';
+import { afterFailure, type Backoff, crashBackoff } from '#plan/core/backoff.ts';
 import type { Clock } from '#platform/ports.ts';
 import { systemRandom } from '#platform/random.ts';
 import { keepRunning } from '#platform/time/periodic.ts';

@@ -2,7 +2,7 @@
 // Guarantees: a damaged or unreadable file is renamed, reported and treated as missing, and the reader may rebuild it; nothing else is
 // lost. A directory in the place of a file is renamed too.
 import { asPhotonError } from '#model/errors.ts';
-import type { BrokenFile } from '#plan/shared/event.ts';
+import type { BrokenFile } from '#plan/core/event.ts';
 import type { Files, Log } from '#platform/ports.ts';
 
 /** `Files` that treats a damaged file as missing, and reports it through `takeBroken`. */

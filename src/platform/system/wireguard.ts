@@ -16,8 +16,8 @@ import {
   otherMembers,
   planPeers,
   type WireguardState,
-} from '#plan/wireguard/interface.ts';
-import { wireguardRules, wireguardTable } from '#plan/wireguard/rules.ts';
+} from '#plan/network/wireguard/interface.ts';
+import { wireguardRules, wireguardTable } from '#plan/network/wireguard/rules.ts';
 import type { Files } from '#platform/ports.ts';
 import { hasTool, runProgram, runTool } from './exec.ts';
 import { applyRules, listTable, removeTable } from './packet-filter.ts';

@@ -3,7 +3,7 @@
 // invalid schedule is returned as a problem, never thrown. Daylight saving: a schedule without a wildcard in minute and hour names times of
 // day. A skipped time runs in the first minute after the gap, a repeated one runs once. Other schedules follow the clock: skipped times do
 // not run, repeated hours run twice.
-import type { Schedule, Schedules } from '#plan/cluster/state/snapshot.ts';
+import type { Schedule, Schedules } from '#plan/core/cluster/snapshot.ts';
 import { Cron } from 'croner';
 
 const nicknames: Readonly<Record<string, string>> = {

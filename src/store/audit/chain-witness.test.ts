@@ -4,7 +4,7 @@ import { SimulatedClock } from '#platform/time/clock.ts';
 import type { AuditRecord } from '#model/generated.ts';
 import { prefixOf } from '#model/keys.ts';
 import { generateKey, publicKeyInfo } from '#pki/x509/keys.ts';
-import { witnessedDigests, writerOf } from '#plan/security/audit-chain.ts';
+import { witnessedDigests, writerOf } from '#plan/access/audit/chain.ts';
 import { openAuditChain } from './chain.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { startChainWitness } from './chain-witness.ts';

@@ -6,7 +6,7 @@ import { parseEntry } from '#model/entry.ts';
 import type { AuditHead } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { publicKeyInfo } from '#pki/x509/keys.ts';
-import { chainWitnessedAct, isSigned, isWitnessRecord, formatSeq, writerOf } from '#plan/security/audit-chain.ts';
+import { chainWitnessedAct, isSigned, isWitnessRecord, formatSeq, writerOf } from '#plan/access/audit/chain.ts';
 import type { AuditChain, AuditChainOptions } from './chain.ts';
 
 /** A program in a restart loop must not write at each start. */

@@ -8,7 +8,7 @@ import type { Store } from '#platform/ports.ts';
 import type { AuditHead, AuditRecord } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import { type Act, verifyChain } from '#plan/security/audit-chain.ts';
+import { type Act, verifyChain } from '#plan/access/audit/chain.ts';
 import { auditKey, openAuditChain } from './chain.ts';
 import type { Write } from '#store/commit.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';

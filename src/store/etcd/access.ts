@@ -13,9 +13,9 @@ import {
 } from 'etcd3';
 import { asPhotonError } from '#model/errors.ts';
 import type { StoreFacts } from '#plan/access/etcd-caveats.ts';
-import type { StoreSpace } from '#plan/doctor/facts.ts';
+import type { StoreSpace } from '#plan/explain/doctor/facts.ts';
 import { parseShareAlarm } from '#plan/store/node-share.ts';
-import type { Voter } from '#plan/reboot/impact.ts';
+import type { Voter } from '#plan/reboots/impact.ts';
 import { rolesFor, rootRole, type StoreClient, storeUser } from '#plan/access/access-roles.ts';
 import {
   nodesWithRoles,

@@ -9,7 +9,7 @@ import type { BackupStorage, BackupTarget, ClusterMeta } from '#model/generated.
 import { keyOf } from '#model/keys.ts';
 import { folderOf, repositoryOf, resticLocation } from '#plan/backups/repository.ts';
 import { whyReadOnly } from '#plan/backups/settings.ts';
-import { surplusBackups } from '#plan/recovery/backups.ts';
+import { surplusBackups } from '#plan/install/recovery/backups.ts';
 import type { Store } from '#platform/ports.ts';
 import { RepositoryLocked, Restic } from '#platform/system/restic.ts';
 import { systemClock } from '#platform/time/clock.ts';

@@ -1,6 +1,6 @@
 // Podman's images and volumes, as Docker describes them.
 import type Docker from 'dockerode';
-import { fullReference, referenceOf } from '#plan/shared/image.ts';
+import { fullReference, referenceOf } from '#plan/images/reference.ts';
 import { type Apis, failure, type Request } from './requests.ts';
 import type { PodmanImage } from './spec.ts';
 

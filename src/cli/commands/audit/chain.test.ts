@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import type { AuditHead } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { generateKey, publicKeyInfo } from '#pki/x509/keys.ts';
-import { chainWitnessedAct, writerOf } from '#plan/security/audit-chain.ts';
+import { chainWitnessedAct, writerOf } from '#plan/access/audit/chain.ts';
 import { openAuditChain } from '#store/audit/chain.ts';
 import { commitAudited } from '#ops/audit/commit.ts';
 import { auditKeyFile, openOperatorChain } from '#cli/audit-key.ts';

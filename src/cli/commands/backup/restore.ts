@@ -2,7 +2,7 @@
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { RestoreRevisionInput } from '#ops/backups/restore.ts';
-import { slotName } from '#plan/volumes/moves/move.ts';
+import { slotName } from '#plan/volumes/move-record.ts';
 import type { Action } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, type GrantFlags, withConsent } from '#cli/host-access.ts';

@@ -7,7 +7,7 @@ import { PhotonError } from '#model/errors.ts';
 import { keyOf } from '#model/keys.ts';
 import { parseTimestamp } from '#model/time.ts';
 import type { FirstKeys } from '#ops/certificates/ca.ts';
-import type { AuthorityRecord } from '#plan/security/ca-record.ts';
+import type { AuthorityRecord } from '#plan/certificates/ca-record.ts';
 import { type Authorities, createAuthorities, listGenerations, loadAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { type GenerationFacts, generationFacts } from '#pki/ca/authority-record.ts';
 import { MasterKeyFiles, masterKeyOf } from '#pki/ca/master-keys.ts';

@@ -7,7 +7,7 @@ import type { CertificateAuthorities, Controller } from '#model/generated.ts';
 import type { CertificateFilter } from '#ops/certificates/inventory.ts';
 import type { CertificateSelector, CertificatesChanged } from '#ops/certificates/revoke.ts';
 import type { WarningEvent } from '#ops/stream.ts';
-import type { InventoryEntry } from '#plan/security/certificate-inventory.ts';
+import type { InventoryEntry } from '#plan/certificates/inventory.ts';
 import type { Context } from '#cli/context.ts';
 import { ageOf, stateCell, untilOf } from '#cli/output/columns.ts';
 import { follow, printResult, printWarnings } from '#cli/output/result.ts';

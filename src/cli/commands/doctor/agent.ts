@@ -7,9 +7,9 @@ import { type ContainerEngineName, engineSocketOf } from '#model/container-engin
 import { PhotonError } from '#model/errors.ts';
 import { defaultConfigFile, pathsOf } from '#model/node-files.ts';
 import { caIdOf } from '#pki/x509/keys.ts';
-import type { AgentFacts } from '#plan/doctor/facts.ts';
-import { isKnown } from '#plan/doctor/finding.ts';
-import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
+import type { AgentFacts } from '#plan/explain/doctor/facts.ts';
+import { isKnown } from '#plan/explain/doctor/finding.ts';
+import { tableOf } from '#plan/network/firewall/packet-filter.ts';
 import { savedEndpoints } from '#store/endpoint-discovery.ts';
 import { TlsPin } from '#store/tls-pin.ts';
 import { nodeHolder, rootsIn, serviceHolders } from './certificates.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { authorityFiles, listGenerations, loadGeneration } from '#pki/ca/authority.ts';
 import { isEncrypted } from '#pki/x509/keys.ts';
-import type { DirectoryFacts } from '#plan/doctor/facts.ts';
+import type { DirectoryFacts } from '#plan/explain/doctor/facts.ts';
 import { known } from '#ops/doctor/known.ts';
 import { secretsBelow } from './key-files.ts';
 

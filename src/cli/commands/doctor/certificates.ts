@@ -7,7 +7,7 @@ import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
 import { caIdOf, readPrivateKey } from '#pki/x509/keys.ts';
 import type { SpiffeIdentity } from '#pki/spiffe.ts';
 import { trustAnchors, verifyPeer } from '#pki/verify.ts';
-import type { HolderFacts, OwnCertificate } from '#plan/doctor/facts.ts';
+import type { HolderFacts, OwnCertificate } from '#plan/explain/doctor/facts.ts';
 import { known } from '#ops/doctor/known.ts';
 
 interface Files {

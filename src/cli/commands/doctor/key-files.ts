@@ -1,7 +1,7 @@
 // Finds the key files below a directory, and the directories that contain them.
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { FileFacts } from '#plan/doctor/facts.ts';
+import type { FileFacts } from '#plan/explain/doctor/facts.ts';
 
 /** Sorted by path, with the directory itself first; empty if the directory does not exist. `sidecarGid`: group of the sidecars. */
 export async function secretsBelow(directory: string, sidecarGid?: number): Promise<FileFacts[]> {

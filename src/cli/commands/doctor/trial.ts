@@ -1,8 +1,8 @@
 // Runs the trial with real containers. The agent's program has it, as it knows how to create a service's network.
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import type { Trial } from '#plan/doctor/facts.ts';
-import type { Known } from '#plan/doctor/finding.ts';
+import type { Trial } from '#plan/explain/doctor/facts.ts';
+import type { Known } from '#plan/explain/doctor/finding.ts';
 import { findBeside } from '#platform/system/exec.ts';
 
 const program = 'photoncloud-agent';

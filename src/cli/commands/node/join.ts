@@ -12,7 +12,7 @@ import type { Environment } from '#cli/options.ts';
 import { printChange, printResult, printWarnings } from '#cli/output/result.ts';
 import { printDocuments } from '#cli/output/view.ts';
 import { recordOfDocument } from '#ops/records/read.ts';
-import { shownMachines } from '#plan/security/waiting-machines.ts';
+import { shownMachines } from '#plan/nodes/waiting-machines.ts';
 
 const parseList = (text: string): string[] => text.split(',').map((part) => part.trim());
 

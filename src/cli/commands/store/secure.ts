@@ -7,7 +7,7 @@ import { exitCodes, PhotonError } from '#model/errors.ts';
 import { storeFilesDir } from '#plan/store/store-tls.ts';
 import { isEmbedded, nameOfStore, type StoreFacts, type StoreLimit, storeLimits } from '#plan/access/etcd-caveats.ts';
 import { clientsOf, type NodeClient, type StoreClient } from '#plan/access/access-roles.ts';
-import { suspensionOf } from '#plan/cluster/nodes/suspension.ts';
+import { suspensionOf } from '#plan/store/suspension.ts';
 import type { StoreUserStep } from '#plan/access/user-changes.ts';
 import { commitAudited } from '#ops/audit/commit.ts';
 import type { DirectContext } from '#cli/context.ts';

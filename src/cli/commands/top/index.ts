@@ -2,7 +2,7 @@
 import { Argument, type Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
 import type { Unanswered } from '#ops/agents/context.ts';
-import { type Subject, subjects } from '#plan/usage/rows.ts';
+import { type Subject, subjects } from '#plan/explain/usage/rows.ts';
 import type { Action } from '#cli/command.ts';
 import type { Context, Terminal } from '#cli/context.ts';
 import { follow, printEvent, printResult } from '#cli/output/result.ts';

@@ -1,6 +1,6 @@
 // The table of `top`.
-import type { Row, Subject } from '#plan/usage/rows.ts';
-import type { DiskSpace, Load } from '#plan/usage/usage.ts';
+import type { Row, Subject } from '#plan/explain/usage/rows.ts';
+import type { DiskSpace, Load } from '#plan/explain/usage/usage.ts';
 import { bytesText } from '#model/bytes.ts';
 import { type Cell, renderTable } from '#cli/output/table.ts';
 

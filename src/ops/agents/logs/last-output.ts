@@ -8,8 +8,8 @@ import { type Agents, type AgentsContext, type PlacedInstance, type Unanswered, 
 import { outputsOf } from '#ops/jobs/output.ts';
 import { runsOf } from '#ops/jobs/runs.ts';
 import { listKind } from '#ops/records/read.ts';
-import { lastRun } from '#plan/cluster/services/dependencies.ts';
-import { hasFailed } from '#plan/logs/subjects.ts';
+import { lastRun } from '#plan/apps/services/dependencies.ts';
+import { hasFailed } from '#plan/explain/logs/subjects.ts';
 import { findGone } from './gone.ts';
 
 const query = { follow: false, tail: 10 };

@@ -4,7 +4,7 @@ import type { LogItem } from '#api/agent-protocol.ts';
 import { parseTimestamp } from '#model/time.ts';
 import type { PlacedInstance, UnansweredEvent } from '#ops/agents/context.ts';
 import type { StoreEvent } from '#ops/stream.ts';
-import { type LogSource, nextSource } from '#plan/logs/order.ts';
+import { type LogSource, nextSource } from '#plan/explain/logs/order.ts';
 
 /** `text` is as the app wrote it, with any control characters. `cut`: the rest of the line is missing. `dropped`: lines are missing here. */
 export type OutputEvent = PlacedInstance & ({ type: 'line'; time: string; text: string; cut?: true; at?: string } | { type: 'dropped' });

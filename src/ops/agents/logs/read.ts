@@ -8,7 +8,7 @@ import type { OpContext } from '#ops/context.ts';
 import { findKind, parseIds } from '#ops/records/kinds.ts';
 import { checkExists, readOne } from '#ops/records/read.ts';
 import { withMirror } from '#ops/stream.ts';
-import type { LogSubject } from '#plan/logs/subjects.ts';
+import type { LogSubject } from '#plan/explain/logs/subjects.ts';
 import { type LogEvent, LogMerger } from './merger.ts';
 import { LogReader } from './reader.ts';
 

@@ -4,8 +4,8 @@
 import { encodeRecord } from '#model/entry.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { Volume } from '#model/generated.ts';
-import { machineOf } from '#plan/cluster/nodes/node-health.ts';
-import { isLeftBehind, type VolumeRow } from '#plan/volumes/rows.ts';
+import { machineOf } from '#plan/nodes/node-health.ts';
+import { isLeftBehind, type VolumeRow } from '#plan/explain/usage/volume-rows.ts';
 import { type Agents, type AgentsContext, withAgents } from '#ops/agents/context.ts';
 import { changeOf, commitAudited } from '#ops/audit/commit.ts';
 import { refuseNewerCluster } from '#store/format-guard.ts';

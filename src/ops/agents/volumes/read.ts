@@ -1,8 +1,8 @@
 // Reads the volumes of the cluster: from the records, and their sizes from the agents.
 // Guarantees: a node that does not answer delays the others by a few seconds at most.
 import { asPhotonError, PhotonError } from '#model/errors.ts';
-import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
-import { type VolumeRow, volumeRows } from '#plan/volumes/rows.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { type VolumeRow, volumeRows } from '#plan/explain/usage/volume-rows.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 import { type Agents, type AgentsContext, type UnansweredEvent, withAgents, withTimeLimit } from '#ops/agents/context.ts';
 import type { OpContext } from '#ops/context.ts';

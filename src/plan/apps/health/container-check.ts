@@ -1,0 +1,53 @@
+// Health checks that Docker runs in a container: the command of a service, or the HEALTHCHECK of its image. Pure.
+// Guarantees: Docker counts passes and failures, so the result survives restarts of the agent. While Docker does not answer, and after its
+// restart beside running containers, the last result stays.
+import { healthOf } from '#model/defaults.ts';
+import type { Assignment } from '#model/generated.ts';
+import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { ProbeState } from '#plan/core/node/snapshot.ts';
+import type { CheckFailure, UnitCheck } from '#plan/core/unit.ts';
+import { firstProbeState, runKey } from './health.ts';
+import { lastOutputLine } from './last-output.ts';
+
+/** The check that Docker runs in a new container; undefined if the agent probes the app from outside. */
+export function checkOf({ health, protocol = 'tcp' }: Pick<Assignment, 'health' | 'protocol'>): UnitCheck | undefined {
+  const { type, command, interval_s, timeout_s, unhealthy_after, start_period_s } = healthOf({ health, protocol });
+  if (type !== 'command' && type !== 'image') return undefined;
+  const times = { intervalMs: 1000 * interval_s, timeoutMs: 1000 * timeout_s, startPeriodMs: 1000 * start_period_s };
+  return { ...(command && { command }), ...times, retries: unhealthy_after };
+}
+
+/** The health of an app after this observation. `probed`: the result of the agent's own probes, if there are any. */
+export function probeStateOf(
+  { assignment, unit: observed, memory }: Pick<LocalInstance, 'assignment' | 'unit' | 'memory'>,
+  probed: ProbeState | undefined,
+  nowMs: number,
+): ProbeState | undefined {
+  const check = checkOf(assignment);
+  if (!check) return probed;
+  if (!observed.known) return probed ?? memory.probe;
+  const unit = observed.value;
+  if (!unit?.health) return probed;
+  const { state, failures, failure } = unit.health;
+  const run = runKey(unit);
+  const before = memory.probe?.unit === run ? memory.probe : firstProbeState(run, false, nowMs);
+  const ready = state === 'healthy' || (state === 'starting' && before.ready);
+  const next = { unit: run, ready, probes: before.probes, sinceMs: before.sinceMs, upSinceMs: before.upSinceMs };
+  if (ready) return { ...next, passes: 1, failures: 0 };
+  const unreadySinceMs = before.ready ? nowMs : before.unreadySinceMs;
+  return {
+    ...next,
+    passes: 0,
+    // The container may have another limit than the record.
+    failures: state === 'unhealthy' ? Math.max(failures, check.retries) : Math.min(failures, check.retries - 1),
+    ...(unreadySinceMs !== undefined && { unreadySinceMs }),
+    ...(failure && { reason: checkProblem(failure) }),
+    ...(failure?.timeoutMs !== undefined && { timeoutMs: failure.timeoutMs }),
+  };
+}
+
+/** Why a health check by command failed, in words. */
+export function checkProblem({ exitCode, output }: CheckFailure): string {
+  const what = exitCode === undefined ? 'the health check failed' : `the health check exited with code ${exitCode}`;
+  return `${what}: ${lastOutputLine(output) || 'it printed nothing'}`;
+}

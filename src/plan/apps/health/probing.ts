@@ -1,0 +1,125 @@
+// Decides where an app is probed, and explains why its probe failed. Pure.
+// Guarantees: an app is probed where its sidecar reaches it. Messages name only listeners that were found.
+import { isLoopback } from '#model/address.ts';
+import type { ResolvedHealth } from '#model/defaults.ts';
+import { abilitiesOf, driverOf } from '#model/drivers.ts';
+import type { Assignment, DriverName } from '#model/generated.ts';
+import { type AppEndpoint, appEndpoint, type ReachedApp } from '#plan/network/addresses/container-addresses.ts';
+import { listens } from '#plan/apps/instances/task.ts';
+import { hostPort } from '#plan/network/addresses/service-addresses.ts';
+import { dockerDns } from '#plan/core/unit.ts';
+
+/** One probe over the network. */
+export interface ProbeTarget extends AppEndpoint {
+  type: 'http' | 'tcp' | 'grpc';
+  path: string;
+  /** For `http`: the highest status that passes. */
+  maxStatus?: number;
+  timeoutMs: number;
+  /** Process of the app; absent if it is unknown, or if another program started the app. */
+  pid?: number;
+  /** The app is an existing unit of systemd, which gets no variables from the agent. */
+  isUnit?: true;
+}
+
+/** The health check of an app whose engine does not schedule checks itself. */
+export interface CheckTarget {
+  type: 'command';
+  driver: DriverName;
+  instance: string;
+  command: readonly string[];
+  timeoutMs: number;
+}
+
+/** A socket at which an app listens. */
+export interface Listener {
+  address: string;
+  port: number;
+}
+
+interface ProbedApp extends ReachedApp {
+  assignment: ReachedApp['assignment'] & Pick<Assignment, 'protocol'>;
+}
+
+/** Where the agent probes the app over the network; undefined if it has no address, or another kind of check. */
+export function probeTargetOf(work: ProbedApp, { type, path, max_status: maxStatus, timeout_s }: ResolvedHealth): ProbeTarget | undefined {
+  const app = appEndpoint(work);
+  const container = work.unit.known ? work.unit.value : undefined;
+  // The image has no check of its own.
+  const probe = type === 'image' && container && !container.health ? 'tcp' : type;
+  if (!app || !listens(work.assignment) || probe === 'none' || probe === 'command' || probe === 'image') return undefined;
+  const pid = driverOf(work.assignment) && container?.pid;
+  const isUnit = work.assignment.run?.unit !== undefined;
+  return {
+    type: probe,
+    ...app,
+    path,
+    ...(maxStatus !== undefined && { maxStatus }),
+    timeoutMs: timeout_s * 1000,
+    ...(pid !== undefined && { pid }),
+    ...(isUnit && { isUnit }),
+  };
+}
+
+/** The command that the agent itself runs as a health check; undefined if there is none. */
+export function checkTargetOf(
+  { assignment, unit }: Pick<ReachedApp, 'unit'> & { assignment: Pick<Assignment, 'instance_id' | 'managed' | 'run'> },
+  { command, timeout_s }: ResolvedHealth,
+): CheckTarget | undefined {
+  const driver = driverOf(assignment);
+  if (!command || !unit.known || !driver || abilitiesOf({ driver }).schedulesChecks) return undefined;
+  return { type: 'command', driver, instance: assignment.instance_id, command, timeoutMs: timeout_s * 1000 };
+}
+
+/** Why the app's listener is unreachable from outside its container; undefined if it is reachable, or if no listener was found. */
+export function misplacedListener(port: number, listeners: readonly Listener[]): string | undefined {
+  const seen = listeners.filter(({ address }) => address !== dockerDns);
+  const [first, ...more] = seen.filter((one) => one.port === port);
+  if (first) {
+    if ([first, ...more].some(({ address }) => !isLoopback(address))) return undefined;
+    return `the app listens on ${hostPort(first.address, port)} in its container, which is unreachable from outside; have it listen on 0.0.0.0`;
+  }
+  const others = portsOf(seen);
+  if (others.length === 0) return undefined;
+  return `its container listens on port ${others.join(', ')}, not on ${port}; correct the service's ports, or have the app listen on ${port}`;
+}
+
+/** The same for an app that runs as a process. `seen`: listeners of the process and its descendants. */
+export function misplacedProcess(
+  { addr, isUnit, port }: Pick<ProbeTarget, 'addr' | 'isUnit' | 'port'>,
+  seen: readonly Listener[],
+): string | undefined {
+  const reached = seen.filter(({ address }) => [addr, '0.0.0.0', '::'].includes(address));
+  if (seen.length === 0 || reached.some((one) => one.port === port)) return undefined;
+  if (isUnit) {
+    const actual = seen
+      .map((one) => hostPort(one.address, one.port))
+      .slice(0, 5)
+      .join(', ');
+    return `it listens on ${actual}, not on ${hostPort(addr, port)}; correct run.host_port, or the settings of the unit`;
+  }
+  const here = seen.find((one) => one.port === port);
+  if (here) return `it listens on ${hostPort(here.address, port)}, not on $HOST (${addr}); have it listen on $HOST`;
+  const [fixed, ...more] = portsOf(reached);
+  const remedy =
+    fixed !== undefined && more.length === 0 ? `have it listen on $PORT, or set run.host_port: ${fixed}` : 'have it listen on $PORT';
+  return `it listens on ${portsOf(seen).join(', ')}, not on $PORT (${port}); ${remedy}`;
+}
+
+/** The same for a container on the machine's network. `seen`: listeners of its processes. */
+export function misplacedOnHost({ addr, port }: Pick<ProbeTarget, 'addr' | 'port'>, seen: readonly Listener[]): string | undefined {
+  const here = seen.filter((one) => one.port === port);
+  const [first] = here;
+  if (!first) return misplacedListener(port, seen);
+  if (here.some(({ address }) => [addr, '0.0.0.0', '::'].includes(address))) return undefined;
+  return `it listens on ${hostPort(first.address, port)}, not on ${addr}; have it listen there, or on 0.0.0.0`;
+}
+
+/** The ports at which callers reach a container with this address, the lowest first. */
+export function reachablePorts(listeners: readonly Listener[], own: string): number[] {
+  return portsOf(listeners.filter(({ address }) => [own, '0.0.0.0', '::'].includes(address)));
+}
+
+function portsOf(listeners: readonly Listener[]): number[] {
+  return [...new Set(listeners.map((one) => one.port))].sort((a, b) => a - b);
+}

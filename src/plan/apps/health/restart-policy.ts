@@ -1,0 +1,31 @@
+// `run.restart_policy`: decides whether an app that has exited stays ended. Pure.
+// Guarantees: only an exit that the agent has watched counts. A shutdown of the machine or of the engine also ends apps with code 0, and
+// these start again. An ended app stays ended, also after a reboot or the removal of its container.
+import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import { type InstanceMemory, instanceKey, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import { runKey } from './health.ts';
+
+/** What the agent remembers of the app's end after this snapshot. `isRestarting`: the agent has stopped it, to start it again. */
+export function endAfter(
+  { busy, ended }: Pick<NodeSnapshot, 'busy' | 'ended'>,
+  { assignment, isResting, joining, memory, name, outage, unit: observed }: LocalInstance,
+  isRestarting: boolean,
+): Pick<InstanceMemory, 'endedWith' | 'watch'> {
+  const { restart_policy: policy = 'always' } = assignment.run ?? {};
+  if (policy === 'always') return {};
+  // It has ended with the container that it joined, or has done its work only in that one.
+  if (joining?.isLost) return { watch: 'on' };
+  const before = memory.endedWith ?? ended?.[name];
+  const kept = before === undefined ? {} : { endedWith: before };
+  if (!observed.known) return kept;
+  const unit = observed.value;
+  if (!unit) return { ...kept, watch: 'on' };
+  const { exitCode } = unit;
+  const isFinal = unit.state === 'exited' && exitCode !== undefined && !unit.error && (exitCode === 0 || policy === 'never');
+  if (!isFinal) return { watch: 'on' };
+  if (before !== undefined) return { endedWith: exitCode, watch: 'on' };
+  const isStopped = isRestarting || isResting || outage !== 'none' || [memory.halted, memory.crash?.unit].includes(runKey(unit));
+  if (!memory.watch || isStopped) return { watch: 'on' };
+  // The running action may have stopped the unit, to replace it.
+  return busy.has(instanceKey(name)) ? { watch: 'undecided' } : { endedWith: exitCode, watch: 'on' };
+}

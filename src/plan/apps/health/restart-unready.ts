@@ -1,0 +1,46 @@
+// Restarts instances that are not ready for too long (`health.restart_after_s`), or whose joined namespaces are lost. Pure.
+// Guarantees: the time counts from when the instance was last ready, or from the end of its start period if it never was. Stopped or
+// leaving instances are not restarted. A restart counts as a crash, so pauses between restarts grow.
+import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { ProbeState, Restart } from '#plan/core/node/snapshot.ts';
+import { healthOf } from '#model/defaults.ts';
+import { driverOf } from '#model/drivers.ts';
+import { reasonOf } from '#model/reasons.ts';
+import { whyRejoin } from '#plan/apps/instances/joins.ts';
+import { runKey } from './health.ts';
+
+/** When to restart the instance if it is still not ready, monotonic ms; undefined: no restart is due. */
+export function livenessDueMs({ assignment, unit, memory }: Pick<LocalInstance, 'assignment' | 'unit' | 'memory'>): number | undefined {
+  const { probe } = memory;
+  const health = healthOf({ health: assignment.health, protocol: assignment.protocol ?? 'tcp' });
+  const run = unit.known && unit.value?.state === 'running' ? runKey(unit.value) : undefined;
+  if (health.restart_after_s === undefined || driverOf(assignment) === undefined || !probe || probe.ready || probe.unit !== run)
+    return undefined;
+  return unreadyFromMs(probe, health.start_period_s) + 1000 * health.restart_after_s;
+}
+
+function unreadyFromMs(probe: ProbeState, startPeriodS: number): number {
+  return probe.unreadySinceMs ?? probe.sinceMs + 1000 * startPeriodS;
+}
+
+/** The restart that is due now, or that has begun for this run of the unit and is not complete. */
+export function restartAfter(
+  work: Pick<LocalInstance, 'assignment' | 'joining' | 'unit' | 'memory'>,
+  nowMs: number,
+  busy: boolean,
+): Restart | undefined {
+  const { memory, unit: observed, assignment } = work;
+  const unit = observed.known ? observed.value : undefined;
+  const { restarting } = memory;
+  if (!unit) return observed.known ? undefined : restarting;
+  const begun = restarting?.unit === runKey(unit) ? restarting : undefined;
+  const lost = unit.state === 'running' ? whyRejoin(work) : undefined;
+  if (lost) return begun ?? { unit: runKey(unit), reason: lost };
+  const dueMs = livenessDueMs(work);
+  if (dueMs !== undefined && dueMs <= nowMs) {
+    const details = { after_s: assignment.health.restart_after_s ?? 0, problem: memory.probe?.reason };
+    return begun ?? { unit: runKey(unit), reason: reasonOf('restarting', details) };
+  }
+  // The app may become ready while the agent stops it.
+  return begun && (busy || unit.state !== 'running') ? begun : undefined;
+}

@@ -1,0 +1,41 @@
+// Decides when an app without a port is ready: nothing can probe it from outside, so it must run for a while, or open a port. Pure.
+// Guarantees: an app that ends sooner was never ready. If the clock was set back, a running app does not wait.
+import { healthOf } from '#model/defaults.ts';
+import { listens } from '#plan/apps/instances/task.ts';
+import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+
+/** Milliseconds until the app has run for `healthy_after` intervals; undefined if it has, or if that does not decide its state. */
+export function settlesInMs(
+  { assignment, memory, unit }: Pick<LocalInstance, 'assignment' | 'memory' | 'unit'>,
+  nowMs: number,
+): number | undefined {
+  const { health, job, protocol } = assignment;
+  const { healthy_after: passes, interval_s: intervalS, type } = healthOf({ health, protocol });
+  const found = unit.known ? unit.value : undefined;
+  const isChecked = type !== 'none' && !(type === 'image' && !found?.health);
+  if (job || listens(assignment) || memory.listening || isChecked || found?.state !== 'running' || found.startedAt === undefined)
+    return undefined;
+  const settlesMs = 1000 * passes * intervalS;
+  const ranMs = nowMs - found.startedAt;
+  return ranMs >= 0 && ranMs < settlesMs ? settlesMs - ranMs : undefined;
+}
+
+/**
+ * Milliseconds until a container of a stack is ready although nothing listens at its main port, 0 from then on; undefined if its check
+ * decides. Compose files also declare ports that stay closed, such as that of a debugger. But of the published ones, one must be open.
+ */
+export function mainPortDueInMs(
+  { assignment, memory, unit }: Pick<LocalInstance, 'assignment' | 'memory' | 'unit'>,
+  nowMs: number,
+): number | undefined {
+  const { app, health, mesh, protocol, run } = assignment;
+  const { healthy_after: passes, interval_s: intervalS, start_period_s: startS, type } = healthOf({ health, protocol });
+  const found = unit.known ? unit.value : undefined;
+  const isOnlyProbed = mesh.every_port === true && protocol === 'tcp' && type === 'image' && !found?.health;
+  if (!isOnlyProbed || found?.state !== 'running' || found.startedAt === undefined) return undefined;
+  if (memory.listening?.some((port) => port === app?.container_port)) return undefined;
+  const published = run?.publish ?? [];
+  // Only TCP ports are observed.
+  if (published.length > 0 && published.every((one) => one.protocol !== 'udp' && !memory.listening?.includes(one.port))) return undefined;
+  return Math.max(0, found.startedAt + 1000 * (memory.listening ? passes * intervalS : startS) - nowMs);
+}

@@ -1,0 +1,460 @@
+// Plans the next safe step of one instance. Pure.
+// Guarantees: units are created or removed only if the store is trusted. They are stopped only then, or if the service asks for it
+// (`stop_after_s`, `health.restart_after_s`, `run.join`), or for a shutdown. An unreachable engine causes no step. A leaving unit is drained before it is
+// stopped. Without `run.join`, no instance waits for another one.
+import { imageKey } from '#plan/core/node/images-view.ts';
+import {
+  areNamesUnproven,
+  internalGate,
+  isFilterPending,
+  metadataGate,
+  isHostFilterPending,
+  isSidecarPending,
+  isSidecarStarting,
+  tableOf,
+} from '#plan/network/firewall/packet-filter.ts';
+import { cgroupNameOf } from '#plan/network/firewall/host-network.ts';
+import { capabilitiesOf, containerOptionsOf, type ResolvedRun, resolveRun, runOfSlot } from '#model/defaults.ts';
+import { abilitiesOf, driverOf } from '#model/drivers.ts';
+import type { Assignment, DriverName } from '#model/generated.ts';
+import { explainReason, type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
+import { directoryOf, unitSecretsOf } from '#plan/secrets/contents.ts';
+import type { PublishedPort, Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
+import { isPublished, needsOtherAddress } from '#plan/network/addresses/container-addresses.ts';
+import { hostnameOf } from '#model/unit-names.ts';
+import { dnsOf, isResolvConfLost, isResolvConfPending, joinedResolvConfOf } from '#plan/network/names/resolv-conf.ts';
+import { checkOf } from '#plan/apps/health/container-check.ts';
+import { hookStep } from '#plan/apps/health/pre-stop.ts';
+import { isOver, listens, outputIsDue, taskEnvironment, taskGate } from './task.ts';
+import { livenessDueMs } from '#plan/apps/health/restart-unready.ts';
+import { takenAddresses } from '#plan/network/sidecars/new-ports.ts';
+import { frozen, shutdownCause } from './outage.ts';
+import { containerNetworkOf, controlAddress, needsMesh, portOf } from '#plan/network/addresses/service-addresses.ts';
+import { instanceKey, type NodeAction, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import { isConfined, needsUser, userOf } from '#plan/grants/process-users.ts';
+import { driverOff, isEnding, isLeaving, type LocalInstance, type Phase, type Steps } from './local-instances.ts';
+
+/** Shortest drain, if the controller has not announced it to callers. */
+const drainAtLeastMs = 3000;
+const defaultDrainS = 30;
+/** Failed starts before a broken unit is replaced. A new unit could fail for the same reason, so this must not happen too often. */
+const brokenAfter = 4;
+
+function serves(work: LocalInstance): boolean {
+  if (driverOf(work.assignment) === undefined) return true;
+  return !work.unit.known || work.unit.value?.state === 'running';
+}
+
+/**
+ * An app without a port has no connections to wait for; of a unit without `app`, this is unknown. A missing record needs a minimum drain:
+ * if the whole store was emptied, the agent may notice that only later.
+ */
+function drainMs({ assignment, memory, origin }: LocalInstance): number {
+  const drainS = listens(assignment) || memory.listening || !assignment.app ? (assignment.drain_s ?? defaultDrainS) : 0;
+  return Math.max(1000 * drainS, origin === 'leaving' ? drainAtLeastMs : 0);
+}
+
+/** When the app is stopped even if connections are open, ms since 1970. */
+export function drainEndsAt(work: LocalInstance): number | undefined {
+  const { drainBeganAt } = work.memory;
+  return drainBeganAt === undefined ? undefined : drainBeganAt + drainMs(work);
+}
+
+/** Whether its connections have ended, or its time for them. */
+export function isDrained(work: LocalInstance, monotonicMs: number): boolean {
+  const since = work.memory.drainingSinceMs;
+  if (!serves(work) && work.origin === 'assigned') return true;
+  if (since === undefined) return false;
+  const elapsedMs = monotonicMs - since;
+  if (!serves(work)) return elapsedMs >= drainAtLeastMs;
+  if (elapsedMs >= drainMs(work)) return true;
+  // The sidecar reports 0 only after it has stopped listening, for which it waits until its callers have left.
+  const isAnnounced = work.origin === 'assigned' && isLeaving(work);
+  return work.memory.inbound === 0 && (isAnnounced || elapsedMs >= drainAtLeastMs);
+}
+
+/** Phase of an instance. `gone` only if it is certain that nothing of it is left. */
+export function phaseOf(work: LocalInstance, monotonicMs: number): Phase {
+  if (!isLeaving(work)) return work.outage === 'none' ? 'desired' : phaseInOutage(work, monotonicMs);
+  if (!work.unit.known) return 'unknown';
+  const { value: unit } = work.unit;
+  // A managed instance is gone without its unit. For an app that the agent does not run, the drain must end first.
+  if (!unit && driverOf(work.assignment)) return 'gone';
+  if (!isDrained(work, monotonicMs)) return 'draining';
+  return unit ? 'stopping' : 'gone';
+}
+
+function phaseInOutage(work: LocalInstance, monotonicMs: number): Phase {
+  if (!work.unit.known) return 'unknown';
+  if (work.unit.value?.state !== 'running') return 'halted';
+  if (work.outage === 'stay') return 'desired';
+  return isDrained(work, monotonicMs) ? 'halting' : 'draining';
+}
+
+/** Milliseconds until this instance needs another plan; undefined if time alone changes nothing. */
+export function dueInMs(work: LocalInstance, monotonicMs: number): number | undefined {
+  if (!isEnding(work)) {
+    const exited = work.unit.known && work.unit.value?.state === 'exited';
+    const leftMs = (exited ? (work.memory.crash?.retryAt ?? 0) : (livenessDueMs(work) ?? 0)) - monotonicMs;
+    // An overdue step is already in the plan, or waits for something other than time.
+    return leftMs > 0 ? leftMs : undefined;
+  }
+  const since = work.memory.drainingSinceMs;
+  if (since === undefined || phaseOf(work, monotonicMs) !== 'draining') return undefined;
+  const endMs = since + drainMs(work) - monotonicMs;
+  // The sidecar does not report that its connections have ended: the agent asks often at first, then twice a second.
+  return Math.max(0, Math.min(endMs, 500, Math.max(100, (monotonicMs - since) / 2)));
+}
+
+/** The next steps of an instance that the agent runs itself. */
+export function planInstance(snapshot: NodeSnapshot, work: LocalInstance): Steps {
+  const driver = driverOf(work.assignment);
+  if (!driver) return { actions: [], blocked: [] };
+  const key = instanceKey(work.name);
+  const blocked = (reason: Reason, retryInMs?: number): Steps => ({
+    actions: [],
+    blocked: [{ key, ...explainReason(reason), ...(retryInMs === undefined ? {} : { retryAt: snapshot.nowMs + retryInMs }) }],
+  });
+  if (!snapshot.engines[driver] && !isLeaving(work)) return blocked(driverOff(work.assignment, driver));
+  if (!work.unit.known) {
+    const silent = reasonOf('engine_unreachable', { driver, problem: work.unit.reason, advice: work.unit.advice });
+    return blocked(snapshot.engines[driver] ? silent : driverOff(work.assignment, driver));
+  }
+  const at: Position = { snapshot, work, driver, unit: work.unit.value, blocked };
+  const halt = snapshot.isShuttingDown ? reasonOf('rebooting') : storeOutage(work);
+  const whyHalted = snapshot.isShuttingDown ? shutdownCause : sentenceOf(halt);
+  switch (phaseOf(work, snapshot.monotonicMs)) {
+    case 'desired':
+      return snapshot.isShuttingDown ? blocked(halt) : stepsTowardsRunning(at);
+    case 'stopping':
+      if (snapshot.trustLevel === 'trusted') return stepsTowardsGone(at);
+      return work.outage === 'stop' ? stepsTowardsStop(at, whyHalted) : blocked(frozen(snapshot));
+    case 'draining':
+      return blocked(reasonOf('draining'), dueInMs(work, snapshot.monotonicMs));
+    case 'halting':
+      return stepsTowardsStop(at, whyHalted);
+    case 'halted':
+      return blocked(halt);
+    case 'gone':
+    case 'unknown':
+      return { actions: [], blocked: [] };
+  }
+}
+
+interface Position {
+  snapshot: NodeSnapshot;
+  work: LocalInstance;
+  driver: DriverName;
+  unit: Unit | undefined;
+  blocked: (reason: Reason, retryInMs?: number) => Steps;
+}
+
+function storeOutage({ assignment }: LocalInstance): Reason {
+  return reasonOf('store_outage', { after_s: assignment.stop_after_s ?? 0 });
+}
+
+function about(at: Position): { key: string; service: string; instance: string; driver: DriverName } {
+  const { service, instance_id } = at.work.assignment;
+  return { key: instanceKey(at.work.name), service, instance: instance_id, driver: at.driver };
+}
+
+/** The handler checks the copies itself: an observation would be outdated after an image pull. */
+function aboutStart(at: Position): ReturnType<typeof about> & Pick<Assignment, 'copies'> {
+  const { copies } = at.work.assignment;
+  return { ...about(at), ...(copies && { copies }) };
+}
+
+function stepsTowardsRunning(at: Position): Steps {
+  const { snapshot, work, unit, blocked } = at;
+  if (snapshot.trustLevel === 'waiting') return blocked(reasonOf('waiting'));
+  if (isOver(snapshot, work) || work.memory.endedWith !== undefined) return { actions: [], blocked: [] };
+  if (!unit && snapshot.trustLevel !== 'trusted') return blocked(frozen(snapshot));
+  if (work.refusal && unit?.state !== 'running') return blocked(work.refusal);
+  const taken = takenControl(snapshot, work.assignment, unit);
+  // The address is part of the unit's environment: remove the unit, and create a new one after the controller has chosen another port.
+  if (taken !== undefined) return unit ? stepsTowardsGone(at, sentenceOf(taken)) : blocked(taken);
+  if (!unit) return stepsTowardsUnit(at);
+  const { revision } = work.assignment;
+  if (
+    snapshot.trustLevel === 'trusted' &&
+    work.origin === 'assigned' &&
+    revision &&
+    unit.labels.revision &&
+    unit.labels.revision !== revision
+  ) {
+    return stepsTowardsGone(at, `its revision is ${unit.labels.revision}; the desired revision is ${revision}`);
+  }
+  if (unit.state !== 'running' && unit.joined !== work.joining?.target?.id)
+    return snapshot.trustLevel === 'trusted' ? stepsTowardsGone(at, 'the container that it joins was replaced') : blocked(frozen(snapshot));
+  if (unit.state !== 'running' && isBroken(at)) return stepsTowardsGone(at, 'it is damaged and cannot start again');
+  switch (unit.state) {
+    case 'running': {
+      const { restarting } = work.memory;
+      return restarting ? { actions: [stopUnit(at, unit, sentenceOf(restarting.reason))], blocked: [] } : { actions: [], blocked: [] };
+    }
+    case 'created':
+      return firstStart(at, unit, 'created but not started');
+    case 'exited': {
+      if (work.isResting) return firstStart(at, unit, 'the machine has booted');
+      const crash = work.memory.crash;
+      const remainingMs = crash ? crash.retryAt - snapshot.monotonicMs : 0;
+      const why = crash && sentenceOf(crash.reason);
+      if (why !== undefined && remainingMs > 0)
+        return blocked(reasonOf('crashed', { problem: why, failures: crash?.failures }), remainingMs);
+      const unconfined = filterGate(at);
+      if (unconfined) return blocked(unconfined);
+      const reason =
+        work.memory.halted === undefined ? (why ?? 'it has exited') : 'the store is reachable again and still has its assignment';
+      return { actions: [{ ...aboutStart(at), kind: 'start_unit', unit: unit.id, restart: true, reason }], blocked: [] };
+    }
+  }
+}
+
+function firstStart(at: Position, unit: Unit, reason: string): Steps {
+  const gate = startGate(at);
+  return gate
+    ? at.blocked(gate)
+    : { actions: [{ ...aboutStart(at), kind: 'start_unit', unit: unit.id, restart: false, reason }], blocked: [] };
+}
+
+/** A previous sidecar may keep its ports for a moment. */
+const takenAfterMs = 10_000;
+
+/** Why an app must not run with its current control address: another process listens there and would receive the app's calls. */
+function takenControl(snapshot: NodeSnapshot, assignment: Assignment, unit: Unit | undefined): Reason | undefined {
+  const { monotonicMs, mesh, trustLevel } = snapshot;
+  const control = controlAddress(snapshot, assignment.service);
+  // The unit of a task is never replaced.
+  if (control === undefined || (assignment.job && unit) || trustLevel !== 'trusted' || !needsMesh(snapshot, assignment)) return undefined;
+  if (!takenAddresses(snapshot, assignment.service).includes(control)) return undefined;
+  if (monotonicMs - (mesh.pendingSinceMs ?? monotonicMs) >= takenAfterMs)
+    return reasonOf('port_taken', { address: control, port: portOf(control) });
+  return unit ? undefined : reasonOf('sidecar_pending', { address: control });
+}
+
+/** Whether the unit can never start again and may be replaced. The unit of a task is replaced only for another address, before it ever ran. */
+function isBroken({ snapshot, work }: Position): boolean {
+  if (snapshot.trustLevel !== 'trusted' || work.origin !== 'assigned') return false;
+  // The address is part of the unit: only another unit can have another one.
+  if (needsOtherAddress(work)) return true;
+  if (work.assignment.job) return false;
+  if (work.unit.known && work.unit.value && isResolvConfLost(snapshot, work.assignment, work.unit.value)) return true;
+  const wait = snapshot.waits.get(instanceKey(work.name));
+  return wait?.code === 'unit_broken' && wait.failures >= brokenAfter;
+}
+
+/** Every start waits for the rules that confine the app. */
+function filterGate({ snapshot, work: { assignment } }: Position): Reason | undefined {
+  return internalGate(snapshot, assignment) ?? metadataGate(snapshot, assignment);
+}
+
+/**
+ * The first start, also that after a boot, waits for the rules of its bridge, for a certificate, without which the sidecar can't identify
+ * the app to other services, and for a sidecar that answers its first DNS query.
+ */
+function startGate(at: Position): Reason | undefined {
+  const { snapshot, work } = at;
+  const { run = {} } = work.assignment;
+  const network = abilitiesOf(run).hasOwnNetwork ? containerNetworkOf(snapshot, work.assignment) : undefined;
+  if (network && isFilterPending(snapshot, network)) return reasonOf('network_pending', { service: network.service });
+  if (isHostFilterPending(snapshot, work.assignment)) return reasonOf('network_pending', { service: work.assignment.service });
+  const unconfined = filterGate(at);
+  if (unconfined) return unconfined;
+  if (!needsMesh(snapshot, work.assignment)) return taskGate(snapshot, work.assignment);
+  const { service } = work.assignment;
+  const certificate = snapshot.mesh.certificates.get(service);
+  // Without the store no controller signs, and an app that ran before may serve its published ports.
+  const awaitsCertificate = !work.isResting || snapshot.trustLevel === 'trusted';
+  if (awaitsCertificate && (!certificate || certificate.state === 'expired')) return reasonOf('certificate_pending', { service });
+  const asksSidecar = network?.bridge !== undefined || run.network === 'host';
+  // After a boot the sidecar of the node starts too, and processes call it at once.
+  const isPending = work.isResting
+    ? (awaitsCertificate || snapshot.mesh.files.has(service)) && isSidecarStarting(snapshot, service)
+    : asksSidecar && isSidecarPending(snapshot, service);
+  if (isPending) return reasonOf('sidecar_pending');
+  return taskGate(snapshot, work.assignment);
+}
+
+function stepsTowardsUnit(at: Position): Steps {
+  const { snapshot, work, blocked } = at;
+  const { assignment } = work;
+  const run = runHere(snapshot, assignment);
+  const { hasImage, hasOwnNetwork, isContainer } = abilitiesOf(run);
+  if (needsUser(assignment) && snapshot.processUsers && run.user === undefined) return blocked(reasonOf('users_used_up'));
+  const network = hasOwnNetwork ? containerNetworkOf(snapshot, assignment) : undefined;
+  const actions: NodeAction[] = [];
+  const image = assignment.image_digest ?? run.image;
+  if (hasImage) {
+    if (!image) return blocked(reasonOf('invalid_record', { problem: 'the assignment names no image' }));
+    const { stack } = assignment;
+    if (!snapshot.images.has(imageKey(image, stack)))
+      actions.push({ ...about(at), kind: 'ensure_image', image, ...(stack !== undefined && { stack }), reason: `runs ${image}` });
+  }
+  if ((hasOwnNetwork && !network) || (isContainer && (areNamesUnproven(snapshot) || isResolvConfPending(snapshot)))) {
+    const waits = blocked(reasonOf('network_pending', { service: assignment.service }));
+    return { ...waits, actions };
+  }
+  // Its service keeps a bridge, so that no rule takes it for an app on the machine's network.
+  const spec = unitSpecOf(snapshot, work, run.network === 'none' || run.join?.network ? undefined : network);
+  actions.push({ ...aboutStart(at), kind: 'create_unit', spec, reason: 'assigned to this node' });
+  const gate = startGate(at);
+  // The next plan starts a task: the store may have been lost during the image pull, and the task may run elsewhere by then.
+  if (!gate && !assignment.job) actions.push({ ...aboutStart(at), kind: 'start_unit', restart: false, reason: 'assigned to this node' });
+  return { actions, blocked: gate ? blocked(gate).blocked : [] };
+}
+
+function stepsTowardsGone(at: Position, why?: string): Steps {
+  const { work, unit } = at;
+  if (!unit) return { actions: [], blocked: [] };
+  const reason = why ?? (work.origin === 'leaving' ? 'no longer assigned to this node' : `its desired state is ${work.assignment.desired}`);
+  const remove: NodeAction = { ...about(at), kind: 'remove_unit', unit: unit.id, reason };
+  if (outputIsDue(at.snapshot, work)) return at.blocked(reasonOf('output_pending'));
+  if (unit.state !== 'running') return { actions: [remove], blocked: [] };
+  const steps = stepsTowardsStop(at, reason);
+  // Before a task's unit is removed, the agent must read its exit code and its last output.
+  if (work.assignment.job && work.origin === 'assigned') return steps;
+  return steps.actions.some(({ kind }) => kind === 'stop_unit') ? { ...steps, actions: [...steps.actions, remove] } : steps;
+}
+
+/** Calls `pre_stop` first, if the service has it. */
+function stepsTowardsStop(at: Position, reason: string): Steps {
+  const { snapshot, work, unit, blocked } = at;
+  if (unit?.state !== 'running') return { actions: [], blocked: [] };
+  const hook = hookStep(snapshot, work, unit);
+  if (hook.action === 'wait') return blocked(reasonOf('pre_stop', { path: work.assignment.pre_stop?.path ?? '/' }));
+  if (hook.action === 'nothing') return { actions: [stopUnit(at, unit, reason)], blocked: [] };
+  return { actions: [{ ...about(at), kind: 'pre_stop', unit: hook.unit, target: hook.target, reason }], blocked: [] };
+}
+
+function stopUnit(at: Position, unit: Unit, reason: string): NodeAction {
+  const run = resolveRun(at.work.assignment.run ?? {});
+  return { ...about(at), kind: 'stop_unit', unit: unit.id, signal: run.stop_signal, timeoutS: run.stop_timeout_s, reason };
+}
+
+/** The run spec with its defaults, and with the user that a new process gets on this node. */
+function runHere(snapshot: NodeSnapshot, assignment: Assignment): ResolvedRun {
+  const user = userOf(snapshot.processUsers, assignment);
+  return resolveRun({ ...assignment.run, ...(user !== undefined && { user }) });
+}
+
+function environmentOf(snapshot: NodeSnapshot, assignment: Assignment): Record<string, string> {
+  const { app, extra_ports: extra = [], run } = assignment;
+  const { isContainer } = abilitiesOf(run ?? {});
+  const port = isContainer ? app?.container_port : app?.port;
+  // An image may use PORT for another of its ports.
+  const ownPort = isContainer ? run?.env?.['PORT'] : undefined;
+  const control = needsMesh(snapshot, assignment) ? controlAddress(snapshot, assignment.service) : undefined;
+  const mesh = control === undefined ? {} : { PHOTONCLOUD_MESH: `http://${control}` };
+  // As with Docker Compose: PORT would override that of the image. Only PHOTONCLOUD_MESH has the address of `upstreams`.
+  if (isContainer && assignment.stack !== undefined)
+    return { ...run?.env, ...taskEnvironment(assignment), ...(assignment.mesh.upstreams?.length && mesh) };
+  return {
+    // A process listens only on this address, so that it is not reachable from elsewhere. `HOST` of the service overrides it.
+    ...(app && !isContainer && listens(assignment) ? { HOST: app.addr } : {}),
+    // Many programs fail without a home directory, and a user that the agent chose has no entry in /etc/passwd.
+    ...(run?.user === undefined && /^\d/.test(userOf(snapshot.processUsers, assignment) ?? '') ? { HOME: '/' } : {}),
+    ...run?.env,
+    ...(port === undefined || !listens(assignment) ? {} : { PORT: ownPort ?? String(port) }),
+    // A container listens where its image decides.
+    ...Object.fromEntries((isContainer ? [] : extra).map((one) => [`PORT_${one.port}`, String(one.app_port)])),
+    ...taskEnvironment(assignment),
+    PHOTONCLOUD_SERVICE: assignment.service,
+    PHOTONCLOUD_INSTANCE: assignment.instance_id,
+    PHOTONCLOUD_NODE: snapshot.nodeId,
+    ...mesh,
+  };
+}
+
+/** The extra ports of an app that callers reach at a port of this machine. */
+function publishedExtra(snapshot: NodeSnapshot, assignment: Assignment, network: UnitNetwork | undefined): PublishedPort[] {
+  const { app, extra_ports: extra = [] } = assignment;
+  if (!app || assignment.run?.network === 'host') return [];
+  const { hasOwnNetwork } = abilitiesOf(assignment.run ?? {});
+  return extra
+    .filter(({ host_port: fixed }) => !hasOwnNetwork || isPublished(snapshot, assignment, network, fixed))
+    .map(({ app_port: port, port: inside }) => ({ addr: app.addr, port, containerPort: inside }));
+}
+
+export function volumesOf(run: ResolvedRun, { service, slot }: Pick<Assignment, 'service' | 'slot'>): UnitSpec['volumes'] {
+  return runOfSlot(run, slot).volumes.map(
+    ({ content, external, file, must_exist: mustExist, origin, pool, read_only: readOnly, source, target }) => ({
+      source,
+      target,
+      readOnly,
+      ...(external && { isExternal: true }),
+      ...(mustExist && { mustExist }),
+      ...(file && !source.startsWith('/') && { isFile: true }),
+      ...(pool && { pool }),
+      ...((origin ?? content) && { hidesImage: true }),
+      ...(content && { content }),
+      ...(origin && { sentFor: { stack: origin.replace(/:.*/s, ''), slot: `${service}/${slot ?? 0}` } }),
+    }),
+  );
+}
+
+function unitSpecOf(
+  snapshot: NodeSnapshot,
+  { assignment, joining, memory, name }: LocalInstance,
+  network: UnitNetwork | undefined,
+): UnitSpec {
+  const run = runHere(snapshot, assignment);
+  const { app, resources, service, instance_id } = assignment;
+  const image = assignment.image_digest ?? run.image;
+  const { hasImage, hasOwnNetwork, isContainer, schedulesChecks } = abilitiesOf(run);
+  const check = schedulesChecks ? checkOf(assignment) : undefined;
+  const extra = publishedExtra(snapshot, assignment, network);
+  const isOnHost = run.network === 'host';
+  const table = tableOf(snapshot.clusterId, snapshot.nodeId);
+  return {
+    labels: { cluster: snapshot.clusterId, node: snapshot.nodeId, service, instance: instance_id, revision: assignment.revision ?? '' },
+    ...(image !== undefined && hasImage && { image }),
+    ...(run.command && { command: run.command }),
+    ...(run.digest !== undefined && { digest: run.digest }),
+    args: run.args,
+    ...(run.unit !== undefined && { unit: run.unit }),
+    env: environmentOf(snapshot, assignment),
+    ...(run.env_file !== undefined && { envFile: run.env_file }),
+    ...(run.secrets && { secrets: unitSecretsOf(run, directoryOf(snapshot.secrets.root, name)) }),
+    ...(run.user !== undefined && { user: run.user }),
+    ...(isConfined(snapshot, assignment) && { isConfined: true }),
+    volumes: volumesOf(run, assignment),
+    ...(run.image_volumes !== undefined && {
+      imageVolumes: { prefix: run.image_volumes, slot: assignment.slot ?? 0 },
+    }),
+    ...(run.volume_paths && { volumePaths: run.volume_paths }),
+    ...(app &&
+      listens(assignment) &&
+      !isOnHost &&
+      (!hasOwnNetwork || isPublished(snapshot, assignment, network, run.host_port)) && {
+        publish: { addr: app.addr, port: app.port, containerPort: app.container_port },
+      }),
+    ...(extra.length > 0 && { publishExtra: extra }),
+    ...(run.publish && { publications: run.publish }),
+    ...(network && { network: network.name }),
+    ...(joining?.target && { joined: joining.target.id }),
+    ...joinedResolvConfOf(run, joining?.target),
+    ...(isOnHost && { cgroup: cgroupNameOf(table, service) }),
+    ...(network && memory.address !== undefined && { address: memory.address }),
+    // The sidecar answers only services that it knows.
+    ...((isOnHost || network?.bridge !== undefined) && needsMesh(snapshot, assignment) && dnsOf(snapshot, run)),
+    ...(resources?.cpu_millicores !== undefined && { cpuMillicores: resources.cpu_millicores }),
+    ...(resources?.memory_bytes !== undefined && { memoryBytes: resources.memory_bytes }),
+    ...(run.stop_signal && { stopSignal: run.stop_signal }),
+    ...(check && { check }),
+    ...(assignment.job && { once: true }),
+    sandbox: {
+      capAdd: isContainer ? capabilitiesOf(run) : run.sandbox.cap_add,
+      noNewPrivileges: run.sandbox.no_new_privileges,
+      ...(run.sandbox.pids_limit !== undefined && { pidsLimit: run.sandbox.pids_limit }),
+      readOnlyRoot: run.sandbox.read_only_root,
+      ...(run.sandbox.unconfined && { unconfined: run.sandbox.unconfined }),
+    },
+    // On the machine's network, a container has the machine's name; on that of another container, the name of that one.
+    ...(isContainer && {
+      container: {
+        ...(!isOnHost && !run.join?.network && { hostname: hostnameOf(service, assignment.slot ?? 0) }),
+        ...containerOptionsOf(run),
+      },
+    }),
+  };
+}

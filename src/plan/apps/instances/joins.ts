@@ -1,0 +1,86 @@
+// `run.join`: chooses the container whose namespaces an instance joins, and notices when they are lost. Pure.
+// Guarantees: the target runs, stays, belongs to the same stack, and may start itself. No join leads to a namespace of the machine.
+import type { Assignment } from '#model/generated.ts';
+import { networkFilesOf } from '#model/joins.ts';
+import { type Reason, reasonOf } from '#model/reasons.ts';
+import type { Observed } from '#plan/core/node/snapshot.ts';
+import type { Unit } from '#plan/core/unit.ts';
+
+/** What an instance with `run.join` finds on its node. */
+export interface Joining {
+  /** The container that its next start joins; absent if it must wait. */
+  target?: Unit;
+  /** The container that its unit has joined has ended since. */
+  isLost: boolean;
+}
+
+/** The part of a `LocalInstance` that matters here. */
+interface Local {
+  assignment: Assignment;
+  origin: string;
+  unit: Observed<Unit | undefined>;
+  refusal?: Reason;
+  joining?: Joining;
+}
+
+const unitOf = ({ unit }: Local): Unit | undefined => (unit.known ? unit.value : undefined);
+
+/** Adds `joining` to the instances with `run.join`, and a refusal to those that must wait. `isGranted`: whether an instance needs a grant. */
+export function withJoins<One extends Local>(work: One[], nowMs: number, isGranted: (one: One) => boolean): One[] {
+  return work.map((one) => {
+    const join = one.assignment.run?.join;
+    if (!join || !one.unit.known) return one;
+    const found = (isGranted(one) && intruderBeside(one, work, nowMs)) || targetOf(one, join.service, work);
+    const isLost = hasLost(one, work, nowMs);
+    if (typeof found !== 'string') return { ...one, joining: { target: found, isLost } };
+    // As `Local`: the compiler cannot intersect all reasons with all reasons.
+    const local: Local = one;
+    const refusal = local.refusal ?? reasonOf('join_waits', { service: join.service, problem: found });
+    return { ...local, joining: { isLost }, refusal } as One;
+  });
+}
+
+/** The container, or why there is none. */
+function targetOf(joiner: Local, service: string, work: readonly Local[]): Unit | string {
+  const { run = {}, stack } = joiner.assignment;
+  const isJoined = (one: Local): number => Number(unitOf(one)?.id === unitOf(joiner)?.joined);
+  const [found] = work
+    .filter(({ assignment, origin }) => assignment.service === service && assignment.desired === 'running' && origin !== 'leaving')
+    .filter((one) => unitOf(one)?.state === 'running')
+    .sort((a, b) => isJoined(b) - isJoined(a) || (a.assignment.slot ?? 0) - (b.assignment.slot ?? 0));
+  const [unit, other = {}] = [found && unitOf(found), found?.assignment.run];
+  if (!found || !unit) return 'it has no running container on this node';
+  if (stack === undefined || found.assignment.stack !== stack) return 'it belongs to another stack';
+  if (found.refusal?.code === 'grant_missing') return 'no grant covers it';
+  if (run.join?.pid && other.pid === 'host') return "it is among the machine's processes; use pid host instead";
+  if (!run.join?.network) return unit;
+  if (other.network === 'host') return "it is on the machine's network; use network host instead";
+  // Docker would mount its file writable, also a file of the machine.
+  const file = networkFilesOf(other).find((path) => !networkFilesOf(run).includes(path));
+  return file === undefined ? unit : `it mounts its own ${file}; mount one here too`;
+}
+
+/** A container that lost its right to shared namespaces may take an hour to stop, and reaches new processes there until then. */
+function intruderBeside(joiner: Local, work: readonly Local[], nowMs: number): string | undefined {
+  const { stack } = joiner.assignment;
+  const found = work.find((one) => {
+    const unit = unitOf(one);
+    if (one === joiner || unit?.state !== 'running' || unit.joined === undefined || (one.assignment.stack ?? stack) !== stack) return false;
+    return one.refusal?.code === 'grant_missing' || !one.assignment.run?.join || hasLost(one, work, nowMs);
+  });
+  return found && `${found.assignment.instance_id} must stop first`;
+}
+
+function hasLost(joiner: Local, work: readonly Local[], nowMs: number): boolean {
+  const { joined, startedAt } = unitOf(joiner) ?? {};
+  if (joined === undefined || startedAt === undefined) return false;
+  const { startedAt: since = 0, state } = work.map(unitOf).find((unit) => unit?.id === joined) ?? {};
+  // A start in the future means that the clock was set back: each restart would seem too early again.
+  return state !== 'running' || (since > startedAt && since <= nowMs);
+}
+
+/** Why the agent stops a running container, to start it in new namespaces; undefined if it may stay. */
+export function whyRejoin({ assignment, joining }: Pick<Local, 'assignment' | 'joining'>): Reason | undefined {
+  const service = assignment.run?.join?.service;
+  return joining?.isLost && service !== undefined ? reasonOf('join_lost', { service }) : undefined;
+}

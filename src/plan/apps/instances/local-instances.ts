@@ -1,0 +1,202 @@
+// Lists every instance that is assigned to this node, or has left something here. Pure.
+import type { Assignment, DriverName } from '#model/generated.ts';
+import { dependenciesOf } from '#model/defaults.ts';
+import { driverNames, driverOf } from '#model/drivers.ts';
+import { machinePortsOf } from '#model/publish.ts';
+import { type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
+import { isOnTrial } from '#model/trial.ts';
+import { grantMissing, runGap, workloadOfAssignment } from '#plan/grants/grants.ts';
+import { assignmentRefusal } from '#plan/grants/node-policy.ts';
+import type { Unit } from '#plan/core/unit.ts';
+import type { Blocked } from '#plan/core/plan.ts';
+import { type Joining, withJoins } from './joins.ts';
+import { runKey } from '#plan/apps/health/health.ts';
+import { usesCopy } from '#plan/volumes/mounts.ts';
+import { whyMarked } from '#plan/volumes/marks.ts';
+import { hasFailedToStop, type Outage, outageOf } from './outage.ts';
+import { ownPortOf } from '#plan/network/addresses/service-addresses.ts';
+import {
+  instanceKey,
+  type InstanceMemory,
+  instanceName,
+  type NodeAction,
+  type NodeSnapshot,
+  type Observed,
+} from '#plan/core/node/snapshot.ts';
+import { reservedBy } from '#plan/grants/reserved.ts';
+
+/** One instance on this node: its assignment, and what the agent observes and remembers of it. */
+export interface LocalInstance {
+  name: string;
+  assignment: Assignment;
+  /**
+   * `assigned`: the store has its record; `broken`: the record is unreadable, and its last valid version is used; `leaving`: the record is
+   * gone.
+   */
+  origin: 'assigned' | 'broken' | 'leaving';
+  /** The value is undefined if there is no unit, as for every instance that the agent does not run. */
+  unit: Observed<Unit | undefined>;
+  memory: InstanceMemory;
+  /** Whether it stops until the store is reachable again, or until the machine has booted. */
+  outage: Outage;
+  /** Set if its app has not run since the machine has booted. */
+  isResting?: true;
+  /** Why it may not start. A registered app that is refused has no `app` in its assignment, so that nothing connects to it. */
+  refusal?: Reason;
+  /** Only with `run.join`, while its engine answers. */
+  joining?: Joining;
+}
+
+/** halting, halted: the agent stops it, or has stopped it, for an outage of the store or a shutdown. */
+export type Phase = 'desired' | 'draining' | 'stopping' | 'gone' | 'halting' | 'halted' | 'unknown';
+
+function unitOf(snapshot: NodeSnapshot, assignment: Assignment): Observed<Unit | undefined> {
+  const driver = driverOf(assignment);
+  if (!driver) return { known: true, value: undefined };
+  const engine = snapshot.engines[driver];
+  // If the driver was always off, there is no unit. If it was on before, there may be one.
+  if (!engine && snapshot.untouched.has(instanceName(assignment))) return { known: true, value: undefined };
+  if (!engine) return { known: false, reason: sentenceOf(driverOff(assignment, driver)) };
+  if (!engine.known) return engine;
+  const { service, instance_id } = assignment;
+  return { known: true, value: engine.value.find((unit) => unit.labels.service === service && unit.labels.instance === instance_id) };
+}
+
+/** Why the agent does nothing for an instance whose driver is off. If the instance is leaving, it may still be running. */
+export function driverOff({ desired, node_id, service, instance_id }: Assignment, driver: DriverName): Reason<'driver_off'> {
+  const assignment = desired === 'running' ? undefined : `assignments/${node_id}/${service}/${instance_id}`;
+  return reasonOf('driver_off', { driver, assignment });
+}
+
+/** The assignment for a unit without one: only the unit's labels are known. */
+function orphanAssignment(unit: Unit, driver: DriverName, nodeId: string): Assignment {
+  return {
+    instance_id: unit.labels.instance,
+    service: unit.labels.service,
+    node_id: nodeId,
+    managed: true,
+    desired: 'stopped',
+    run: { driver },
+    health: { type: 'none' },
+    mesh: { mode: 'none' },
+  };
+}
+
+/** The controller has checked this too, but the grant may have ended since, also while no controller runs. */
+function whyUngranted({ grants }: NodeSnapshot, assignment: Assignment): Reason | undefined {
+  const workload = workloadOfAssignment(assignment, reservedBy(grants));
+  const gap = runGap(
+    grants.find(({ service }) => service === assignment.service),
+    workload,
+  );
+  return gap && grantMissing(assignment.service, workload, gap);
+}
+
+/** Placement does not know the addresses of bridges. At one of them, an app would get the calls for a stopped sidecar. */
+function takenGateway({ networks }: NodeSnapshot, { run }: Assignment): Reason | undefined {
+  for (const { addr, port } of machinePortsOf(run)) {
+    const owner = networks.known ? networks.value.find(({ gateway }) => gateway === addr) : undefined;
+    if (owner) return reasonOf('port_taken', { port, problem: `the address ${addr} belongs to the sidecar of ${owner.service}` });
+  }
+  return undefined;
+}
+
+function admitted(snapshot: NodeSnapshot, assignment: Assignment): Pick<LocalInstance, 'assignment' | 'refusal'> {
+  const refused = assignmentRefusal(snapshot.policy, assignment);
+  const port = ownPortOf(snapshot, assignment);
+  const problem = port && `port ${port} belongs to a program of the cluster: ${snapshot.ownPorts?.get(port)}`;
+  const taken = problem ? reasonOf('port_taken', { port, problem }) : undefined;
+  const refusal = refused
+    ? reasonOf('policy_refused', refused)
+    : (whyUngranted(snapshot, assignment) ?? taken ?? takenGateway(snapshot, assignment) ?? whyMarked(snapshot, assignment));
+  if (!refusal) return { assignment };
+  const isClosed = (port: number): boolean =>
+    snapshot.ownPorts?.has(port) === true || assignment.host_access?.includes(`loopback:${port}`) === true;
+  const { upstreams = [] } = assignment.mesh;
+  const open = upstreams.filter(({ bind }) => !isClosed(bind));
+  const limited = open.length < upstreams.length ? { ...assignment, mesh: { ...assignment.mesh, upstreams: open } } : assignment;
+  const { app: _app, ...unreached } = limited;
+  return { assignment: assignment.managed ? limited : unreached, refusal };
+}
+
+/** `run`: see `DesiredState.resting`. */
+function isResting(run: string | null | undefined, observed: LocalInstance['unit']): boolean {
+  const unit = observed.known ? observed.value : undefined;
+  if (run === undefined || unit?.state === 'running') return false;
+  return unit?.state !== 'exited' || run === null || run === runKey(unit);
+}
+
+/** During a shutdown, an instance serves until the apps of this node that depend on it have ended. Those of a cycle stop together. */
+function inShutdown(snapshot: NodeSnapshot, work: readonly LocalInstance[]): LocalInstance[] {
+  const byService = Map.groupBy(work, ({ assignment }) => assignment.service);
+  const neededBy = (service: string): Set<string> => {
+    const needed = new Set([service]);
+    for (const name of needed)
+      for (const one of byService.get(name) ?? []) for (const next of dependenciesOf(one.assignment)) needed.add(next);
+    return needed;
+  };
+  const needs = new Map([...byService.keys()].map((service) => [service, neededBy(service)]));
+  const runs = ({ name, unit }: LocalInstance): boolean =>
+    unit.known && unit.value?.state === 'running' && !hasFailedToStop(snapshot, instanceKey(name));
+  const running = work.filter(runs).map(({ assignment }) => assignment.service);
+  return work.map((one) => {
+    const { desired, service } = one.assignment;
+    const isNeeded = running.some((other) => needs.get(other)?.has(service) && !needs.get(service)?.has(other));
+    const stays = isNeeded && desired === 'running' && one.origin !== 'leaving' && one.outage !== 'stop';
+    return { ...one, outage: stays ? 'stay' : 'stop' };
+  });
+}
+
+/** Everything that is assigned to this node or still exists here, in a stable order. */
+export function localInstancesOf(snapshot: NodeSnapshot): LocalInstance[] {
+  const work = new Map<string, LocalInstance>();
+  const add = (assignment: Assignment, origin: LocalInstance['origin'], name = instanceName(assignment)): void => {
+    if (work.has(name)) return;
+    const outage = outageOf(snapshot, assignment);
+    const memory = snapshot.memory.get(name) ?? {};
+    const unit = unitOf(snapshot, assignment);
+    const rest = isResting(snapshot.resting?.[name], unit) && { isResting: true as const };
+    work.set(name, { name, origin, unit, memory, outage, ...rest, ...admitted(snapshot, assignment) });
+  };
+  for (const assignment of snapshot.assignments) add(assignment, 'assigned');
+  for (const assignment of snapshot.leaving) add(assignment, snapshot.broken.has(instanceName(assignment)) ? 'broken' : 'leaving');
+  for (const driver of driverNames) {
+    const engine = snapshot.engines[driver];
+    for (const unit of engine?.known ? engine.value : []) {
+      const name = `${unit.labels.service}/${unit.labels.instance}`;
+      if (snapshot.broken.has(name) || isOnTrial(unit.labels.service, snapshot.nowMs)) continue;
+      const owner = work.get(name);
+      // A unit of the wrong driver must go, like a unit without an assignment.
+      const stray = owner !== undefined && driverOf(owner.assignment) !== driver;
+      add(orphanAssignment(unit, driver, snapshot.nodeId), 'leaving', stray ? `${name}@${driver}` : name);
+    }
+  }
+  const sorted = [...work.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+  return withJoins(
+    snapshot.isShuttingDown ? inShutdown(snapshot, sorted) : sorted,
+    snapshot.nowMs,
+    ({ assignment }) => workloadOfAssignment(assignment, reservedBy(snapshot.grants)).access.length > 0,
+  );
+}
+
+/** Whether the controller stops it, or its assignment is gone. */
+export function isLeaving(work: LocalInstance): boolean {
+  return work.origin === 'leaving' || (work.origin === 'assigned' && work.assignment.desired !== 'running');
+}
+
+/** Whether its connections must end, for good or for an outage. */
+export function isEnding(work: LocalInstance): boolean {
+  return isLeaving(work) || work.outage === 'stop';
+}
+
+/** The instances that run with a copy, or may: their engine does not answer, or an action may be starting them. */
+export function instancesUsing({ busy }: Pick<NodeSnapshot, 'busy'>, work: readonly LocalInstance[], source: string): string[] {
+  const mayRun = ({ name, unit }: LocalInstance): boolean => !unit.known || unit.value?.state === 'running' || busy.has(instanceKey(name));
+  return work.filter((one) => usesCopy(one.assignment, source) && mayRun(one)).map(({ name }) => name);
+}
+
+/** The result of one part of the node planner. */
+export interface Steps {
+  actions: NodeAction[];
+  blocked: Blocked[];
+}

@@ -1,0 +1,445 @@
+// Creates an agent's reports: the state of its instances, and the facts and conditions of its node. Pure.
+// Guarantees: states only move forward, except among ready, unhealthy and completed. Unknown facts change nothing. Of unchanged reports,
+// only the node's is written, for its heartbeat.
+import { driverOff, isLeaving, type LocalInstance } from './local-instances.ts';
+import type { InstanceReport, NodeReport, ServiceInstance } from '#model/generated.ts';
+import { driverNames, driverOf } from '#model/drivers.ts';
+import { enabledDrivers, whyLost } from '#plan/core/node/engines.ts';
+import {
+  explainedFields,
+  explainReason,
+  reasonOfFailure,
+  readReason,
+  type Reason,
+  reasonFields,
+  type ReasonFields,
+  reasonFieldsOf,
+  reasonOf,
+  sentenceOf,
+  withDetails,
+} from '#model/reasons.ts';
+import { reservedService } from '#model/validation/rules.ts';
+import { timestamp } from '#model/time.ts';
+import type { Unit } from '#plan/core/unit.ts';
+import { isTransientFailure, lastingAttempts } from '#plan/core/backoff.ts';
+import { type ConditionView, mergeConditions } from '#plan/core/conditions.ts';
+import { mostSources } from '#model/slot-volumes.ts';
+import { sameJson } from '#model/json.ts';
+import { closedStreams, servedStreams } from '#plan/ingress/node/streams.ts';
+import { isSlow, observedPart, withListeningPorts } from '#plan/core/observed-instance.ts';
+import type { CopyIds } from '#plan/volumes/copy-ids.ts';
+import { type AddressView, movedAddress } from '#plan/nodes/machine-address.ts';
+import { phaseOf } from './instance.ts';
+import { hookProblem } from '#plan/apps/health/pre-stop.ts';
+import { mainPortDueInMs, settlesInMs } from '#plan/apps/health/settling.ts';
+import { identityKey, identityProblem } from '#plan/certificates/node-certificate.ts';
+import { endFacts, listens, neverBegan, taskVerdict, type Verdict } from './task.ts';
+import { needsMesh, portOf } from '#plan/network/addresses/service-addresses.ts';
+import { appEndpoint } from '#plan/network/addresses/container-addresses.ts';
+import { hasMeshPorts, isServed, takenPort } from '#plan/network/sidecars/sidecars.ts';
+import { takenAddresses } from '#plan/network/sidecars/new-ports.ts';
+import {
+  downAfterExits,
+  instanceKey,
+  instanceName,
+  meshKey,
+  meshProcessOf,
+  type NodePlan,
+  type NodeSnapshot,
+  type TaskEnd,
+} from '#plan/core/node/snapshot.ts';
+import { accountsProblem } from '#plan/ingress/node/basic-auth.ts';
+import { addressesOf, appliedRevision } from '#plan/ingress/node/caddy.ts';
+import { servicesWithoutNames } from '#plan/network/names/resolv-conf.ts';
+import { isAlmostFull } from '#plan/images/unused-images.ts';
+import { localCallsProblem } from '#plan/network/firewall/local-path.ts';
+import { filterProblem, isFilterBroken } from '#plan/network/firewall/packet-filter.ts';
+import { trustedHere } from '#plan/certificates/trust-bundle.ts';
+import { divergedCopies, reportedMarks } from '#plan/volumes/marks.ts';
+
+/** How long an app may answer while its sidecar does not serve it before the agent reports the reason. */
+const sidecarPatienceMs = 10_000;
+
+/** Current state and reason of an instance. */
+export function verdictOf(snapshot: NodeSnapshot, plan: NodePlan, work: LocalInstance, record: ServiceInstance): Verdict {
+  const kept: Verdict = { state: record.state, ...reasonFieldsOf(record) };
+  if (record.state === 'gone') return kept;
+  const task = isLeaving(work) ? undefined : taskVerdict(snapshot, work, record);
+  if (task) return task;
+  const waits = whyNotRunning(snapshot, plan, work, record);
+  const driver = driverOf(work.assignment);
+  // A task ends by itself, and only its engine knows how.
+  const lost = driver && !work.assignment.job ? whyLost(snapshot, driver, record.container_id) : undefined;
+  if (isLeaving(work)) {
+    // An unreachable engine recovers by itself. If the driver is off, the operator must turn it on.
+    const off = driver !== undefined && snapshot.engines[driver] === undefined;
+    const gone = phaseOf(work, snapshot.monotonicMs) === 'gone';
+    // An agent that lost its state files does not know that the unit was started, but the record has its id.
+    if (gone && !(off && record.container_id !== undefined)) return { state: 'gone' };
+    if (neverBegan(snapshot, work, record)) return { state: 'gone' };
+    const reason = off ? driverOff(work.assignment, driver) : (lost ?? hookProblem(snapshot, work.name));
+    return { state: 'draining', ...(reason && reasonFields(reason)) };
+  }
+  const { endedWith, watch } = work.memory;
+  if (record.state === 'draining' || watch === 'undecided') return kept;
+  // A compose file that declares a port describes a server. As completed, it would replace a working one.
+  const isServer = work.assignment.mesh.every_port === true && listens(work.assignment);
+  if (endedWith === 0 && !isServer) return { state: 'completed' };
+  if (endedWith !== undefined) return unhealthy(reasonOf('not_restarted', { exit_code: endedWith }));
+  if (snapshot.isShuttingDown && work.outage === 'stop') return notReady(record, reasonFields(reasonOf('rebooting')));
+  if (lost) return notReady(record, reasonFields(lost));
+  if (work.isResting && record.state !== 'starting') return notReady(record, whyResting(waits));
+  if (driver) {
+    if (!work.unit.known && record.state === 'starting') return notReady(record, waits);
+    // Probes of the app do not need the engine.
+    if (!work.unit.known) return work.memory.probe ? verdictOfProbe(snapshot, work, record) : kept;
+    const unit = work.unit.value;
+    if (!unit || unit.state === 'created') return notReady(record, waits);
+    const { crash, halted, restarting } = work.memory;
+    if (work.isResting) return notReady(record, waits);
+    if (unit.state === 'exited' && snapshot.isShuttingDown) return unhealthy(reasonOf('rebooting'));
+    if (unit.state === 'exited' && halted !== undefined)
+      return unhealthy(reasonOf('store_outage', { after_s: work.assignment.stop_after_s ?? 0 }));
+    if (unit.state === 'exited') return unhealthy(work.refusal ?? startFailure(snapshot, work) ?? crash?.reason ?? reasonOf('exited'));
+    if (restarting) return unhealthy(restarting.reason);
+  } else if (work.refusal) return notReady(record, reasonFields(work.refusal));
+  return verdictOfProbe(snapshot, work, record);
+}
+
+/** The wait for the sidecar is part of each boot. */
+function whyResting(waits: ReasonFields | undefined): ReasonFields {
+  return waits?.reason_code === undefined || waits.reason_code === 'sidecar_pending' ? reasonFields(reasonOf('rebooting')) : waits;
+}
+
+/** Whether the agent would report an instance as ready now. */
+export function isReadyHere(snapshot: NodeSnapshot, work: LocalInstance): boolean {
+  const runs = !driverOf(work.assignment) || (work.unit.known && work.unit.value?.state === 'running');
+  return runs && verdictOfProbe(snapshot, work, { state: 'starting' }).state === 'ready';
+}
+
+function unhealthy(reason: Reason): Verdict {
+  return { state: 'unhealthy', ...reasonFields(reason) };
+}
+
+/** An instance that is not ready: starting if it never was ready, otherwise unhealthy. */
+function notReady(record: Verdict, reason: ReasonFields | undefined): Verdict {
+  return { state: record.state === 'starting' ? 'starting' : 'unhealthy', ...reason };
+}
+
+/** Why the last start failed, unless that may pass within seconds. Kept until a start succeeds, so that the reason does not flap. */
+function startFailure(snapshot: NodeSnapshot, work: LocalInstance): Reason | undefined {
+  const wait = snapshot.waits.get(instanceKey(work.name));
+  if (!wait || isTransientFailure(wait)) return undefined;
+  // If the engine names no port, it means the app's published port.
+  const port = wait.code === 'port_taken' ? work.assignment.app?.port : undefined;
+  const reason = reasonOfFailure({ ...wait, facts: { ...(port !== undefined && { port }), ...wait.facts } });
+  const attempts = lastingAttempts(wait);
+  return attempts === undefined ? reason : withDetails(reason, { attempts });
+}
+
+function whyNotRunning(snapshot: NodeSnapshot, plan: NodePlan, work: LocalInstance, record: ServiceInstance): ReasonFields | undefined {
+  const key = instanceKey(work.name);
+  const { service } = work.assignment;
+  if (snapshot.waits.has(key)) {
+    const failure = startFailure(snapshot, work);
+    return failure ? reasonFields(failure) : reasonFieldsOf(record);
+  }
+  const found = plan.blocked.find((blocked) => blocked.key === key);
+  if (!found) return undefined;
+  if (found.reason === 'secret_pending' && found.details?.['problem'] === undefined) return undefined;
+  if (found.reason !== 'certificate_pending' && found.reason !== 'network_pending') return explainedFields(found);
+  // Steps that take seconds are not reported: each report is a write that all watchers receive.
+  const behind = snapshot.waits.get(meshKey(service)) ?? snapshot.waits.get(`network/${service}`);
+  return behind && reasonFields(reasonOf(found.reason, { service, problem: behind.message, advice: behind.facts?.advice }));
+}
+
+function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Verdict): Verdict {
+  const { probe } = work.memory;
+  const kept: Verdict = { state: record.state, ...reasonFieldsOf(record) };
+  const { app, health } = work.assignment;
+  const taken = needsMesh(snapshot, work.assignment) ? takenPort(snapshot, work.assignment) : undefined;
+  // A previous instance may keep its port for a moment.
+  const startedAt = work.unit.known ? work.unit.value?.startedAt : undefined;
+  const waitedMs = probe ? snapshot.monotonicMs - probe.sinceMs : snapshot.nowMs - (startedAt ?? snapshot.nowMs);
+  const whyUnserved = waitedMs >= sidecarPatienceMs ? reasonFields(taken ?? reasonOf('sidecar_pending')) : undefined;
+  // First, because callers also use an instance whose probe times out.
+  if (taken !== undefined) return notReady(record, whyUnserved);
+  const down = needsMesh(snapshot, work.assignment) ? whySidecarDown(snapshot, work.assignment.service) : undefined;
+  if (down) return notReady(record, reasonFields(down));
+  const isProbed = health.type === 'command' || (app !== undefined && listens(work.assignment));
+  // An image may have a check of its own, also if the app has no port.
+  if (health.type !== 'none' && (isProbed || probe) && mainPortDueInMs(work, snapshot.nowMs) !== 0) {
+    if (!probe) return kept;
+    if (!probe.ready) {
+      const limit = work.assignment.health.unhealthy_after ?? 3;
+      // Callers use it, as a previous agent reported it as ready. It stays so until this agent has seen enough failures.
+      const isCalled = record.state === 'ready' || record.reason_code === 'node_lost';
+      if (isCalled && !work.memory.crash && probe.failures < limit) return kept;
+      // It has not failed yet after a boot, and callers may use it.
+      if (record.reason_code === 'rebooting' && probe.failures < limit) return kept;
+      const counted = probe.failures > 0 || record.state !== 'starting';
+      if (!counted) return notReady(record, undefined);
+      const enough = record.state !== 'starting' || probe.failures >= limit;
+      // With a timeout, callers may use the instance. Until its sidecar has opened its port, another program may answer there.
+      const isServing = isCalled || isSlow(record) || !awaitsSidecar(snapshot, work);
+      const reason = reasonOf('probe_failed', {
+        problem: probe.reason,
+        timeout_ms: probe.unreadySinceMs === undefined || !isServing ? undefined : probe.timeoutMs,
+      });
+      return { state: enough ? 'unhealthy' : 'starting', ...reasonFields(reason) };
+    }
+  }
+  // After a crash its reason stays, so that it does not flap.
+  if (settlesInMs(work, snapshot.nowMs) !== undefined) return notReady(record, work.memory.crash && reasonFields(work.memory.crash.reason));
+  if (record.state !== 'ready' && awaitsSidecar(snapshot, work)) return notReady(record, whyUnserved);
+  return { state: 'ready' };
+}
+
+/** Why the sidecar of a service serves no call, unless it only restarts. */
+function whySidecarDown({ mesh, waits }: NodeSnapshot, service: string): Reason | undefined {
+  if (!mesh.processes.known || mesh.served.has(service)) return undefined;
+  const process = meshProcessOf(mesh.isolation, service);
+  const { failures = 0 } = mesh.processes.value.get(process) ?? {};
+  const problem = waits.get(`process/${process}`)?.message ?? (failures >= downAfterExits ? 'it exits repeatedly' : undefined);
+  return problem === undefined ? undefined : reasonOf('sidecar_down', { problem: `its sidecar does not run: ${problem}` });
+}
+
+/** A container of a stack gets calls at its mesh port also if it declares no port. */
+function awaitsSidecar(snapshot: NodeSnapshot, work: LocalInstance): boolean {
+  const { assignment } = work;
+  if (!needsMesh(snapshot, assignment)) return false;
+  const isOpen = assignment.mesh.every_port === true && appEndpoint(work)?.container === 'own';
+  return !(isOpen ? hasMeshPorts(snapshot.mesh.served, assignment) : isServed(snapshot, assignment));
+}
+
+/** What an agent reports about an instance besides its state. */
+export interface InstanceFacts {
+  restarts: number;
+  /** How a task ended. */
+  taskEnd?: TaskEnd;
+  imageDigest?: string;
+  /** The ports at which its container listens now. */
+  listening?: readonly number[];
+  secretVersions?: string[] | undefined;
+  /** Whether its container has volumes of its image, and those with data. */
+  hasImageVolumes?: boolean;
+  writtenVolumes?: readonly string[] | undefined;
+  copies?: CopyIds | undefined;
+}
+
+/** The record with what the agent observes now. */
+export function instanceAfter(record: ServiceInstance, verdict: Verdict, unit: Unit | undefined, facts: InstanceFacts): ServiceInstance {
+  const { reason: _reason, reason_code: _code, reason_details: _details, ...rest } = record;
+  const next: ServiceInstance = { ...rest, ...verdict, ...withListeningPorts(record, facts.listening) };
+  if (facts.restarts > 0) next.restarts = facts.restarts;
+  if (unit) next.container_id = unit.id;
+  if (unit?.startedAt !== undefined) next.started = true;
+  if (facts.secretVersions) next.secret_versions = facts.secretVersions;
+  if (facts.copies) next.copies = facts.copies;
+  if (facts.hasImageVolumes) next.has_image_volumes = true;
+  if (facts.writtenVolumes?.length) next.written_volumes = facts.writtenVolumes.slice(0, mostSources);
+  if (facts.imageDigest !== undefined) next.image_digest = facts.imageDigest;
+  return Object.assign(next, endFacts(verdict.state, facts.taskEnd));
+}
+
+/**
+ * The report of an instance; undefined if it would add nothing to the last report or, without one, to the record. `isAsked`: the controller
+ * waits for a report, whatever it says.
+ */
+export function instanceReport(
+  { before, after, last, isAsked }: { before: ServiceInstance; after: ServiceInstance; last: InstanceReport | undefined; isAsked: boolean },
+  nowMs: number,
+): InstanceReport | undefined {
+  const next = observedPart(after);
+  if (sameJson(next, observedPart(last ?? before)) && (last !== undefined || !isAsked)) return undefined;
+  return { ...next, reported_at: timestamp(nowMs) };
+}
+
+/** What constraints read of a machine. An absent field is unknown. */
+export type Platform = Pick<NodeReport, 'arch' | 'devices' | 'system'>;
+
+/** What an agent reports about its machine. */
+export interface NodeFacts {
+  machineId: string;
+  hostname: string;
+  cpuMillicores: number;
+  memoryBytes: number;
+  platform?: Platform;
+  /** Absent for Docker. */
+  containerEngine?: string | undefined;
+  /** Port of the agent's API; absent if it serves none. */
+  apiPort?: number;
+  /** Ids of the images that people have pushed. */
+  images?: readonly string[];
+  pools?: NodeReport['pools'];
+  localNames?: NodeReport['local_names'] | undefined;
+  /** Conditions that the agent reports. */
+  conditions: ConditionView[];
+  volumes?: Pick<NodeReport, 'volumes' | 'volumes_epoch'>;
+  /** Absent if the address was not checked. */
+  address?: AddressView;
+}
+
+/** Types of conditions that the agent owns. Other programs own all other conditions of the record. */
+export const agentConditions = [
+  'engine_unreachable',
+  'driver_off',
+  'live_restore_off',
+  'limits_off',
+  'limits_ignored',
+  'disk_full',
+  'disk_low',
+  'disk_read_only',
+  'pool_unmounted',
+  'copy_diverged',
+  'caddy_off',
+  'caddy_unreachable',
+  'caddy_refused',
+  'caddy_too_old',
+  'accounts_unusable',
+  'sidecar_down',
+  'identity_lost',
+  'certificate_failed',
+  'certificate_expired',
+  'certificate_revoked',
+  'mesh_off',
+  'isolation_off',
+  'local_calls_off',
+  'names_off',
+  'names_missing',
+  'sidecar_problem',
+  'route_closed',
+  'environment_mismatch',
+  'invalid_assignment',
+  'invalid_ingress',
+  'address_gone',
+] as const;
+type AgentCondition = (typeof agentConditions)[number];
+
+/** The node's current problems. */
+export function conditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionView[] {
+  const found: ConditionView[] = [];
+  const add = (type: AgentCondition, reason: Reason): void => {
+    const condition = { type, ...explainReason(reason) };
+    if (!found.some((one) => sameJson(one, condition))) found.push(condition);
+  };
+  for (const driver of driverNames) {
+    const engine = snapshot.engines[driver];
+    if (engine && !engine.known)
+      add('engine_unreachable', reasonOf('engine_unreachable', { driver, problem: engine.reason, advice: engine.advice }));
+    const left = snapshot.leaving.filter((assignment) => !snapshot.untouched.has(instanceName(assignment)));
+    if (!engine && [...snapshot.assignments, ...left].some((assignment) => driverOf(assignment) === driver))
+      add('driver_off', reasonOf('driver_off', { driver }));
+  }
+  if (snapshot.engineDisk && isAlmostFull(snapshot.engineDisk)) add('disk_low', reasonOf('disk_low', { path: snapshot.engineDisk.path }));
+  for (const { path, problem } of snapshot.unusableDisks ?? [])
+    if (problem === 'full') add('disk_full', reasonOf('no_space', { path }));
+    else add('disk_read_only', reasonOf('disk_read_only', { path }));
+  for (const reason of divergedCopies(snapshot)) add('copy_diverged', reason);
+  const lost = snapshot.identity && identityProblem(snapshot.nodeId, snapshot.identity);
+  if (lost) add('identity_lost', reasonOf('identity_lost', { problem: lost.message, advice: lost.next }));
+  const here = new Set([identityKey, ...[...snapshot.assignments, ...snapshot.leaving].map(({ service }) => meshKey(service))]);
+  for (const [key, wait] of [...snapshot.waits].sort(([a], [b]) => (a < b ? -1 : 1))) {
+    if (wait.code === 'disk_full') add('disk_full', reasonOfFailure(wait));
+    // A refused certificate does not matter after its service has left the node.
+    if (here.has(key) && (wait.code.startsWith('api_') || wait.code === 'certificate_invalid' || wait.code === 'invalid_config'))
+      add('certificate_failed', reasonOfFailure(wait));
+    if (wait.code === 'caddy_refused') add('caddy_refused', reasonOfFailure(wait));
+    if (key.startsWith('process/')) add('sidecar_down', reasonOfFailure(wait));
+  }
+  for (const blocked of plan.blocked) {
+    const reason = readReason(blocked.reason, blocked.details);
+    if (reason?.code === 'caddy_off' || reason?.code === 'caddy_unreachable') add(reason.code, reason);
+  }
+  const { features, running, table } = snapshot.caddy;
+  if (running.known && table?.proxies?.proxy_protocol && !features?.includes('proxy_protocol'))
+    add('caddy_too_old', reasonOf('caddy_too_old'));
+  const unusable = accountsProblem(snapshot.caddy);
+  if (unusable) add('accounts_unusable', unusable);
+  if (snapshot.mesh.processes.known) {
+    for (const [name, { failures = 0 }] of snapshot.mesh.processes.value) {
+      // The message stays the same, so that it does not flap.
+      if (failures >= downAfterExits) add('sidecar_down', reasonOf('crashed', { problem: `${name} exits repeatedly` }));
+    }
+  }
+  for (const [service, certificate] of snapshot.mesh.certificates) {
+    if (certificate.state === 'expired')
+      add('certificate_expired', reasonOf('certificate_expired', { service, expired_at: timestamp(certificate.notAfter) }));
+  }
+  for (const [service, problem] of snapshot.mesh.barred) {
+    if (here.has(meshKey(service))) add('certificate_revoked', reasonOf('certificate_revoked', { service, problem }));
+  }
+  for (const [service, served] of snapshot.mesh.served) {
+    for (const problem of served.problems.slice(0, 4)) add('sidecar_problem', reasonOf('sidecar_problem', { service, problem }));
+    // Ingress routes have no instance that could report this problem.
+    for (const address of service === reservedService ? takenAddresses(snapshot, service) : [])
+      add('sidecar_problem', reasonOf('port_taken', { address, port: portOf(address) }));
+  }
+  for (const reason of closedStreams(snapshot)) add('route_closed', reason);
+  const unfiltered = filterProblem(snapshot);
+  // Also on an empty node: otherwise it would get instances again.
+  if (unfiltered && isFilterBroken(snapshot)) add('isolation_off', reasonOf('filter_failed', { problem: sentenceOf(unfiltered) }));
+  else if (unfiltered && snapshot.assignments.some((assignment) => needsMesh(snapshot, assignment))) add(unfiltered.code, unfiltered);
+  const detour = localCallsProblem(snapshot);
+  if (detour) add('local_calls_off', detour);
+  const nameless = servicesWithoutNames(snapshot);
+  if (nameless.length > 0) add('names_missing', reasonOf('names_missing', { services: nameless }));
+  if (!snapshot.mesh.enabled && snapshot.assignments.some((assignment) => assignment.mesh.mode === 'agent')) {
+    add('mesh_off', reasonOf('mesh_off'));
+  }
+  return found;
+}
+
+const mostConditions = 40;
+
+/** The report of the node; undefined if nothing has changed and no heartbeat is due. `facts` has all conditions to report. */
+export function nodeReport(
+  snapshot: NodeSnapshot,
+  before: Partial<NodeReport>,
+  facts: NodeFacts,
+  heartbeatDue: boolean,
+): NodeReport | undefined {
+  const since = timestamp(snapshot.nowMs);
+  const now = facts.conditions.map((condition) => ({ ...condition, since }));
+  const conditions = mergeConditions(before.conditions ?? [], now, () => true).slice(0, mostConditions);
+  const moved = movedAddress(facts.address);
+  const applied = appliedNow(snapshot, before.ingress_revision);
+  const caddy = caddyNow(snapshot.caddy, before.caddy);
+  const streams = servedStreams(snapshot, before.streams);
+  const trusted = trustedHere(snapshot) ?? before.trusted_cas;
+  const next: NodeReport = {
+    last_heartbeat: before.last_heartbeat ?? since,
+    machine_id: facts.machineId,
+    hostname: facts.hostname,
+    capacity: { cpu_millicores: facts.cpuMillicores, memory_bytes: facts.memoryBytes },
+    ...facts.platform,
+    ...(moved && { moved }),
+    drivers: enabledDrivers(snapshot),
+    ...(facts.containerEngine !== undefined && { container_engine: facts.containerEngine }),
+    policy: snapshot.policy,
+    ...(facts.apiPort !== undefined && { api_port: facts.apiPort }),
+    ...(applied !== undefined && { ingress_revision: applied }),
+    ...(caddy && { caddy }),
+    ...(streams && { streams }),
+    ...(facts.localNames && { local_names: facts.localNames }),
+    ...facts.volumes,
+    ...reportedMarks(snapshot),
+    ...(facts.pools?.length && { pools: facts.pools }),
+    ...(trusted && { trusted_cas: trusted }),
+    ...(facts.images && facts.images.length > 0 && { images: [...facts.images] }),
+    ...(conditions.length > 0 && { conditions }),
+  };
+  return heartbeatDue || !sameJson(next, before) ? { ...next, last_heartbeat: since } : undefined;
+}
+
+/** Revision of the ingress table that Caddy runs. An unreachable Caddy keeps its routes. */
+function appliedNow(snapshot: NodeSnapshot, before: number | undefined): number | undefined {
+  const { running, table } = snapshot.caddy;
+  if (!running.known && table) return before;
+  return appliedRevision(snapshot) ?? (table ? before : undefined);
+}
+
+function caddyNow(caddy: NodeSnapshot['caddy'], before: NodeReport['caddy']): NodeReport['caddy'] {
+  if (!caddy.table || caddy.mode === 'off') return undefined;
+  return caddy.running.known ? { listen: addressesOf(caddy.table, caddy).slice(0, 16), features: [...(caddy.features ?? [])] } : before;
+}

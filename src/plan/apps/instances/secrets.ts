@@ -1,0 +1,159 @@
+// Plans the secrets of the instances on this node: fetch them, write them to memory, signal the app, and remove them. Pure.
+// Guarantees: no unit is created or started without its secrets. An app gets one signal for all files that change together, and none if it
+// has started with them. An instance that is refused or leaves gets no new version. Secrets are removed only if the store is trusted.
+import { type ResolvedRun, resolveRun } from '#model/defaults.ts';
+import { abilitiesOf, driverOf } from '#model/drivers.ts';
+import type { SecretUse } from '#model/generated.ts';
+import { explainReason, reasonOf } from '#model/reasons.ts';
+import { scopeOf, type SecretId, type SecretVersionId } from '#model/secrets.ts';
+import { secretsOf, type UsedSecret } from '#plan/secrets/access.ts';
+import { secretFilesOf } from '#plan/secrets/contents.ts';
+import type { Unit } from '#plan/core/unit.ts';
+import { runKey } from '#plan/apps/health/health.ts';
+import { phaseOf } from './instance.ts';
+import type { LocalInstance, Steps } from './local-instances.ts';
+import { userOf } from '#plan/grants/process-users.ts';
+import { isReadyHere } from './report.ts';
+import { instanceKey, type NodeAction, type NodeSnapshot, type WrittenSecrets } from '#plan/core/node/snapshot.ts';
+import { usedRouteSecrets } from '#plan/ingress/node/route-secrets.ts';
+
+/** A signal ends an app that has not installed its handler yet. But one that is not ready may need the new version. */
+const signalAfterMs = 30_000;
+
+const isSame = (a: SecretId, b: SecretId): boolean => a.scope === b.scope && a.name === b.name;
+const isCached = ({ secrets }: NodeSnapshot, used: UsedSecret): boolean =>
+  secrets.cached.some((one) => isSame(one, used) && one.version === used.version);
+const startsApp = ({ kind }: NodeAction): boolean => kind === 'create_unit' || kind === 'start_unit';
+
+/** An instance with secrets. */
+interface Position {
+  snapshot: NodeSnapshot;
+  work: LocalInstance;
+  unit: Unit | undefined;
+  run: ResolvedRun;
+  /** Those of `run.secrets`, in its order. */
+  used: UsedSecret[];
+  /** Undefined unless they are of this revision. */
+  written: WrittenSecrets | undefined;
+}
+
+function positionOf(snapshot: NodeSnapshot, work: LocalInstance): Position | undefined {
+  const { assignment, name, unit } = work;
+  if (!assignment.run?.secrets?.length || !unit.known) return undefined;
+  const run = resolveRun(assignment.run);
+  const found = snapshot.secrets.written.get(name);
+  const written = found?.revision === (assignment.revision ?? '') ? found : undefined;
+  return { snapshot, work, unit: unit.value, run, used: secretsOf({ ...assignment, run }), written };
+}
+
+/** `steps` with those that the secrets of the instance need, and without a start that must wait for them. */
+export function withSecrets(snapshot: NodeSnapshot, work: LocalInstance, steps: Steps): Steps {
+  const [at, driver] = [positionOf(snapshot, work), driverOf(work.assignment)];
+  const isDesired = snapshot.trustLevel !== 'waiting' && !work.refusal && phaseOf(work, snapshot.monotonicMs) === 'desired';
+  if (!at || !driver || !isDesired) return steps;
+  const { instance_id: instance, revision = '', service } = work.assignment;
+  const about = { key: instanceKey(work.name), service, instance, driver };
+  const missing = at.used.flatMap(({ version, ...id }) =>
+    version === undefined || isCached(snapshot, { ...id, version }) ? [] : [{ ...id, version }],
+  );
+  const isCurrent = at.used.every(({ version }, index) => version !== undefined && version === at.written?.versions[index]);
+  const fetch: NodeAction = { ...about, key: fetchKey(work), kind: 'fetch_secrets', secrets: missing, reason: 'it needs them' };
+  const actions: NodeAction[] = missing.length === 0 || (isCurrent && snapshot.policy.keep_secrets === false) ? [] : [fetch];
+  const isEnding = steps.actions.some(({ kind }) => kind === 'stop_unit' || kind === 'remove_unit');
+  if (isEnding || (at.unit && at.unit.labels.revision !== revision)) return { ...steps, actions: [...actions, ...steps.actions] };
+  const versions = isCurrent ? undefined : versionsToWrite(at);
+  const signals = dueSignals(at);
+  if (versions) actions.push({ ...about, kind: 'write_secrets', ...writeOf(at, versions), reason: 'it lacks these versions' });
+  else if (at.unit && signals.length > 0 && (isReadyHere(snapshot, work) || snapshot.nowMs - (at.unit.startedAt ?? 0) >= signalAfterMs))
+    actions.push({ ...about, kind: 'signal_unit', unit: at.unit.id, signals, reason: 'the files of its secrets have changed' });
+  const isComplete = versions !== undefined || at.used.every((_, index) => at.written?.versions[index]);
+  if (isComplete || !steps.actions.some(startsApp)) return { ...steps, actions: [...actions, ...steps.actions] };
+  return { actions: [...actions, ...steps.actions.filter((one) => !startsApp(one))], blocked: [{ key: about.key, ...whyWaiting(at) }] };
+}
+
+/** Not the key of the instance: an unreachable controller must not delay a restart or a stop. */
+function fetchKey({ name }: LocalInstance): string {
+  return `secrets/${name}`;
+}
+
+function whyWaiting({ snapshot, used, work }: Position): ReturnType<typeof explainReason> {
+  const secrets = [...new Set(used.flatMap((one) => (isCached(snapshot, one) ? [] : [one.name])))];
+  const wait = snapshot.waits.get(fetchKey(work));
+  const hasVersions = used.every(({ version }) => version !== undefined);
+  const failure = hasVersions
+    ? { problem: wait?.message, advice: wait?.facts?.advice }
+    : { problem: 'its assignment names no version', advice: 'write the service with photoncloud-ctl apply' };
+  return explainReason(reasonOf('secret_pending', { secrets: secrets.slice(0, 8), ...failure }));
+}
+
+/** All at once, or none. An app that ran here before a boot starts with its previous files if no controller gives the new ones. */
+function versionsToWrite({ run, snapshot, unit, used, work, written }: Position): string[] | undefined {
+  const takesPrevious = unit !== undefined && unit.state !== 'running' && !written && snapshot.waits.has(fetchKey(work));
+  const versions = used.flatMap((one, index) => {
+    if (isCached(snapshot, one)) return one.version ?? [];
+    const mayDiffer = takesPrevious && run.secrets?.[index]?.on_change !== undefined;
+    return (mayDiffer && snapshot.secrets.cached.find((other) => isSame(one, other))?.version) || [];
+  });
+  return versions.length === used.length ? versions : undefined;
+}
+
+function dueSignals({ unit, written }: Position): string[] {
+  return unit?.state === 'running' && written?.due?.run === runKey(unit) ? written.due.signals : [];
+}
+
+function writeOf(at: Position, versions: string[]) {
+  const { run, snapshot, unit, work, written } = at;
+  const { revision = '', stack } = work.assignment;
+  const uses = (run.secrets ?? []).map((use, index) => ({ ...use, version: versions[index] ?? '' }));
+  const isChanged = (index: number): boolean => versions[index] !== written?.versions[index];
+  const files = secretFilesOf(run).filter((file) => isChanged(file.at));
+  const signalOf = (use: SecretUse | undefined): string[] => (use?.on_change === 'signal' ? [use.signal ?? 'SIGHUP'] : []);
+  const signals = [...new Set([...dueSignals(at), ...files.flatMap((file) => signalOf(uses[file.at]))])].sort();
+  const due = unit?.state === 'running' && signals.length > 0 && { due: { run: runKey(unit), signals } };
+  const { isContainer, usesMachineUsers } = abilitiesOf(run);
+  const user = unit?.uid?.toString() ?? userOf(snapshot.processUsers, work.assignment);
+  return {
+    scope: scopeOf(stack),
+    uses,
+    files,
+    isNew: !unit && !written,
+    isContainer,
+    ...(usesMachineUsers && user !== undefined && { user }),
+    during: { revision, versions: versions.map((version, index) => (isChanged(index) ? '' : version)), ...due },
+    after: { revision, versions, ...due },
+  };
+}
+
+/** Removes the files of instances of which nothing else is left. */
+export function planSecretRemovals(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Steps {
+  // The unit of an instance without a record is in `work` only while its engine answers.
+  const isKnown = Object.values(snapshot.engines).every((engine) => engine?.known ?? true);
+  const isGone = (name: string): boolean => {
+    const found = work.find((one) => one.name === name);
+    return found ? phaseOf(found, snapshot.monotonicMs) === 'gone' : isKnown && !snapshot.broken.has(name);
+  };
+  const names = snapshot.trustLevel === 'trusted' ? [...snapshot.secrets.written.keys()].filter(isGone).sort() : [];
+  return {
+    actions: names.map((name) => ({ kind: 'remove_secrets', key: instanceKey(name), name, reason: 'the instance has left' })),
+    blocked: [],
+  };
+}
+
+/** The cached versions that stay: those in use, and previous ones until their successors have arrived. */
+export function keptSecrets(snapshot: NodeSnapshot, work: readonly LocalInstance[]): readonly SecretVersionId[] {
+  const { cached } = snapshot.secrets;
+  if (snapshot.trustLevel !== 'trusted' || cached.length === 0) return cached;
+  const used = work.flatMap((one) => (phaseOf(one, snapshot.monotonicMs) === 'gone' ? [] : secretsOf(one.assignment)));
+  const isUsed = (one: SecretVersionId): boolean =>
+    used.some((use) => isSame(one, use) && (one.version === use.version || !isCached(snapshot, use)));
+  return [...cached.filter(isUsed), ...usedRouteSecrets(snapshot)];
+}
+
+/** The versions of the files that change without a restart, as the app has them; undefined until it has got its signal. */
+export function secretVersionsOf(snapshot: NodeSnapshot, work: LocalInstance): string[] | undefined {
+  const at = positionOf(snapshot, work);
+  if (!at?.written || dueSignals(at).length > 0) return undefined;
+  const files = secretFilesOf(at.run).filter((file) => at.run.secrets?.[file.at]?.on_change !== undefined);
+  const versions = files.map((file) => at.written?.versions[file.at] ?? '');
+  return versions.length === 0 || versions.includes('') ? undefined : [...new Set(versions)];
+}

@@ -1,0 +1,36 @@
+// A shutdown of the machine: Caddy stops first, then each app before those that it depends on, then the sidecars. Pure.
+// Guarantees: removes nothing, so that everything starts again after the boot. It ends also without the store or an engine.
+import { isDrained } from './instance.ts';
+import type { LocalInstance, Steps } from './local-instances.ts';
+import { hasFailedToStop, shutdownCause } from './outage.ts';
+import { instanceKey, type NodeAction, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
+
+function haveAppsEnded(snapshot: NodeSnapshot, work: readonly LocalInstance[]): boolean {
+  return work.every((one) => {
+    const key = instanceKey(one.name);
+    // Its app may still run, and systemd ends it.
+    if (!one.unit.known) return isDrained(one, snapshot.monotonicMs);
+    const unit = one.unit.value;
+    return !unit || hasFailedToStop(snapshot, key) || (unit.state !== 'running' && !snapshot.busy.has(key));
+  });
+}
+
+/** Stops Caddy, and the sidecars after the last app. Undefined: the sidecars are still needed. */
+export function planShutdown(snapshot: NodeSnapshot, work: readonly LocalInstance[]): { caddy: Steps; sidecars: Steps | undefined } {
+  const { caddy, mesh } = snapshot;
+  const how = { reason: shutdownCause, isForShutdown: true } as const;
+  const stepsOf = (actions: NodeAction[]): Steps => ({
+    actions: actions.filter(({ key }) => !hasFailedToStop(snapshot, key)),
+    blocked: [],
+  });
+  const hasCaddy = caddy.process.known && caddy.process.value.state === 'running';
+  const sidecars = [...(mesh.processes.known ? mesh.processes.value : [])].filter(([, { state }]) => state === 'running');
+  const stops = sidecars.map(([process]): NodeAction => ({ kind: 'stop_sidecar', key: `process/${process}`, process, ...how }));
+  const ofCaddy = stepsOf(hasCaddy ? [{ kind: 'stop_caddy', key: 'caddy', ...how }] : []);
+  return { caddy: ofCaddy, sidecars: ofCaddy.actions.length === 0 && haveAppsEnded(snapshot, work) ? stepsOf(stops) : undefined };
+}
+
+/** Whether the machine shuts down, and nothing is left to stop. */
+export function isShutDown(snapshot: NodeSnapshot, work: readonly LocalInstance[]): boolean {
+  return snapshot.isShuttingDown === true && planShutdown(snapshot, work).sidecars?.actions.length === 0;
+}

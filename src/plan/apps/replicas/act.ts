@@ -1,0 +1,129 @@
+// Step 3 for a managed service: acts on each of its slots, within the budget.
+// Guarantees: a serving instance stops only after its successor can replace it, unless the service requests the opposite order.
+import { drainOf } from '#model/defaults.ts';
+import { explain } from '#model/reasons.ts';
+import { isLastWorking, spendStop } from './budget.ts';
+import { withoutAssignments } from '#plan/placement/node-usage.ts';
+import { endInstance, mayEnd } from '#plan/apps/services/ending.ts';
+import type { InstanceView } from '#plan/apps/services/instances.ts';
+import { holdOn } from '#plan/volumes/holds.ts';
+import { type ManagedService, rebalanceOf, requestFor } from './managed-service.ts';
+import { type Occupant, type Slot, type SlotState, servingInstanceOf } from './slots.ts';
+import { hasRoom, keepPlace, mayMove, type Pass, sharesData, start, waitsForData, waitsForDependency, waitsForNode } from './start.ts';
+
+const actions: Readonly<Record<SlotState, (pass: Pass, slot: Slot) => void>> = {
+  surplus: (pass, { occupants }) => {
+    for (const { view } of occupants) stopSurplus(pass, view);
+  },
+  filled: (pass, { filler, occupants }) => {
+    if (filler) for (const occupant of occupants) if (occupant.view !== filler) retire(pass, occupant, filler);
+  },
+  unknown: () => undefined,
+  unreported: ({ blocked }, { number, occupants }) => {
+    const view = occupants.map((occupant) => occupant.view).find(({ unreported }) => unreported);
+    if (view) blocked.push({ slot: number, ...explain('unheard', { instance: view.id, node: view.node.id }) });
+  },
+  needsSuccessor: replace,
+  empty: (pass, { number }) => start(pass, number, `a ${pass.managed.beside.length > 0 ? 'canary' : 'replica'} is missing`),
+};
+
+/** Plans the next action of each slot. Surplus slots first release their place. */
+export function actOnSlots(pass: Pass, slots: readonly Slot[]): void {
+  for (const { number, state } of slots) if (state === 'surplus') pass.managed.placer().dropSlot(number);
+  for (const slot of inOrder(pass, slots)) if (!keepStopped(pass, slot)) actions[slot.state](pass, slot);
+}
+
+/** No other instance takes the calls of a held one, so a long drain would only make the stop longer. */
+const heldDrainS = 1;
+
+/** Whether a slot is held. If so, its instances end whatever the budget: the owner of the hold has chosen the time. */
+function keepStopped(pass: Pass, { number, occupants, state }: Slot): boolean {
+  const { context, service } = pass.managed;
+  if (context.holds.length === 0) return false;
+  const assignments = occupants.flatMap(({ view }) => view.assignment?.record ?? []);
+  const [hold] = [{ service: service.name, slot: number }, ...assignments].flatMap((user) => holdOn(context, user) ?? []);
+  if (!hold) return false;
+  for (const { view } of occupants.filter((one) => !one.view.unreported)) {
+    spendStop(pass.budget, view);
+    endInstance(context, { ...view, record: { ...view.record, held: true } }, hold.reason.message, service.drain_s ?? heldDrainS);
+  }
+  if (state === 'surplus') return true;
+  keepPlace(pass, number);
+  pass.blocked.push({ slot: number, ...hold.reason });
+  return true;
+}
+
+/** With a surge, slots whose successors may find no room come last: the replacement of other slots frees room for them. */
+function inOrder({ budget, managed }: Pass, slots: readonly Slot[]): readonly Slot[] {
+  const outdated = slots.filter((slot) => slot.state !== 'surplus' && slot.occupants.some(({ state }) => state === 'outdated'));
+  if (outdated.length < 2 || managed.slotNodes || managed.update.order === 'stop-first' || budget.starts <= 0) return slots;
+  const late = new Map(outdated.map((slot) => [slot, managed.placer().lateness(requestFor(managed, slot.number))]));
+  const turn = (slot: Slot): number => late.get(slot) ?? (slot.state === 'empty' ? Number.MAX_VALUE : 0);
+  return slots.toSorted((a, b) => turn(a) - turn(b));
+}
+
+/** The instance of a global service leaves a node whatever the budget, as no other instance replaces it. */
+function stopSurplus(pass: Pass, view: InstanceView): void {
+  const { context, service, slotNodes } = pass.managed;
+  if (!slotNodes) return stop(pass, view, 'there are more instances than replicas');
+  if ([...slotNodes.values()].includes(view.node.id)) return stop(pass, view, `node ${view.node.id} has another instance`);
+  spendStop(pass.budget, view);
+  endInstance(context, view, `the service no longer runs on node ${view.node.id}`, drainOf(service));
+}
+
+/** Ends an extra instance of a filled slot as soon as `filler` can replace it. */
+function retire(pass: Pass, { state, view }: Occupant, filler: InstanceView): void {
+  const canStandIn = state === 'dead' ? filler.ready : filler.available || !view.mayServe;
+  if (canStandIn) stop(pass, view, `${filler.id} replaces it`);
+}
+
+/** Starts the successor of the instances of a slot, and stops the instances that need not wait for it. */
+function replace(pass: Pass, { number, occupants }: Slot): void {
+  const { managed } = pass;
+  const living = occupants.filter(({ state }) => state !== 'dead');
+  // Serving instances stay until their successor may start.
+  if (living.length > 0 && (waitsForDependency(pass, number) || waitsForData(pass, number) || waitsForNode(pass, number))) return;
+  const stopsFirst = mustStopFirst(managed, living);
+  const standIn = servingInstanceOf(living);
+  for (const { cause, state, view } of living) {
+    // If a new rollout interrupts another one, a slot may have two instances, which use up the surge that their successor needs.
+    if (view !== standIn && standIn) stop(pass, view, `${standIn.id} fills the same slot`);
+    else if (view.mayServe && !view.ready && !view.slow) continue;
+    else if (state === 'outdated' ? stopsFirst || !view.mayServe : state === 'unstartable' || (stopsFirst && mayMove(pass, number)))
+      stop(pass, view, cause);
+  }
+  const [first] = occupants;
+  const reason = first ? `it replaces ${first.view.id}: ${first.cause}` : 'a replica is missing';
+  if (stopsFirst && living.length > 0) return;
+  const reported = pass.blocked.length;
+  start(pass, number, reason);
+  if (pass.blocked.length > reported) makeRoom(pass, number, living);
+}
+
+/** Ends instances that hardly serve, if their successor has a place only then. */
+function makeRoom({ budget, managed }: Pass, slot: number, living: readonly Occupant[]): void {
+  const { context, service } = managed;
+  const slow = living.filter(({ view }) => view.slow && mayEnd(view) && !isLastWorking(budget, view));
+  const assignments = slow.flatMap(({ view }) => view.assignment?.record ?? []);
+  if (withoutAssignments(context.fleet(), assignments, () => hasRoom(managed, slot)))
+    for (const { cause, view } of slow) endInstance(context, view, cause, drainOf(service));
+}
+
+function mustStopFirst(managed: ManagedService, living: readonly Occupant[]): boolean {
+  if (living.some(({ view }) => sharesData(managed, view))) return true;
+  // An app that gets no calls may still work, and its successor has no calls to take over.
+  const mayWorkUnseen = ({ state, view }: Occupant): boolean => state === 'misplaced' && !view.mayServe && view.record.started === true;
+  if (managed.service.update?.order === 'stop-first' && living.length > 0 && living.every(mayWorkUnseen)) return true;
+  // A rebalance is never urgent, so it keeps the order of the service.
+  if (managed.update.order === 'stop-first' && living.some(({ view }) => rebalanceOf(managed, view))) return true;
+  const moves = living.some(({ state }) => state === 'misplaced' || state === 'unstartable');
+  return moves ? managed.update.max_surge === 0 : managed.update.order === 'stop-first';
+}
+
+/** Ends an instance if the budget allows it. */
+function stop({ budget, managed }: Pass, view: InstanceView, reason: string): void {
+  if (view.unreported || !mayEnd(view) || isLastWorking(budget, view)) return;
+  // The budget no longer counts it, but callers do until another action of this plan has marked it.
+  if (view.node.health === 'lost' && view.record.state === 'ready') return;
+  if (view.failedWithNode || spendStop(budget, view)) endInstance(managed.context, view, reason, drainOf(managed.service));
+}

@@ -1,0 +1,67 @@
+// Divides a service whose rollout awaits its promotion into two groups, which the same steps plan: the replicas, and the canaries.
+// Guarantees: a canary never fills the place of a replica, so replicas that are missing or move keep the previous revision. Together the
+// groups have the budget of the service, plus one instance for each canary. No canary starts on the data of another instance.
+import { type Explained, explain } from '#model/reasons.ts';
+import { specOf } from '#plan/apps/services/assignments.ts';
+import { exists, type InstanceView, type ServiceParts } from '#plan/apps/services/instances.ts';
+import { type Budget, isKnownToWork } from './budget.ts';
+import { type ManagedService, startsOf } from './managed-service.ts';
+import { sharesData } from './start.ts';
+
+/** Without `canaries`, `replicas` is the whole service. */
+export function groupsOf(managed: ManagedService): { replicas: ManagedService; canaries?: ManagedService } {
+  const { context, decision, image, login, parts, service, update } = managed;
+  const { revision, rollout } = decision;
+  const spec = rollout.canary && specOf(service);
+  if (!rollout.canary || !spec) return { replicas: managed };
+  const [old, own] = [membersOf(managed, (of) => of !== revision), membersOf(managed, (of) => of === revision)];
+  const { instances } = rollout.canary;
+  // A pause keeps the canaries that run, and adds none.
+  const count = update.paused || login ? Math.min(instances, new Set(own.running.map(({ record }) => record.slot)).size) : instances;
+  const missing = Math.max(0, count - own.parts.instances.filter(exists).length - own.parts.orphans.length);
+  const replicas = { ...managed, ...old, ...startsOf(context, decision.target, old.parts), room: managed.room + count - missing };
+  const target = { service, revision, spec, imageDigest: image?.image_digest };
+  const { dependency, placer } = startsOf(context, target, parts);
+  const canaries: ManagedService = {
+    ...managed,
+    ...own,
+    parts: { ...own.parts, broken: [] },
+    beside: old.running,
+    decision: { ...decision, target, unreadable: undefined, isOutdated: () => false },
+    replicas: count,
+    // A broken record may be that of a canary.
+    room: parts.broken.length > 0 ? Number.NEGATIVE_INFINITY : missing,
+    placer,
+    dependency: () => whyImpossible(canaries, old.parts) ?? dependency(),
+  };
+  return { replicas, canaries };
+}
+
+function membersOf({ parts, running }: ManagedService, has: (revision?: string) => boolean): Pick<ManagedService, 'parts' | 'running'> {
+  const isMember = ({ record }: { record: { revision?: string } }): boolean => has(record.revision);
+  return {
+    parts: { ...parts, instances: parts.instances.filter(isMember), orphans: parts.orphans.filter(isMember) },
+    running: running.filter(isMember),
+  };
+}
+
+/** What `apply` can't know: the volumes of an image, and the records of other services. */
+function whyImpossible(canaries: ManagedService, old: ServiceParts): Explained | undefined {
+  const { context, service } = canaries;
+  const writer = old.instances.find((view) => sharesData(canaries, view));
+  if (writer) return explain('canary_impossible', { service: service.name, problem: `${writer.id} may write to the same volume` });
+  if (context.joinedWith(service.name).length === 0) return undefined;
+  return explain('canary_impossible', { service: service.name, problem: 'another service shares their namespaces' });
+}
+
+/** The budget of the canaries: their own instances, and what the replicas have left or lack. */
+export function canaryBudget({ room, running }: ManagedService, left: Budget): Budget {
+  const count = (counts: (view: InstanceView) => boolean): number => running.filter(counts).length;
+  return {
+    starts: left.starts + room,
+    serving: left.serving + count(({ mayServe }) => mayServe),
+    ready: left.ready + count(({ ready }) => ready),
+    available: left.available + count(({ available }) => available),
+    working: left.working + count(isKnownToWork),
+  };
+}

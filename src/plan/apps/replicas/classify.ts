@@ -1,0 +1,180 @@
+// Step 1 for a managed service: gives each of its instances a state, with the reason.
+// Guarantees: pure; an instance in doubt counts as current, so that it is left alone.
+import { hostPortsOf, meshModeOf } from '#model/defaults.ts';
+import { driverOfRun } from '#model/drivers.ts';
+import type { Assignment, DriverName, Node, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
+import { explain } from '#model/reasons.ts';
+import type { PlanContext } from '#plan/core/cluster/context.ts';
+import { isInDoubt } from '#plan/nodes/node-health.ts';
+import { lacksDriver, lacksImage, markedCopyOn, refusalBy } from '#plan/placement/filters.ts';
+import { whyApart } from '#plan/placement/joins.ts';
+import { excludes, lacksArchitecture } from '#plan/placement/rules.ts';
+import { portPairsOf } from '#plan/placement/ports.ts';
+import { concerns, slotName } from '#plan/volumes/move-record.ts';
+import { tiesOf } from '#plan/volumes/placement.ts';
+import type { BlockedSlot } from '#plan/core/cluster/status.ts';
+import type { PolicyRefusal } from '#plan/grants/node-policy.ts';
+import { appAddressOf, specOf } from '#plan/apps/services/assignments.ts';
+import { hasReason, type InstanceView } from '#plan/apps/services/instances.ts';
+import { awaitsAbandonedCopy } from '#plan/volumes/copies.ts';
+import { architecturesOf, isBound, type ManagedService, rebalanceOf } from './managed-service.ts';
+import { evictionOf } from './eviction.ts';
+
+/**
+ * current: as desired, or left alone in doubt. outdated: an instance of another revision replaces it. misplaced: an instance on another
+ * node replaces it. unstartable: it can never start on its node, and ends first. dead: its node is failed, and it may be replaced.
+ */
+export type InstanceState = 'current' | 'outdated' | 'misplaced' | 'unstartable' | 'dead';
+
+/** The result of `classifyInstance`. */
+export interface Classified {
+  state: InstanceState;
+  /** Why another instance replaces it; empty if none does. */
+  cause: string;
+  /** What the operator should know about it. */
+  blocked?: BlockedSlot;
+}
+
+const current: Classified = { state: 'current', cause: '' };
+
+/** Whether an instance stays or is replaced, and why. */
+export function classifyInstance(managed: ManagedService, view: InstanceView): Classified {
+  if (view.staysAsIs) return current;
+  const { entry: node, health, id } = view.node;
+  if (view.failedWithNode)
+    return isBound(managed, view) && node ? staysWithFailedNode(managed, view) : { state: 'dead', cause: `node ${id} is failed` };
+  if (view.heldUntilMs !== undefined) return waitsForNode(managed, view, view.heldUntilMs);
+  if (health === 'lost') return waitsUntilFailed(managed, view);
+  if (isInDoubt(view.node) || !node) return current;
+  const outdated = whyOutdated(managed, view, node.record);
+  if (outdated !== undefined) return { state: 'outdated', cause: outdated };
+  return classifyPlace(managed, view, node.record);
+}
+
+// ---------------------------------------------------------------- its node is lost or failed
+
+function staysWithFailedNode(managed: ManagedService, view: InstanceView): Classified {
+  const { id: instance, node, record } = view;
+  const about = { instance, node: node.id };
+  const wait = managed.context.moves.waits.get(slotName({ service: record.service, slot: record.slot ?? 0 }));
+  if (wait && !record.pinned) return blocked(view, wait);
+  return blocked(view, record.pinned ? explain('pinned', about) : explain('local_volume', { ...about, volume: volumeOf(managed, view) }));
+}
+
+/** Its service waits longer for a lost node than the cluster does. */
+function waitsForNode({ service }: ManagedService, view: InstanceView, untilMs: number): Classified {
+  const afterS = service.disconnect?.replace_after_s ?? 0;
+  return blocked(view, explain('node_lost', { instance: view.id, node: view.node.id, replace_after_s: afterS }), untilMs);
+}
+
+function waitsUntilFailed({ context }: ManagedService, view: InstanceView): Classified {
+  const { changesAtMs, id } = view.node;
+  if (changesAtMs === undefined) return current;
+  const { monotonicMs, nowMs } = context.snapshot;
+  return blocked(view, explain('node_lost', { instance: view.id, node: id }), nowMs + changesAtMs - monotonicMs);
+}
+
+function blocked({ record: { slot } }: InstanceView, reason: Omit<BlockedSlot, 'slot' | 'retryAt'>, retryAt?: number): Classified {
+  return { ...current, blocked: { ...(slot !== undefined && { slot }), ...reason, ...(retryAt !== undefined && { retryAt }) } };
+}
+
+// ---------------------------------------------------------------- its revision
+
+function whyOutdated(managed: ManagedService, view: InstanceView, node: Node): string | undefined {
+  const { decision, service } = managed;
+  const { assignment, mayServe, record, restored } = view;
+  if (restored) return 'its record was deleted by hand';
+  if (decision.isOutdated(record.revision, mayServe)) return `the service should run revision ${decision.target.revision}`;
+  if (assignment?.record.run?.secrets && assignment.record.stack !== service.stack) return 'it has the secrets of another stack';
+  if (assignment) return fitsNode(assignment.record, record, service, node) ? undefined : 'mesh_mode or an address of its node changed';
+  return specFor(managed, record.revision) ? undefined : 'its assignment and the record of its revision are missing';
+}
+
+/** Whether the addresses and the sidecar of an instance match its node and its service. */
+function fitsNode(assignment: Assignment, instance: ServiceInstance, service: Service, node: Node): boolean {
+  const mode = meshModeOf(service);
+  const addr = appAddressOf({ node }, mode);
+  if (instance.has_no_port && assignment.mesh.every_port) return false;
+  return assignment.mesh.mode === mode && assignment.app?.addr === addr && instance.ip === node.ip;
+}
+
+function specFor({ context, decision, service }: ManagedService, revision: string | undefined): ServiceRevision['spec'] | undefined {
+  if (revision === decision.revision) return specOf(service);
+  return revision === undefined ? undefined : context.snapshot.tables.revisions.get(service.name)?.get(revision)?.record.spec;
+}
+
+// ---------------------------------------------------------------- its place
+
+function classifyPlace(managed: ManagedService, view: InstanceView, node: Node): Classified {
+  const { id } = view.node;
+  if (usesTakenPort(managed.context, view)) return { state: 'unstartable', cause: 'another process uses its port' };
+  if (awaitsAbandonedCopy(managed.context.snapshot.tables, view.record, view.assignment?.record))
+    return { state: 'unstartable', cause: 'it waits for data that no record expects' };
+  if (managed.slotNodes) {
+    const own = managed.slotNodes.get(view.record.slot ?? -1) ?? id;
+    return own === id ? current : { state: 'misplaced', cause: `its slot belongs to node ${own}` };
+  }
+  const driver = assignedDriver(view);
+  if (!view.ready && view.assignment?.record.run !== undefined && lacksDriver(node, driver))
+    return leaves(managed, view, 'unstartable', `the agent of node ${id} does not run the driver ${driver}`);
+  if (view.record.reason_code === 'image_missing' && lacksImage(node, view.assignment?.record.run ?? {}))
+    return leaves(managed, view, 'unstartable', `node ${id} no longer has its image`);
+  const mounts = { claims: managed.context.disks, run: view.assignment?.record.run ?? {}, slot: view.record.slot ?? 0 };
+  const marked = view.record.reason_code === 'copy_marked' ? markedCopyOn(node, mounts) : undefined;
+  if (marked !== undefined) return leaves(managed, view, 'unstartable', `node ${id} has an outdated or incomplete copy of ${marked}`);
+  const refusal = refusedRun(view, node);
+  if (refusal) return leaves(managed, view, 'unstartable', `the policy of node ${id} refuses ${refusal.value}`);
+  // It was placed before the node had reported its architecture. With an emulator, it may work.
+  if (!view.mayServe && lacksArchitecture(node, architecturesOf(managed, view.record.revision)))
+    return leaves(managed, view, 'misplaced', `its image is not for ${node.arch}, the architecture of node ${id}`);
+  // An instance that was written by hand may run on any node.
+  if (view.record.pinned !== true && excludes(managed.service.placement ?? {}, node))
+    return leaves(managed, view, 'misplaced', `the placement of its service excludes node ${id}`);
+  const subject = { service: managed.service.name, slot: view.record.slot ?? 0, run: view.assignment?.record.run };
+  const apart = whyApart(managed.context, subject, id);
+  if (apart !== undefined) return leaves(managed, view, 'misplaced', apart);
+  if (view.node.intent === 'draining') return leaves(managed, view, 'misplaced', `node ${id} is draining`);
+  const step = rebalanceOf(managed, view);
+  if (step) return leaves(managed, view, 'misplaced', `a rebalance moves it to node ${step.to}`);
+  const eviction = evictionOf(managed, view, node);
+  if (!eviction) return current;
+  const { atMs, problem } = eviction;
+  if (atMs <= managed.context.snapshot.nowMs || isBound(managed, view)) return leaves(managed, view, 'misplaced', `node ${id} ${problem}`);
+  return blocked(view, explain('moves_soon', { instance: view.id, node: id, problem }), atMs);
+}
+
+/** A policy applies at each start: a container or process stays until its agent refuses to start it again. */
+function refusedRun({ assignment, ready, record }: InstanceView, node: Node): PolicyRefusal | undefined {
+  const mayRun = ready || (record.container_id !== undefined && record.reason_code !== 'policy_refused');
+  return mayRun || !assignment ? undefined : refusalBy(node, assignment.record);
+}
+
+function leaves(managed: ManagedService, view: InstanceView, state: InstanceState, cause: string): Classified {
+  if (!isBound(managed, view)) return { state, cause };
+  const { moves } = managed.context;
+  const slot = { service: managed.service.name, slot: view.record.slot ?? 0 };
+  if (moves.underWay.some((move) => concerns(move, slot))) return current;
+  const wait = moves.waits.get(slotName(slot));
+  if (wait && !view.record.pinned) return blocked(view, wait);
+  const volume = view.record.pinned ? undefined : volumeOf(managed, view);
+  return blocked(view, explain('bound', { instance: view.id, node: view.node.id, problem: cause, volume }));
+}
+
+/** The data that binds an instance to its node. */
+function volumeOf({ context }: ManagedService, { assignment }: InstanceView): string {
+  return tiesOf(context, assignment?.record)[0] ?? '';
+}
+
+function assignedDriver({ assignment }: InstanceView): DriverName {
+  return driverOfRun(assignment?.record.run ?? {});
+}
+
+/** Whether another process uses a port that was allocated for the instance: its successor gets another one. A fixed port can't change. */
+function usesTakenPort({ snapshot }: PlanContext, view: InstanceView): boolean {
+  if (view.ready || !hasReason(view.record, 'port_taken')) return false;
+  const fixed = hostPortsOf(view.assignment?.record ?? {});
+  const avoided = snapshot.memory.avoidedPorts.get(view.node.machine);
+  const isAvoided = (port: number | undefined): boolean =>
+    port !== undefined && !fixed.includes(port) && (avoided?.get(port) ?? 0) > snapshot.monotonicMs;
+  return portPairsOf(view.record).some(({ app, mesh }) => isAvoided(app) || isAvoided(mesh));
+}

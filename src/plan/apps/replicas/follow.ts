@@ -1,0 +1,143 @@
+// `update.follow`: asks the registry on a schedule, and records a new revision if the tag has moved (requested-revision.ts).
+// Guarantees: no update of a service with data without a backup that has just succeeded, none beyond a grant, and none to an image that
+// has failed. A check that is due waits for the end of a rollout. An image that a person has undone stays undone until the tag moves again.
+import { sha256Hex } from '#model/digest.ts';
+import type { ServiceRevision, ServiceStatus } from '#model/generated.ts';
+import { type Explained, explain } from '#model/reasons.ts';
+import { adviceOn } from '#model/reasons/advice.ts';
+import { parseTimestamp, timestamp } from '#model/time.ts';
+import { workloadOfService } from '#plan/grants/grants.ts';
+import { requestBackup } from '#plan/backups/requests.ts';
+import { coverageOf } from '#plan/backups/settings.ts';
+import { dataOf } from '#plan/backups/subject.ts';
+import { planAction } from '#plan/core/cluster/context.ts';
+import { isAbandoned, nextNumber, recordedRevisions, revisionsOfSpec } from '#plan/apps/rollouts/requested-revision.ts';
+import { architecturesIn, questionOf } from '#plan/apps/rollouts/revision-image.ts';
+import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
+import type { ReportedCondition, ServiceReport } from '#plan/core/cluster/status.ts';
+import type { ManagedService } from './managed-service.ts';
+
+/** After a longer pause, a restore of the backup would lose too much. */
+const backupLastsMs = 600_000;
+
+type Follow = NonNullable<ServiceStatus['follow']>;
+/** `done`: the tag has not moved. `waits`: the check stays due. */
+type Outcome = 'done' | 'waits' | { problem: string; advice: string };
+
+/** Plans the next step, and returns what the status says about it. */
+export function planFollow(managed: ManagedService): Pick<ServiceReport, 'conditions' | 'follow'> {
+  const { context, entry, service } = managed;
+  const { nowMs, schedules, tables } = context.snapshot;
+  const conditions = failuresOf(managed);
+  if (!service.update?.follow) return { conditions };
+  const { schedule: cron, time_zone = 'UTC' } = service.update.follow;
+  const nextMs = schedules.nextRun({ cron, time_zone }, nowMs);
+  if (nextMs === undefined) {
+    const problem = schedules.problem({ cron, time_zone })?.message ?? 'has no next time';
+    return {
+      conditions: [
+        ...conditions,
+        conditionOf(explain('update_skipped', { problem: `update.follow ${problem}`, advice: 'correct its schedule or time_zone' })),
+      ],
+    };
+  }
+  const before = tables.statuses.get(service.name)?.record.follow;
+  const isDue = before !== undefined && (parseTimestamp(before.next_check_at) ?? 0) <= nowMs;
+  const outcome = isDue ? check(managed, before.next_check_at) : before?.skipped;
+  const skipped = outcome === 'waits' ? before?.skipped : outcome === 'done' ? undefined : outcome;
+  const follow: Follow = {
+    next_check_at: before && outcome === 'waits' ? before.next_check_at : timestamp(nextMs),
+    ...(skipped && { skipped }),
+  };
+  if (outcome !== 'waits') context.blocked.push({ key: entry.key, ...explain('schedule'), retryAt: nextMs });
+  return { follow, conditions: [...conditions, ...(skipped ? [conditionOf(explain('update_skipped', skipped))] : [])] };
+}
+
+function conditionOf(explained: Explained): ReportedCondition {
+  return { type: explained.reason, ...explained };
+}
+
+/** The revision with the image that the tag named last. */
+function newestOf({ base, context, service }: ManagedService): ServiceRevision | undefined {
+  const revisions = revisionsOfSpec(recordedRevisions(context.snapshot.tables, service.name), base);
+  return revisions.sort((a, b) => (a.created_at < b.created_at ? 1 : -1))[0];
+}
+
+function failuresOf(managed: ManagedService): ReportedCondition[] {
+  const { context, decision, service } = managed;
+  const { followed, image_digest: image = '' } = context.snapshot.tables.revisions.get(service.name)?.get(decision.revision)?.record ?? {};
+  if (decision.rollout.state === 'failed' && followed?.from !== undefined && followed.backup_at !== undefined)
+    return [conditionOf(explain('update_failed', { service: service.name, image, at: followed.backup_at, previous: followed.from }))];
+  const newest = service.update?.follow && newestOf(managed);
+  return newest && isAbandoned(newest) ? [conditionOf(explain('update_returned', { image: newest.image_digest ?? '' }))] : [];
+}
+
+function check(managed: ManagedService, due: string): Outcome {
+  const { context, decision, image, replicas, service, update } = managed;
+  if (decision.rollout.state !== 'complete' || replicas === 0 || update.paused) return 'waits';
+  const { memory, tables } = context.snapshot;
+  const asked = questionOf(context, service, decision.revision);
+  const key = `${asked.key} ${due}`;
+  context.images.set(key, asked.question);
+  const answer = memory.images?.get(key);
+  if (!answer) return waits(managed);
+  if ('refusal' in answer) return skip(answer.refusal, answer.advice ?? 'add a login: photoncloud-ctl registry login');
+  if ('problem' in answer) return skip(answer.problem, 'check the registry and run.image; the controller asks again on schedule');
+  const { digest } = answer;
+  const failed = recordedRevisions(tables, service.name).filter((one) => one.followed && one.failed);
+  if ([image, newestOf(managed), ...failed].some((one) => one?.image_digest === digest)) return 'done';
+  if (workloadOfService(service, context.reserved).access.length > 0 && !tables.grants.get(service.name)?.record.later_revisions)
+    return skip(
+      `the tag names ${digest}, but the grant holds only for the running image`,
+      `as an operator: photoncloud-ctl rollout restart ${service.name}; or apply it with --allow-host-access --later-revisions`,
+    );
+  return updateTo(managed, answer, sha256Hex(`${decision.revision} ${digest} ${due}`).slice(0, 16));
+}
+
+function updateTo(managed: ManagedService, answer: Extract<ImageAnswer, { digest: string }>, revision: string): Outcome {
+  const { digest } = answer;
+  const { base, context, decision, entry, service } = managed;
+  const { nowMs, tables } = context.snapshot;
+  const { name } = service;
+  const data = dataOf(service, tables).filter((source) => coverageOf(source, service, tables) !== 'excluded');
+  const source = data.find((one) => coverageOf(one, service, tables) === 'undecided');
+  if (source !== undefined)
+    return skip(`the backup before the update to ${digest} would lack ${source}`, adviceOn('bind_mount_no_backup', {}, { source }));
+  const hasData = data.length > 0;
+  const backup = hasData ? requestBackup(context, name, `update-${revision}`, `its tag names ${digest}`) : undefined;
+  const { ended_at: backupAt, results = [] } = backup ?? {};
+  if (hasData) {
+    if (backupAt === undefined) return waits(managed);
+    const { problem } = results.find(({ snapshot }) => snapshot === undefined) ?? {};
+    if (results.length === 0 || results.some(({ snapshot }) => snapshot === undefined))
+      return skip(
+        `the backup before the update to ${digest} failed: ${problem}`,
+        `fix that, and test it: photoncloud-ctl backup run ${name}`,
+      );
+    if (nowMs - (parseTimestamp(backupAt) ?? 0) > backupLastsMs) return 'done';
+  }
+  const record: ServiceRevision = {
+    service: name,
+    revision,
+    number: nextNumber(service, recordedRevisions(tables, name)),
+    created_at: timestamp(nowMs),
+    image_digest: digest,
+    ...architecturesIn(answer),
+    followed: { base, from: decision.revision, ...(backupAt !== undefined && { has_data: true, backup_at: backupAt }) },
+    spec: decision.target.spec,
+  };
+  const key = context.key('revision', name, revision);
+  const guards = [{ key: entry.key, modRevision: entry.modRevision }];
+  planAction(context, 'revision_record', key, `its tag names ${digest}`, [{ key, record, expect: 0 }], guards);
+  return 'waits';
+}
+
+/** The entry keeps the service from counting as settled. */
+function waits({ context, entry }: ManagedService): Outcome {
+  context.blocked.push({ key: entry.key, ...explain('schedule') });
+  return 'waits';
+}
+
+function skip(problem: string, advice: string): Outcome {
+  return { problem: problem.slice(0, 1000), advice: advice.slice(0, 1000) };
+}

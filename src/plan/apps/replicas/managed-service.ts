@@ -1,0 +1,213 @@
+// The state of a managed service in one pass: what its record requests, its instances, and the revision that they should run.
+// Guarantees: decides nothing about instances, and writes nothing.
+import { isGlobal, replicasOf, updateOf } from '#model/defaults.ts';
+import { revisionOf } from '#model/digest.ts';
+import type { Entry } from '#model/entry.ts';
+import type { Service } from '#model/generated.ts';
+import type { Explained } from '#model/reasons.ts';
+import { parseTimestamp } from '#model/time.ts';
+import type { PlanContext } from '#plan/core/cluster/context.ts';
+import { type PlacementRequest, requestOf } from '#plan/placement/request.ts';
+import { Placer } from '#plan/placement/placer.ts';
+import type { RebalanceStep } from '#plan/volumes/rebalance-step.ts';
+import { hasWritableVolumes, mayWrite, tiesOf } from '#plan/volumes/placement.ts';
+import { type Adoption, adoptManual, withAdopted } from './adopt.ts';
+import { globalSlots } from './global.ts';
+import type { InstanceSpec } from '#plan/apps/services/assignments.ts';
+import { dependencyWait } from '#plan/apps/services/dependencies.ts';
+import { startWait } from '#plan/apps/services/grants.ts';
+import { exists, type InstanceView, partsOf, type ServiceParts } from '#plan/apps/services/instances.ts';
+import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
+import { imageOfRevision, loginWait, type RevisionImage } from '#plan/apps/rollouts/revision-image.ts';
+import { decideRollout, type RolloutDecision } from '#plan/apps/rollouts/rollout.ts';
+
+/** The result of `observeService`. */
+export interface ManagedService {
+  context: PlanContext;
+  entry: Entry<Service>;
+  service: Service;
+  parts: ServiceParts;
+  /** Instances that are not ending. */
+  running: readonly InstanceView[];
+  /** If `parts` has only the canaries: the other instances that are not ending. */
+  beside: readonly InstanceView[];
+  /** Instances that an operator wrote by hand; `parts` contains their adopted records. */
+  adoptions: readonly Adoption[];
+  decision: RolloutDecision;
+  /** The revision of its spec. With `update.follow`, it may request a later one. */
+  base: string;
+  /** What the requested revision runs; undefined until the registry has answered. */
+  image: RevisionImage | undefined;
+  /** Why there is no image, if a person must act. */
+  login: Explained | undefined;
+  replicas: number;
+  /** Of a global service: the node of each slot. */
+  slotNodes: ReadonlyMap<number, string> | undefined;
+  update: ReturnType<typeof updateOf>;
+  /** How many more instances replicas and max_surge allow. */
+  room: number;
+  /** How much of `room` exists only because draining instances do not count. */
+  overlap: number;
+  /** Created when the first instance is placed. */
+  placer(): Placer;
+  /** The grant or the dependencies that new instances wait for; evaluated at most once. */
+  dependency(): Explained | undefined;
+}
+
+/** Collects what the three steps of `planManaged` read. */
+export function observeService(context: PlanContext, entry: Entry<Service>): ManagedService {
+  const service = entry.record;
+  const found = partsOf(context, service.name, 1000 * updateOf(service).min_ready_s);
+  const hasVolumes = ({ assignment, record }: InstanceView): boolean => {
+    const run = assignment?.record.run;
+    // After an automatic rollback, the service runs another revision than its record has.
+    return (mayWrite(service.run) || run?.image_volumes !== undefined) && hasWritableVolumes(record, run);
+  };
+  const update = updateOf(service, found.instances.some(hasVolumes));
+  const { tables, nowMs } = context.snapshot;
+  const base = revisionOfEntry(entry);
+  const revision = requestedIn(tables, service, base);
+  const image = imageOfRevision(context, service, revision, found.instances);
+  const slotNodes = isGlobal(service) ? globalSlots(context, service, found, { revision, ...image }) : undefined;
+  const replicas = slotNodes?.size ?? replicasOf(service);
+  const running = found.instances.filter((view) => !view.isEnding && !view.gone);
+  const existing = found.instances.filter(exists);
+  // The limit keeps drains that never end from filling the cluster.
+  const overlap = update.order === 'start-first' ? Math.min(replicas, existing.filter(({ isEnding }) => isEnding).length) : 0;
+  const room = replicas + update.max_surge + overlap - existing.length - found.orphans.length - found.broken.length;
+  const login = image ? undefined : loginWait(context, service, revision);
+  const decision = decideRollout({
+    service: entry,
+    replicas,
+    revision,
+    isFollowed: revision !== base,
+    imageDigest: image?.image_digest,
+    needsLogin: login !== undefined,
+    status: tables.statuses.get(service.name),
+    revisions: tables.revisions.get(service.name),
+    isBroken: (of) => tables.invalid.has(context.key('revision', service.name, of)),
+    running: revisionsOf(running),
+    heldUpUntilMs: room > overlap ? 0 : drainedByMs(found),
+    nowMs,
+    isComplete: isComplete(running, revision, replicas, update.max_unavailable),
+    available: new Set(running.flatMap(({ available, record }) => (available && record.revision === revision ? [record.slot] : []))).size,
+  });
+  const adoptions = adoptManual(context, decision.target, found);
+  const parts = { ...found, instances: withAdopted(found.instances, adoptions) };
+  return {
+    context,
+    entry,
+    service,
+    parts,
+    running: withAdopted(running, adoptions),
+    beside: [],
+    adoptions,
+    decision,
+    base,
+    image,
+    login,
+    replicas,
+    slotNodes,
+    update,
+    room,
+    overlap,
+    ...startsOf(context, decision.target, parts),
+  };
+}
+
+/** Where instances of a revision start, and what they wait for. */
+export function startsOf(context: PlanContext, target: InstanceSpec, parts: ServiceParts): Pick<ManagedService, 'dependency' | 'placer'> {
+  const { service, spec } = target;
+  return {
+    placer: once(() => new Placer(context.fleet(), requestOf(service, spec, { slot: 0 }), stayingNodes(parts))),
+    dependency: once(() => startWait(context, target) ?? dependencyWait(context, service)),
+  };
+}
+
+function once<T>(evaluate: () => T): () => T {
+  let found: { value: T } | undefined;
+  return () => (found ??= { value: evaluate() }).value;
+}
+
+const revisions = new WeakMap<Entry<Service>, string>();
+
+/** Digest of the service's revision, computed once per entry. */
+function revisionOfEntry(entry: Entry<Service>): string {
+  let revision = revisions.get(entry);
+  if (revision === undefined) {
+    revision = revisionOf(entry.record) ?? '';
+    revisions.set(entry, revision);
+  }
+  return revision;
+}
+
+function isComplete(running: readonly InstanceView[], revision: string, replicas: number, maxUnavailable: number): boolean {
+  const slots = new Set<number>();
+  const held = new Set<number>();
+  for (const { available, failedWithNode, heldUntilMs, record } of running) {
+    if (heldUntilMs !== undefined && record.slot !== undefined) held.add(record.slot);
+    else if (record.revision === revision) {
+      if (available && record.slot !== undefined) slots.add(record.slot);
+    } else if (!failedWithNode) return false;
+  }
+  // The rollout does not wait for instances on lost nodes, up to max_unavailable: they are updated or replaced later.
+  return slots.size + Math.min(held.difference(slots).size, maxUnavailable) >= replicas;
+}
+
+/** Revisions of instances, most frequent first. */
+function revisionsOf(views: readonly InstanceView[]): string[] {
+  const counts = new Map<string, number>();
+  for (const { record } of views) if (record.revision !== undefined) counts.set(record.revision, (counts.get(record.revision) ?? 0) + 1);
+  return [...counts].sort(([a, of], [b, others]) => others - of || (a < b ? -1 : 1)).map(([revision]) => revision);
+}
+
+/** When the drain of the last draining instance ends, by the wall clock; 0 if none drains. */
+export function drainedByMs({ instances }: ServiceParts): number {
+  const deadlines = instances.flatMap(({ assignment, isEnding }) => (isEnding && assignment?.record.drain_deadline) || []);
+  return Math.max(0, ...deadlines.map((deadline) => parseTimestamp(deadline) ?? 0));
+}
+
+/** Node of the instance that stays in each slot: the newest one that is not ending. */
+function stayingNodes({ instances }: ServiceParts): Map<number, string> {
+  const living = instances.filter((view) => !view.isEnding && !view.gone && !view.failedWithNode);
+  living.sort((a, b) => a.entry.createRevision - b.entry.createRevision);
+  return new Map(living.flatMap(({ node, record: { slot } }) => (slot === undefined ? [] : [[slot, node.id]])));
+}
+
+/** What the next instance of a slot needs from a node. */
+export function requestFor(
+  managed: ManagedService,
+  slot: number,
+  more: Pick<Partial<PlacementRequest>, 'boundTo' | 'isPatient' | 'isTied'> = {},
+): PlacementRequest {
+  const { beside, context, decision, parts, service, slotNodes } = managed;
+  const replaced = (beside.length > 0 ? [...parts.instances, ...beside] : parts.instances).filter(
+    (view) => view.record.slot === slot && exists(view) && !view.isEnding,
+  );
+  return requestOf(service, decision.target.spec, {
+    slot,
+    claims: context.disks,
+    affinities: context.affinitiesOf(service),
+    architectures: architecturesOf(managed, decision.target.revision),
+    replaces: replaced.map((view) => view.node.id),
+    ...more,
+    ...(slotNodes && { boundTo: slotNodes.get(slot), isPatient: false }),
+  });
+}
+
+/** Those of the image of a revision; undefined if they are unknown. */
+export function architecturesOf({ context, decision, image, service }: ManagedService, revision = ''): readonly string[] | undefined {
+  const known = revision === decision.revision ? image : context.snapshot.tables.revisions.get(service.name)?.get(revision)?.record;
+  return known?.image_architectures;
+}
+
+/** Whether only the operator may move an instance to another node. */
+export function isBound({ context }: ManagedService, view: InstanceView): boolean {
+  return view.record.pinned === true || tiesOf(context, view.assignment?.record).length > 0;
+}
+
+/** The step of a rebalance that replaces an instance. */
+export function rebalanceOf({ context, service }: ManagedService, view: InstanceView): RebalanceStep | undefined {
+  const step = context.rebalancing.get(service.name);
+  return step?.instance_id === view.id ? step : undefined;
+}

@@ -1,0 +1,64 @@
+// Plans a managed service: its instances get the number, the revision and the placement that its record requests, in three steps.
+// 1. classify: each instance and slot gets a state, with its reason. 2. budget: how many instances may start and stop now.
+// 3. act: the actions on each slot, within the budget.
+import type { Entry } from '#model/entry.ts';
+import type { Assignment, Service } from '#model/generated.ts';
+import { explain } from '#model/reasons.ts';
+import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { ServiceReport } from '#plan/core/cluster/status.ts';
+import { actOnSlots } from './act.ts';
+import { writeAdoptions } from './adopt.ts';
+import { type Budget, budgetOf } from './budget.ts';
+import { canaryBudget, groupsOf } from './canary.ts';
+import { deleteEnded } from '#plan/apps/services/ending.ts';
+import { deleteOrphan, fateOf, restoreOrphan } from '#plan/apps/services/orphans.ts';
+import { reportOf } from './report.ts';
+import { recordRevisions } from '#plan/apps/rollouts/revisions.ts';
+import { type ManagedService, observeService } from './managed-service.ts';
+import { classifySlots } from './slots.ts';
+import { type Pass, reportDrain } from './start.ts';
+import { keepUpToDate } from '#plan/apps/services/sync-assignments.ts';
+
+/** Adds the actions for one service to the plan, and returns its status. */
+export function planManaged(context: PlanContext, entry: Entry<Service>): ServiceReport {
+  const managed = observeService(context, entry);
+  const { decision, image, login } = managed;
+  if (!image && !login) context.blocked.push({ key: entry.key, ...explain('image_pending', { image: entry.record.run?.image ?? '' }) });
+  // A login may take days, in which the previous revision needs its instances.
+  if (!image && (!login || decision.target.revision === decision.revision)) return reportOf(managed, []);
+  const orphans = Map.groupBy(managed.parts.orphans, (orphan) => fateOf(context, orphan));
+
+  const staying = [...(orphans.get('restore') ?? []), ...(orphans.get('stay') ?? [])];
+  const deletedBySuccessor: Pass['deletedBySuccessor'] = new Set();
+  const planGroup = (group: ManagedService, budget: Budget): Pass => {
+    const { blocked, slots } = classifySlots(
+      group,
+      staying.filter((orphan) => group.parts.orphans.includes(orphan)),
+    );
+    const pass: Pass = { managed: group, budget, blocked, deletedBySuccessor, waitsForEnd: undefined };
+    actOnSlots(pass, slots);
+    reportDrain(pass);
+    return pass;
+  };
+
+  const { canaries, replicas } = groupsOf(managed);
+  const { blocked, budget } = planGroup(replicas, budgetOf(replicas));
+  if (canaries) blocked.push(...planGroup(canaries, canaryBudget(canaries, budget)).blocked);
+
+  maintainRecords({ managed, deletedBySuccessor }, orphans);
+  return reportOf(managed, blocked);
+}
+
+/** Updates the records that depend on the instances, whatever happens to the slots. */
+function maintainRecords(
+  { managed, deletedBySuccessor }: Pick<Pass, 'deletedBySuccessor' | 'managed'>,
+  orphans: ReadonlyMap<string, readonly Entry<Assignment>[]>,
+): void {
+  const { adoptions, context, decision, entry, parts } = managed;
+  writeAdoptions(context, adoptions);
+  for (const orphan of orphans.get('delete') ?? []) deleteOrphan(context, orphan);
+  for (const orphan of orphans.get('restore') ?? []) restoreOrphan(context, orphan);
+  deleteEnded(context, parts, (view) => deletedBySuccessor.has(view));
+  keepUpToDate(context, entry, parts, decision);
+  recordRevisions(managed);
+}

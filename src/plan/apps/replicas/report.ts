@@ -1,0 +1,82 @@
+// The status of a managed service for the operator, and the times when it changes without an event.
+// Guarantees: the image digests that nodes report are compared, and decide nothing.
+import { explain } from '#model/reasons.ts';
+import type { BlockedSlot, ReportedCondition, ServiceReport } from '#plan/core/cluster/status.ts';
+import { secretWait } from '#plan/apps/services/secrets.ts';
+import { planFollow } from './follow.ts';
+import type { ManagedService } from './managed-service.ts';
+
+/** The status of the service. Also adds what blocks it, and its timers, to the plan. */
+export function reportOf(managed: ManagedService, blocked: BlockedSlot[]): ServiceReport {
+  const { adoptions, context, decision, entry, replicas, running } = managed;
+  const { revision, rollout } = decision;
+  const ready = running.filter((view) => view.ready);
+  const completed = ready.filter(({ record }) => record.state === 'completed').length;
+  const nowhere = managed.slotNodes?.size === 0 ? [explain('no_matching_node')] : [];
+  const all: BlockedSlot[] = [...nowhere, ...pausedRollout(managed), ...adoptions.flatMap((one) => one.blocked ?? []), ...blocked];
+  // Also if no instance is due, or the rollout has failed because of it.
+  const missing = secretWait(context, entry.record);
+  if (missing && !all.some(({ reason }) => reason === missing.reason)) all.push(missing);
+  for (const { slot: _slot, ...one } of all) context.blocked.push({ key: entry.key, ...one });
+  reportTimers(managed);
+  const images = imagesOf(managed);
+  const { conditions, follow } = planFollow(managed);
+  return {
+    revision,
+    ...(revision !== managed.base && { baseRevision: managed.base }),
+    follow,
+    desired: replicas,
+    ready: ready.length - completed,
+    completed,
+    updated: ready.filter((view) => view.record.revision === revision).length,
+    rollout,
+    imageDigest:
+      context.snapshot.tables.revisions.get(entry.record.name)?.get(revision)?.record.image_digest ??
+      (images.size === 1 ? [...images.values()][0]?.digest : undefined),
+    blocked: all,
+    conditions: [...(images.size > 1 ? [differentImages([...images.values()])] : []), ...conditions],
+  };
+}
+
+interface RunningImage {
+  digest: string;
+  nodes: Set<string>;
+}
+
+/** The images that the instances of the requested revision run, by the digest without the name of the repository. */
+function imagesOf({ decision, running }: ManagedService): Map<string, RunningImage> {
+  const images = new Map<string, RunningImage>();
+  for (const { record } of running) {
+    const { image_digest: digest, node_id: node, revision } = record;
+    if (digest === undefined || revision !== decision.revision) continue;
+    const name = digest.slice(digest.indexOf('@') + 1);
+    const image = images.get(name) ?? { digest, nodes: new Set() };
+    images.set(name, { ...image, nodes: image.nodes.add(node) });
+  }
+  return images;
+}
+
+function differentImages(images: readonly RunningImage[]): ReportedCondition {
+  const found = images.map(({ digest, nodes }) => `${digest} on ${[...nodes].sort().join(', ')}`).sort();
+  return { type: 'image_differs', ...explain('image_differs', { images: found }) };
+}
+
+function pausedRollout({ decision, login, service }: ManagedService): BlockedSlot[] {
+  if (login) return [login];
+  const { canary, from_revision: previous, revision, state } = decision.rollout;
+  if (canary?.ready_at !== undefined) return [explain('canary_waiting', { service: service.name, revision, previous })];
+  return state === 'paused' ? [explain('rollout_paused', { service: service.name, revision, previous })] : [];
+}
+
+/** Requests a plan at the deadline of the rollout, and when a ready instance has been ready for long enough to count. */
+function reportTimers({ context, decision, entry, running, update }: ManagedService): void {
+  const { memory, monotonicMs, nowMs } = context.snapshot;
+  const { deadlineMs } = decision;
+  if (deadlineMs !== undefined) context.blocked.push({ key: entry.key, ...explain('rollout_deadline'), retryAt: deadlineMs });
+  for (const view of running) {
+    if (!view.ready || view.available) continue;
+    const readyForMs = monotonicMs - (memory.readySinceMs.get(view.entry.key) ?? monotonicMs);
+    const retryAt = nowMs + 1000 * update.min_ready_s - readyForMs;
+    context.blocked.push({ key: view.entry.key, ...explain('min_ready', { after_s: update.min_ready_s }), retryAt });
+  }
+}

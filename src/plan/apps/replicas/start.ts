@@ -1,0 +1,352 @@
+// Starts the instances of a managed service, within the budget and on the most suitable nodes, and reports what they wait for.
+import { driverOfRun } from '#model/drivers.ts';
+import type { ServiceInstance } from '#model/generated.ts';
+import { type Explained, explain } from '#model/reasons.ts';
+import { timestamp } from '#model/time.ts';
+import { planAction, type PlanContext } from '#plan/core/cluster/context.ts';
+import { faultsOf, isUnfit } from '#plan/nodes/faults.ts';
+import { isFaulty, isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
+import { lackText } from '#plan/placement/explain.ts';
+import { lacksImage, unmetAffinity } from '#plan/placement/filters.ts';
+import { lacksArchitecture, unmetConstraint } from '#plan/placement/rules.ts';
+import { type NodeUse, withoutAssignments } from '#plan/placement/node-usage.ts';
+import { Placer } from '#plan/placement/placer.ts';
+import type { PlacementRequest } from '#plan/placement/request.ts';
+import { dataHomeOf, hasWritableVolumes, mayWrite, whyNoNodeForData, volumeWrites } from '#plan/volumes/placement.ts';
+import { holdOn } from '#plan/volumes/holds.ts';
+import { disksOf } from '#plan/volumes/pools.ts';
+import { concerns } from '#plan/volumes/move-record.ts';
+import { type Home, joinedHomeOf } from '#plan/placement/joins.ts';
+import type { BlockedSlot } from '#plan/core/cluster/status.ts';
+import { managedAssignment, type OwnPorts, takePorts, withLocalPorts } from '#plan/apps/services/assignments.ts';
+import type { Budget } from './budget.ts';
+import { deletionOf } from '#plan/apps/services/ending.ts';
+import { exists, type InstanceView, newInstanceId } from '#plan/apps/services/instances.ts';
+import { expectingCopies } from '#plan/volumes/copies.ts';
+import { architecturesOf, drainedByMs, isBound, type ManagedService, requestFor } from './managed-service.ts';
+
+/** One pass over a managed service. */
+export interface Pass {
+  managed: ManagedService;
+  budget: Budget;
+  blocked: BlockedSlot[];
+  /** Ended instances whose records the start of their successors deletes. */
+  deletedBySuccessor: Set<InstanceView>;
+  /** Why the next instance must wait until others have ended. */
+  waitsForEnd: string | undefined;
+}
+
+/** Previous instances of the slot in which an instance starts. */
+interface Previous {
+  /** They may still run, but must end. */
+  ending: InstanceView[];
+  gone: InstanceView[];
+  /** An instance that was placed by hand: its successor stays on its node. */
+  pinned: InstanceView | undefined;
+}
+
+/** Starts an instance in a slot, or reports what it waits for. */
+export function start(pass: Pass, slot: number, reason: string): void {
+  const { managed } = pass;
+  const previous = previousOf(managed, slot);
+  if (previous.pinned?.gone) pass.deletedBySuccessor.add(previous.pinned);
+  keepPlace(pass, slot);
+  if (waitsForBudget(pass) || waitsForDependency(pass, slot)) return;
+  const home = homeFor(managed, slot);
+  if (lacksRecord(pass, slot, home) || waitsForPrevious(pass, slot, previous)) return;
+  const place = findPlace(pass, slot, previous, home);
+  if (!place) return;
+  const { run } = managed.decision.target.spec;
+  const hold = holdOn(managed.context, { service: managed.service.name, slot, run, node_id: place.use.view.id });
+  if (hold) return void pass.blocked.push({ slot, ...hold.reason });
+  managed.context.fleet().count(place.use.view.id, managed.service.name, managed.decision.target.spec.resources, 1);
+  managed.context.quotas.add({ service: managed.service, slot, resources: managed.decision.target.spec.resources });
+  managed.context.sizes.add(managed.decision.target);
+  pass.budget.starts--;
+  for (const view of previous.gone) pass.deletedBySuccessor.add(view);
+  create(managed, slot, place, previous, reason);
+}
+
+/** Keeps the records of instances that a hold has stopped, and so their room on the node, for their successor. */
+export function keepPlace({ deletedBySuccessor, managed }: Pass, slot: number): void {
+  for (const view of previousOf(managed, slot).gone) if (view.record.held && view.node.health === 'alive') deletedBySuccessor.add(view);
+}
+
+function previousOf({ parts }: ManagedService, slot: number): Previous {
+  const previous = parts.instances.filter((view) => view.record.slot === slot);
+  return {
+    ending: previous.filter((view) => view.isEnding && !view.gone && !view.staysAsIs),
+    gone: previous.filter((view) => view.gone && !view.staysAsIs),
+    pinned: previous.find((view) => !view.failedWithNode && view.record.pinned && view.node.entry),
+  };
+}
+
+// ---------------------------------------------------------------- what it waits for
+
+function waitsForBudget(pass: Pass): boolean {
+  if (pass.budget.starts > 0) return false;
+  const { max_surge: surge } = pass.managed.update;
+  pass.waitsForEnd ??= `update.max_surge limits extra instances to ${surge}`;
+  return true;
+}
+
+/** Whether `after`, a missing grant, a quota or the size of the service blocks the start of a slot; if so, records the reason. */
+export function waitsForDependency({ blocked, managed }: Pass, slot: number): boolean {
+  const { context, decision, service } = managed;
+  const dependency =
+    managed.dependency() ??
+    context.quotas.wait({ service, slot, resources: decision.target.spec.resources }) ??
+    context.sizes.wait(decision.target);
+  if (dependency) blocked.push({ slot, ...dependency });
+  return dependency !== undefined;
+}
+
+/** Where the instance must run because of its volumes, or of `run.join`. */
+function homeFor({ context, decision, parts, service, slotNodes }: ManagedService, slot: number): Home | undefined {
+  // Each instance of a global service uses the volumes of its own node.
+  if (slotNodes) return undefined;
+  const { run } = decision.target.spec;
+  const previous = parts.instances.find((view) => view.record.slot === slot && isPlaceable(view.node) && !view.record.held);
+  // An instance without an assignment is assumed to use the same volumes.
+  const place = previous && { node: previous.node.id, run: previous.assignment?.record.run ?? run };
+  const subject = { service: service.name, slot, run };
+  return joinedHomeOf(context, subject, dataHomeOf(context, subject, place));
+}
+
+/** Whether no node has all data that the next instance of a slot needs, or the one that has it has no room. */
+export function waitsForData(pass: Pass, slot: number): boolean {
+  const { blocked, managed } = pass;
+  const home = homeFor(managed, slot);
+  const homeless = whyNoNodeForData(home);
+  if (homeless) blocked.push({ slot, ...homeless });
+  const tie = tieOf(home, undefined);
+  // On the node of the instance that ends, its room becomes free.
+  const isThere = managed.parts.instances.some(({ gone, node, record }) => record.slot === slot && !gone && node.id === tie?.node);
+  return homeless !== undefined || (tie !== undefined && !isThere && chooseNode(pass, slot, tie) === undefined);
+}
+
+/** Whether the next instance of a slot might not start on the node of the present one, and no other node can take it; if so, records why. */
+export function waitsForNode(pass: Pass, slot: number): boolean {
+  const { managed } = pass;
+  const { context, decision, parts, service } = managed;
+  const { revision, spec } = decision.target;
+  const isLacking = ({ mayServe, node: { entry, id }, record }: InstanceView): boolean => {
+    if (record.slot !== slot || !entry) return false;
+    const node = entry.record;
+    if (lacksImage(node, spec.run) || lacksArchitecture(node, architecturesOf(managed, revision))) return true;
+    if (unmetConstraint(service.placement, node)?.problem !== undefined) return true;
+    const use = context.affinitiesOf(service).length > 0 ? context.fleet().use(id) : undefined;
+    if (
+      use &&
+      unmetAffinity(
+        use,
+        requestFor(managed, slot, { isTied: tieOf(homeFor(managed, slot), undefined) !== undefined || record.pinned === true }),
+      )
+    )
+      return true;
+    return mayServe && faultsOf(node, driverOfRun(spec.run)).some(({ closes }) => closes);
+  };
+  if (!parts.instances.some(isLacking)) return false;
+  const tie = tieOf(homeFor(managed, slot), undefined);
+  return (tie !== undefined || !hasRoom(managed, slot)) && chooseNode(pass, slot, tie) === undefined;
+}
+
+/** Whether the record of the revision is unreadable, or the node with the data is unknown. */
+function lacksRecord({ blocked, managed }: Pass, slot: number, home: Home | undefined): boolean {
+  const { context, decision, service } = managed;
+  const homeless = whyNoNodeForData(home);
+  if (homeless) blocked.push({ slot, ...homeless });
+  else if (decision.unreadable !== undefined) {
+    const key = context.key('revision', service.name, decision.unreadable);
+    const problem = 'is invalid or missing, so this revision cannot start (fix the record, or roll out another revision)';
+    blocked.push({ slot, ...explain('invalid_record', { key, problem }) });
+  } else return false;
+  return true;
+}
+
+/** Whether an instance of the slot must end first: it uses the same data, or the service requests this order. */
+function waitsForPrevious(pass: Pass, slot: number, { ending }: Previous): boolean {
+  const { blocked, managed } = pass;
+  const rival = managed.parts.instances.find((view) => view.record.slot === slot && sharesData(managed, view));
+  if (!rival && !(managed.update.order === 'stop-first' && ending.some(exists))) return false;
+  pass.waitsForEnd ??= rival ? 'both use the same data' : 'update.order is stop-first';
+  if (rival?.stranded) {
+    const problem = `${rival.id} may still write to its volume: the engine of node ${rival.node.id} does not answer`;
+    blocked.push({ slot, ...explain('engine_unreachable', { problem }) });
+  }
+  return true;
+}
+
+/** Whether an instance may use the data that its successor needs: the two must never run at the same time. */
+export function sharesData(managed: ManagedService, view: InstanceView): boolean {
+  const { run } = managed.decision.target.spec;
+  // If the operator has released the data, an engine that does not answer delays nothing.
+  if (view.gone || view.failedWithNode || (view.stranded && !isBound(managed, view))) return false;
+  // An instance without an assignment is assumed to use the same volumes.
+  const own = view.assignment?.record.run ?? run;
+  // The volumes of its image are unknown until its agent has reported a container.
+  return mayWrite(run) && (view.record.container_id === undefined ? mayWrite(own) : hasWritableVolumes(view.record, own));
+}
+
+/** A normal drain ends within this time. */
+const reportDrainAfterMs = 10_000;
+
+/** If the next instance waits long for draining ones, the status shows it. */
+export function reportDrain({ blocked, managed, waitsForEnd }: Pass): void {
+  const { context, entry, parts } = managed;
+  const draining = parts.instances.filter((view) => view.isEnding && exists(view));
+  const untilMs = drainedByMs(parts);
+  if (waitsForEnd === undefined || draining.length === 0 || untilMs === 0) return;
+  const drainS = Math.max(...draining.map(({ assignment }) => assignment?.record.drain_s ?? 0));
+  const reportMs = untilMs - 1000 * drainS + reportDrainAfterMs;
+  const instances = draining.map(({ id }) => id);
+  const reason = explain('waiting_for_drain', { instances, problem: waitsForEnd, until: timestamp(untilMs) });
+  if (context.snapshot.nowMs >= reportMs) blocked.push(reason);
+  else context.blocked.push({ key: entry.key, ...reason, retryAt: reportMs });
+}
+
+// ---------------------------------------------------------------- placement
+
+interface Place {
+  use: NodeUse;
+  ports: OwnPorts;
+}
+
+/** Finds a node with room, and takes ports there. The successor of an ended instance may reuse the resources and ports of that one. */
+function findPlace(pass: Pass, slot: number, { gone, pinned }: Previous, home: Home | undefined): Place | undefined {
+  const { context, decision, service } = pass.managed;
+  const assignments = gone.flatMap(({ assignment }) => assignment?.record ?? []);
+  return withoutAssignments(context.fleet(), assignments, () => {
+    const tie = tieOf(home, pinned);
+    const step = context.rebalancing.get(service.name);
+    const preferred = step?.slot === slot ? step.to : home && 'isOptional' in home ? home.node : undefined;
+    const near = preferred === undefined || tie ? undefined : placeNear(pass.managed, slot, preferred);
+    const use = near ?? placeAgain(pass.managed, slot, tie, gone) ?? chooseNode(pass, slot, tie);
+    const ports = use && takePorts(use, service, decision.target.spec);
+    return use && ports && { use, ports };
+  });
+}
+
+/** The only possible node of an instance, and the volume or the joined service that binds the slot to it. */
+interface Tie {
+  node: string;
+  volume?: string;
+  joins?: string;
+}
+
+function tieOf(home: Home | undefined, pinned: InstanceView | undefined): Tie | undefined {
+  if (pinned) return { node: pinned.node.id };
+  return home && 'node' in home && !home.isOptional ? home : undefined;
+}
+
+function placeNear(managed: ManagedService, slot: number, node: string): NodeUse | undefined {
+  if (isUnfit(managed.context.nodes.get(node).entry?.record ?? {})) return undefined;
+  const placed = managed.placer().place(requestFor(managed, slot, { boundTo: node }));
+  return placed.ok ? placed.use : undefined;
+}
+
+/**
+ * A slot returns to a cordoned or draining node where it would have kept running: after a hold, during a move, and if its app wrote its first data when
+ * the drain stopped it, as Redis does.
+ */
+function placeAgain(managed: ManagedService, slot: number, tie: Tie | undefined, gone: readonly InstanceView[]): NodeUse | undefined {
+  const { createRevision: boundAt = 0 } = managed.context.snapshot.tables.volumes.get(managed.service.name)?.get(String(slot)) ?? {};
+  const isMoving = managed.context.moves.underWay.some((move) => concerns(move, { service: managed.service.name, slot }));
+  const returns = ({ entry, record }: InstanceView): boolean =>
+    isMoving || (record.held ?? (!!record.written_volumes && entry.createRevision < boundAt));
+  if (!tie || !gone.some((view) => view.node.id === tie.node && view.node.intent !== 'active' && returns(view))) return undefined;
+  const request = { ...requestFor(managed, slot, { boundTo: tie.node, isTied: true }), ignoresIntent: true };
+  const placed = new Placer(managed.context.fleet(), request, new Map()).place(request);
+  return placed.ok ? placed.use : undefined;
+}
+
+function chooseNode(pass: Pass, slot: number, tie?: Tie): NodeUse | undefined {
+  const { blocked, budget, managed } = pass;
+  const { context, parts, update } = managed;
+  const isPatient = budget.starts < update.max_surge || parts.instances.some((view) => view.isEnding || view.gone);
+  const request = requestFor(managed, slot, { boundTo: tie?.node, isTied: tie !== undefined, isPatient });
+  const placed = managed.placer().place(request);
+  if (placed.ok) return placed.use;
+  if (!placed.reason || (managed.overlap > 0 && budget.starts <= managed.overlap)) {
+    pass.waitsForEnd ??= placed.reason ? 'no node has room before that' : 'this spreads the replicas better';
+    return undefined;
+  }
+  const reason = whyNotThere(managed, request, tie) ?? placed.reason;
+  const retryAt = placed.lacksPorts ? portsFreeAt(context) : undefined;
+  blocked.push({ slot, ...reason, ...(retryAt !== undefined && { retryAt }) });
+  return undefined;
+}
+
+/** Undefined if the instance may run on several nodes. */
+function whyNotThere(managed: ManagedService, request: PlacementRequest, tie: Tie | undefined): Explained | undefined {
+  const node = managed.slotNodes?.get(request.slot);
+  if (node !== undefined) return explain('node_unfit', { node, problem: lackOf(managed, node, request) });
+  const isFailed = tie !== undefined && managed.context.nodes.get(tie.node).health === 'failed';
+  const lost = isFailed ? managed.context.moves.waits.get(tie.volume ?? '') : undefined;
+  if (lost) return lost;
+  if (isFailed && tie.volume !== undefined && !managed.context.nodes.get(tie.node).entry) {
+    const slots = [...new Set([tie.volume, ...managed.context.sharedVolumes().dataAt(request, tie.node)])];
+    return explain('data_on_deleted_node', { volume: tie.volume, node: tie.node, slots });
+  }
+  if (!tie) return undefined;
+  const faulty = isFaulty(managed.context.nodes.get(tie.node), request.driver) ? tie.node : undefined;
+  return explain('no_node', { ...tie, lacks: [lackOf(managed, tie.node, request)], faulty });
+}
+
+/** Why an instance can't start on its only possible node. */
+function lackOf(managed: ManagedService, node: string, request: PlacementRequest): string {
+  const { context } = managed;
+  const use = context.fleet().use(node);
+  const filter = managed.placer().refusals(request).get(node);
+  return use && filter ? lackText(context, filter, use, request) : `${node} ${whyNotPlaceable(context.nodes.get(node))}`;
+}
+
+/** Whether another node has room for the instance of a slot that stops first; if not, reports the reason. */
+export function mayMove(pass: Pass, slot: number): boolean {
+  return hasRoom(pass.managed, slot) || chooseNode(pass, slot) !== undefined;
+}
+
+/** Whether a node has room for another instance now. */
+export function hasRoom(managed: ManagedService, slot: number): boolean {
+  return [...managed.placer().refusals(requestFor(managed, slot)).values()].includes(undefined);
+}
+
+/** When the first avoided port may be allocated again. */
+function portsFreeAt({ snapshot }: PlanContext): number | undefined {
+  const { memory, monotonicMs, nowMs } = snapshot;
+  const untilMs = [...memory.avoidedPorts.values()].flatMap((ports) => [...ports.values()]).filter((ms) => ms > monotonicMs);
+  return untilMs.length === 0 ? undefined : nowMs + Math.min(...untilMs) - monotonicMs;
+}
+
+// ---------------------------------------------------------------- records
+
+function create(managed: ManagedService, slot: number, { ports, use }: Place, { gone, pinned }: Previous, reason: string): void {
+  const { context, decision, service } = managed;
+  const { target } = decision;
+  const version = service.metadata?.['version'];
+  const instance: ServiceInstance = {
+    instance_id: newInstanceId(context, service.name, slot, target.revision),
+    service: service.name,
+    node_id: use.view.id,
+    ip: use.node.ip,
+    ...ports,
+    state: 'starting',
+    ...(version !== undefined && { version }),
+    registered_at: timestamp(context.snapshot.nowMs),
+    slot,
+    revision: target.revision,
+    desired: 'running',
+    ...(pinned && { pinned: true }),
+  };
+  const assignment = expectingCopies(context.snapshot.tables, managedAssignment(use, target, instance));
+  if (assignment.run?.volumes?.length || context.joinedWith(service.name).length > 0) context.sharedVolumes().add(assignment);
+  context.disks.add(use.view.id, disksOf(assignment.run, slot));
+  const key = context.key('instance', service.name, instance.instance_id);
+  const assignmentKey = context.key('assignment', use.view.id, service.name, instance.instance_id);
+  planAction(context, 'instance_create', key, `${reason}; placed on ${use.view.id}`, [
+    ...gone.flatMap(deletionOf),
+    { key, record: withLocalPorts(instance, assignment), expect: 0 },
+    { key: assignmentKey, record: assignment, expect: 0 },
+    ...volumeWrites(context, assignment),
+  ]);
+}

@@ -1,0 +1,72 @@
+// Decides which revision a service requests: that of its spec, or a later one with the same spec that `update.follow` has added. Pure.
+// Guarantees: the result depends on records alone, and the controller changes it without a write to the service.
+import { revisionOf } from '#model/digest.ts';
+import type { Condition, Service, ServiceRevision, ServiceStatus } from '#model/generated.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+
+/** The recorded revisions with the spec whose revision is `base`. */
+export function revisionsOfSpec(revisions: readonly ServiceRevision[], base: string | undefined): ServiceRevision[] {
+  return revisions.filter(({ followed, revision }) => (followed?.base ?? revision) === base);
+}
+
+/** Whether the controller has left this revision by itself, because its update failed. */
+export function isAbandoned({ failed, followed }: ServiceRevision): boolean {
+  return failed === true && followed?.from !== undefined && !followed.has_data;
+}
+
+/** Undefined without `run`. `base`: the revision of its spec. */
+export function requestedRevision(
+  service: Service,
+  revisions: readonly ServiceRevision[],
+  status?: ServiceStatus,
+  base = revisionOf(service),
+): string | undefined {
+  // Without this, a broken record would start an older image on newer data.
+  if (base !== undefined && status?.base_revision === base && !revisions.some(({ revision }) => revision === status.revision))
+    return status.revision;
+  const { after_number: after = -1, revision: chosen } = service.returned_to ?? {};
+  const rankOf = (one: ServiceRevision): number => {
+    const { number = 0 } = one;
+    if (one.revision === chosen && number <= after) return after + 0.5;
+    return isAbandoned(one) ? -1 : number;
+  };
+  const [newest] = revisionsOfSpec(revisions, base).sort((a, b) => rankOf(b) - rankOf(a));
+  return newest?.revision ?? base;
+}
+
+export function recordedRevisions({ revisions }: Pick<ClusterTables, 'revisions'>, service: string): ServiceRevision[] {
+  return [...(revisions.get(service)?.values() ?? [])].map(({ record }) => record);
+}
+
+/** The same, from the tables. */
+export function requestedIn(tables: ClusterTables, service: Service, base = revisionOf(service) ?? ''): string {
+  return requestedRevision(service, recordedRevisions(tables, service.name), tables.statuses.get(service.name)?.record, base) ?? base;
+}
+
+/** A number above those of all revisions, and above that of the last `rollout undo`. */
+export function nextNumber(service: Service, revisions: readonly ServiceRevision[]): number {
+  return 1 + Math.max(service.returned_to?.after_number ?? 0, ...revisions.map(({ number = 0 }) => number));
+}
+
+/** The service, with the permission for this revision to replace all instances. */
+export function withPromotion(service: Service, revision: string, revisions: readonly ServiceRevision[]): Service {
+  return { ...service, promoted: { revision, after_number: nextNumber(service, revisions) - 1 } };
+}
+
+/** A promotion holds until the service requests another revision: if the promoted one returns later, it gets canaries again. */
+export function isPromoted({ promoted }: Service, revision: string, revisions: readonly ServiceRevision[]): boolean {
+  return (
+    promoted?.revision === revision && revisions.every((one) => one.revision === revision || (one.number ?? 0) <= promoted.after_number)
+  );
+}
+
+/** The condition of an update that may have changed data. Its advice replaces that for other failed rollouts: an undo would harm. */
+export function failedUpdateOf(status: ServiceStatus | undefined): Condition | undefined {
+  return status?.conditions.find(({ type }) => type === 'update_failed');
+}
+
+/** When the backup before an update ended, until that update has succeeded or is undone. */
+export function backupBeforeUpdate({ revisions, statuses }: ClusterTables, service: string): string | undefined {
+  const { revision = '', state } = statuses.get(service)?.record.rollout ?? {};
+  return state === 'complete' ? undefined : revisions.get(service)?.get(revision)?.record.followed?.backup_at;
+}

@@ -1,0 +1,106 @@
+// Decides which image a revision runs: the one that the registry has for its tag when the operator requests the revision.
+// Guarantees: the digest is known before the first instance starts, and never changes. It comes from the registry alone, never from a node.
+// If the registry does not answer, the revision runs the tag, and its record says why. If it requires a login, the revision waits.
+// A grant's image wins over the pin of a deployment, and both win over the registry.
+import type { Service, ServiceRevision } from '#model/generated.ts';
+import { type Explained, explain } from '#model/reasons.ts';
+import { secretKey } from '#model/secrets.ts';
+import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
+import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { ClusterTables, ImageQuestion } from '#plan/core/cluster/snapshot.ts';
+import { holdsDatabase } from '#plan/databases/guards.ts';
+import { chooseLogin, loginIn } from '#plan/secrets/logins.ts';
+import { isImageId, isTagged, pinnedDigestOf, registryHostOf } from '#plan/images/reference.ts';
+import type { InstanceView } from '#plan/apps/services/instances.ts';
+import { isAbandoned, recordedRevisions } from './requested-revision.ts';
+
+/** The fields of a revision's record about its image. */
+export type RevisionImage = Pick<ServiceRevision, 'image_architectures' | 'image_digest' | 'image_problem'>;
+
+/** Undefined until the registry has answered, or while it requires a login: no instance may start. `instances`: those of the service. */
+export function imageOfRevision(
+  context: PlanContext,
+  service: Service,
+  revision: string,
+  instances: readonly InstanceView[] = [],
+): RevisionImage | undefined {
+  const { name, run } = service;
+  const { memory, tables } = context.snapshot;
+  const recorded = tables.revisions.get(name)?.get(revision)?.record;
+  if (recorded) return recorded;
+  // Its record was deleted by hand: its instances show what it runs.
+  const running = instances.find((view) => view.record.revision === revision)?.assignment?.record;
+  if (running) return running.image_digest === undefined ? {} : { image_digest: running.image_digest };
+  const key = context.key('revision', name, revision);
+  if (run?.image === undefined || !memory.images || tables.invalid.has(key)) return {};
+  if (isImageId(run.image)) return {};
+  const hasTag = isTagged(run.image);
+  const grant = tables.grants.get(name)?.record;
+  const workload = workloadOfService(service, context.reserved);
+  // Otherwise a deployer could move the tag, and restart the service.
+  const granted = hasTag && grant?.spec_sha256 !== undefined && grant.spec_sha256 === workload.spec ? grant.image : undefined;
+  if (granted !== undefined && isTagged(granted)) return { image_problem: 'its grant names the image by its tag' };
+  // For an image whose digest is known, the registry adds only its architectures.
+  const needsRegistry = granted === undefined && (hasTag || mayBeOfOtherStack(tables, run.image, service.stack));
+  const chosen = granted ?? pinOf(tables, service);
+  const known = chosen === undefined ? {} : { image_digest: chosen };
+  // The question is itself an access, if the registry is on loopback.
+  if (requestGap(grant, service, workload)) return needsRegistry ? undefined : known;
+  const asked = questionOf(context, service, revision);
+  const askedKey = granted === undefined ? asked.key : `${asked.key} ${granted}`;
+  context.images.set(askedKey, { ...asked.question, image: chosen ?? run.image });
+  const answer = memory.images.get(askedKey);
+  if (!answer || ('refusal' in answer && needsRegistry)) return undefined;
+  if ('digest' in answer) return { ...(hasTag && { image_digest: answer.digest }), ...known, ...architecturesIn(answer) };
+  return 'problem' in answer && hasTag && chosen === undefined ? { image_problem: answer.problem.slice(0, 1000) } : known;
+}
+
+/**
+ * Returns the pinned digest, unless `update.follow` has left it: the older image must not start on newer data. Without a pin, the database
+ * of a stack keeps the image of its tag until a restart is requested.
+ */
+function pinOf(tables: ClusterTables, service: Service): string | undefined {
+  const { name, restart, run = {}, stack } = service;
+  const pinned = pinnedDigestOf(run);
+  if (pinned === undefined && (stack === undefined || !holdsDatabase(service))) return undefined;
+  const [last] = recordedRevisions(tables, name)
+    .filter((one) => !isAbandoned(one))
+    .sort((a, b) => (b.number ?? 0) - (a.number ?? 0));
+  if (pinned === undefined) return last?.spec.run.image === run.image && last?.spec.restart === restart ? last?.image_digest : undefined;
+  return last && pinnedDigestOf(last.spec.run) === pinned && last.image_digest !== pinned ? undefined : pinned;
+}
+
+/** The field of a revision's record for the architectures in an answer. */
+export function architecturesIn({ architectures }: { architectures?: string[] }): RevisionImage {
+  return architectures ? { image_architectures: architectures } : {};
+}
+
+/** Why a revision without an image waits for a person; undefined if it only waits for an answer. */
+export function loginWait(context: PlanContext, service: Service, revision: string | undefined): Explained | undefined {
+  if (revision === undefined) return undefined;
+  const { key, question } = questionOf(context, service, revision);
+  const answer = context.snapshot.memory.images?.get(key);
+  if (!answer || !('refusal' in answer)) return undefined;
+  return explain('login_needed', { problem: answer.refusal, advice: answer.advice, version: question.secret?.version });
+}
+
+/** Another login gives another key, so the controller asks again. */
+export function questionOf(
+  context: PlanContext,
+  { name, run, stack }: Service,
+  revision: string,
+): { key: string; question: ImageQuestion } {
+  const image = run?.image ?? '';
+  const { secrets } = context.snapshot.tables;
+  const login = chooseLogin(registryHostOf(image), stack, (id) => secrets.get(secretKey(id))?.record.versions[0]?.version);
+  return { key: `${context.key('revision', name, revision)} ${login.secret?.version ?? ''}`, question: { image, ...login } };
+}
+
+/** Whether a node may have this image by the login of another stack. Then the registry decides, although the digest is known. */
+function mayBeOfOtherStack({ secrets }: ClusterTables, image: string, own: string | undefined): boolean {
+  const host = registryHostOf(image);
+  return [...secrets.values()].some(({ record }) => {
+    const { registry, stack } = loginIn(record) ?? {};
+    return registry === host && stack !== undefined && stack !== own;
+  });
+}

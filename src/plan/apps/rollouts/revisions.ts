@@ -1,0 +1,92 @@
+// Records the revisions of a service, for rollbacks and for new instances of a previous revision.
+// Guarantees: a revision in use is never deleted; the last requested revision has the highest number.
+import type { Entry } from '#model/entry.ts';
+import type { Service, ServiceRevision } from '#model/generated.ts';
+import { withVersionsOf } from '#model/secrets.ts';
+import { timestamp } from '#model/time.ts';
+import { specOf } from '#plan/apps/services/assignments.ts';
+import { planAction, type PlanContext, remove, replace } from '#plan/core/cluster/context.ts';
+import type { ServiceParts } from '#plan/apps/services/instances.ts';
+import { nextNumber } from './requested-revision.ts';
+import type { RevisionImage } from './revision-image.ts';
+import type { RolloutDecision } from './rollout.ts';
+
+/** Updates the number of a revision, whether it failed, and the versions of secrets that change without a rollout. */
+function updateRevision(
+  context: PlanContext,
+  recorded: Entry<ServiceRevision>,
+  { failed, number, service }: { failed: boolean; number: number; service: Service },
+): void {
+  const { failed: wasFailed, ...rest } = recorded.record;
+  const renumbered = number !== rest.number;
+  const run = withVersionsOf(rest.spec.run, service.run);
+  const isSameResult = (wasFailed ?? false) === failed;
+  if (!renumbered && isSameResult && run === rest.spec.run) return;
+  const next: ServiceRevision = { ...rest, number, spec: { ...rest.spec, run }, ...(failed && { failed }) };
+  // The backup and the previous revision belong to its first rollout.
+  if (renumbered && rest.followed) next.followed = { base: rest.followed.base, ...(rest.followed.has_data && { has_data: true }) };
+  const result = failed ? 'its rollout missed the deadline' : 'its rollout starts again';
+  const why = isSameResult ? 'a secret has another version' : result;
+  planAction(context, 'revision_record', recorded.key, renumbered ? 'the service asks for it again' : why, [replace(recorded, next)]);
+}
+
+const keptRevisions = 10;
+
+/** The input for recording and deleting the revisions of a service. */
+export interface Recording {
+  context: PlanContext;
+  entry: Entry<Service>;
+  parts: ServiceParts;
+  decision: RolloutDecision;
+  /** The revision of its spec. */
+  base: string;
+  image: RevisionImage | undefined;
+}
+
+/** Records the revision of the service and whether it failed, and deletes the oldest ones. */
+export function recordRevisions(recording: Recording): void {
+  const { base, context, decision, entry, image, parts } = recording;
+  const { revision, rollout } = decision;
+  const service = entry.record;
+  const known = context.snapshot.tables.revisions.get(service.name);
+  const key = context.key('revision', service.name, revision);
+  const recorded = known?.get(revision);
+  const failed = rollout.state === 'failed' || rollout.state === 'rolled_back';
+  const spec = specOf(entry.record);
+  const others = [...(known?.values() ?? [])].filter((other) => other !== recorded);
+  const next = nextNumber(
+    service,
+    others.map(({ record }) => record),
+  );
+  const number = Math.max(recorded?.record.number ?? 0, next);
+  if (!recorded && spec && image && !context.snapshot.tables.invalid.has(key)) {
+    const created_at = timestamp(context.snapshot.nowMs);
+    const record: ServiceRevision = { service: service.name, revision, number, created_at, ...image, spec };
+    // Its record was deleted by hand.
+    if (revision !== base) record.followed = { base, has_data: true };
+    planAction(context, 'revision_record', key, 'the service asks for this revision', [{ key, record, expect: 0 }]);
+  } else if (recorded) updateRevision(context, recorded, { failed, number, service });
+  markAborted(recording);
+  const isUsed = (of: string): boolean =>
+    of === revision || of === rollout.from_revision || parts.instances.some((view) => view.record.revision === of);
+  deleteOldRevisions(context, service.name, isUsed);
+}
+
+/** Canaries that end without a promotion count as failed, so that a second `rollout undo` does not return to them. */
+function markAborted({ context, decision, entry }: Recording): void {
+  const { revisions, statuses } = context.snapshot.tables;
+  const { canary, revision = '' } = statuses.get(entry.record.name)?.record.rollout ?? {};
+  const left = canary && revision !== decision.revision ? revisions.get(entry.record.name)?.get(revision) : undefined;
+  if (!left || left.record.failed || left.record.followed) return;
+  planAction(context, 'revision_record', left.key, 'its canaries were not promoted', [replace(left, { ...left.record, failed: true })]);
+}
+
+/** Deletes the oldest revisions that are not in use, if there are many. */
+export function deleteOldRevisions(context: PlanContext, service: string, isUsed: (revision: string) => boolean): void {
+  const known = context.snapshot.tables.revisions.get(service);
+  if (!known || known.size <= keptRevisions) return;
+  const idle = [...known.values()].filter(({ record }) => !isUsed(record.revision));
+  idle.sort((a, b) => (a.record.number ?? 0) - (b.record.number ?? 0) || a.createRevision - b.createRevision || (a.key < b.key ? -1 : 1));
+  for (const old of idle.slice(0, known.size - keptRevisions))
+    planAction(context, 'revision_delete', old.key, 'it is unused, and newer revisions are kept', [remove(old)]);
+}

@@ -1,0 +1,220 @@
+// Decides which revision a service should run, and the state of its rollout.
+// Guarantees: a rollout starts if the revision changes, if a failed rollout is edited, or if a revision that never ran gets its first
+// replicas. Its deadline always applies, except during a pause. A revision that missed the deadline gets no new instances while the
+// previous one is known; with auto_rollback, the previous one is restored. A paused rollout replaces nothing, and missing instances run the
+// previous revision. Broken or lost status and revision records do not change this, as the running instances show their revisions.
+// A revision of `update.follow` is rolled back without being asked; if the service has data, the previous image never starts by itself.
+// With `update.canary`, nothing is replaced before the promotion. The deadline applies until the canaries are ready; then the rollout is paused.
+import { updateOf } from '#model/defaults.ts';
+import type { Entry } from '#model/entry.ts';
+import type { Service, ServiceRevision, ServiceStatus } from '#model/generated.ts';
+import { parseTimestamp, timestamp } from '#model/time.ts';
+import { describeVersions } from '#plan/secrets/versions.ts';
+import { type InstanceSpec, specOf } from '#plan/apps/services/assignments.ts';
+import { isPromoted } from './requested-revision.ts';
+
+export type RolloutState = NonNullable<ServiceStatus['rollout']>;
+
+/** The result of `decideRollout`. */
+export interface RolloutDecision {
+  rollout: RolloutState;
+  /** The revision that the service requests. */
+  revision: string;
+  /** What new instances are created from. */
+  target: InstanceSpec;
+  /** The revision that should run, if its record is broken or missing: no instance starts. */
+  unreadable: string | undefined;
+  /** Whether an instance of this revision must be replaced. */
+  isOutdated(revision: string | undefined, ready: boolean): boolean;
+  /** When the deadline ends, by the wall clock. */
+  deadlineMs: number | undefined;
+}
+
+/** The input of `decideRollout`. Times are ms since 1970. */
+export interface RolloutInput {
+  service: Entry<Service>;
+  replicas: number;
+  revision: string;
+  /** `update.follow` has added the revision. */
+  isFollowed?: boolean;
+  /** Digest of its image, if it is known. */
+  imageDigest: string | undefined;
+  /** The revision waits for a registry login, which pauses its rollout. */
+  needsLogin: boolean;
+  status: Entry<ServiceStatus> | undefined;
+  revisions: ReadonlyMap<string, Entry<ServiceRevision>> | undefined;
+  /** Whether the record of a revision is unreadable. */
+  isBroken: (revision: string) => boolean;
+  /** Revisions of the instances that are not ending, most frequent first. */
+  running: readonly string[];
+  /** Until when draining instances may delay the first instance of a new revision, by the wall clock. */
+  heldUpUntilMs: number;
+  nowMs: number;
+  /** Whether every slot has an available instance of the revision, and nothing is left to replace. */
+  isComplete: boolean;
+  /** How many slots have an available instance of the revision. */
+  available: number;
+}
+
+/** The next state of the rollout, and the revision of new instances: the requested one, or the previous one after a failure. */
+export function decideRollout(input: RolloutInput): RolloutDecision {
+  const rollout = afterProgress(input, afterCanaries(input, afterRequest(input)));
+  const { revision } = input;
+  const { target, unreadable } = targetOf(input, rollout);
+  return {
+    rollout,
+    revision,
+    target,
+    unreadable,
+    isOutdated: (of, isReady) => {
+      if (of === target.revision || unreadable !== undefined) return false;
+      if (hasChangedData(input) && (rollout.state === 'paused' || rollout.state === 'failed')) return false;
+      // A paused rollout keeps the instances that it has created, a failed one only the ready ones.
+      return !(of === revision && (rollout.state === 'paused' || (rollout.state === 'failed' && isReady)));
+    },
+    deadlineMs: rollout.state === 'progressing' ? timeOf(rollout.deadline) : undefined,
+  };
+}
+
+function followedOf({ revision, revisions }: RolloutInput): ServiceRevision['followed'] {
+  return revisions?.get(revision)?.record.followed;
+}
+
+/** Whether the image of an update that no person has chosen may have changed data. Without its record, that is unknown. */
+function hasChangedData(input: RolloutInput): boolean {
+  const followed = followedOf(input);
+  return followed ? followed.has_data === true : input.isFollowed === true;
+}
+
+// ---------------------------------------------------------------- request of the operator
+
+/** The recorded rollout, or a changed one if the service requests another revision, a pause or its end. */
+function afterRequest(input: RolloutInput): RolloutState {
+  const { revision, running, service, status } = input;
+  const recorded = status?.record.rollout && afterPromotion(input, status.record.rollout);
+  if (!recorded) return beginRollout(input, status?.record.revision ?? running.find((one) => one !== revision));
+  const { from_revision: previous, state } = recorded;
+  // Only a complete rollout with replicas has proved that its revision works.
+  const isProven = state === 'complete' && previous === undefined;
+  const fallback = input.revisions?.get(recorded.revision)?.record.followed?.has_data ? undefined : previous;
+  if (recorded.revision !== revision) return beginRollout(input, isProven ? recorded.revision : fallback);
+  if (state === 'complete') return isProven || input.replicas === 0 ? recorded : beginRollout(input, previous);
+  const isEdited = service.modRevision > (status?.record.observed_mod_revision ?? 0) && followedOf(input)?.from === undefined;
+  if (state === 'failed' || state === 'rolled_back') return isEdited ? beginRollout(input, previous) : recorded;
+  const isPaused = canPause(input, previous) || recorded.canary?.ready_at !== undefined;
+  if (state === 'progressing' && isPaused) {
+    const { deadline: _deadline, ...rest } = recorded;
+    return { ...rest, state: 'paused' };
+  }
+  // The duration of the pause does not count.
+  return state === 'paused' && !isPaused ? { ...recorded, state: 'progressing', deadline: deadlineOf(input) } : recorded;
+}
+
+function beginRollout(input: RolloutInput, previous: string | undefined): RolloutState {
+  const { nowMs, revision } = input;
+  const from = previous === revision ? undefined : previous;
+  // Without an old instance, a canary would have nothing to run beside.
+  const canary = needsPromotion(input, from) && input.running.some((one) => one !== revision) && { canary: { instances: 0 } };
+  const common = { revision, ...(from !== undefined && { from_revision: from }), since: timestamp(nowMs), ...canary };
+  return canPause(input, from) ? { state: 'paused', ...common } : { state: 'progressing', ...common, deadline: deadlineOf(input) };
+}
+
+/** Without a previous revision there is nothing to keep, so an operator's pause has no effect. */
+function canPause(input: RolloutInput, previous: string | undefined): boolean {
+  return input.needsLogin || (updateOf(input.service.record).paused && previous !== undefined && isKnown(input, previous));
+}
+
+function deadlineOf({ heldUpUntilMs, nowMs, service }: RolloutInput): string {
+  return timestamp(Math.max(nowMs, heldUpUntilMs) + 1000 * updateOf(service.record).deadline_s);
+}
+
+// ---------------------------------------------------------------- canaries
+
+function needsPromotion(input: RolloutInput, previous: string | undefined): boolean {
+  const { record } = input.service;
+  if (updateOf(record).canary === 0 || previous === undefined || !isKnown(input, previous)) return false;
+  const revisions = [...(input.revisions?.values() ?? [])].map((one) => one.record);
+  return !isPromoted(record, input.revision, revisions);
+}
+
+function afterPromotion(input: RolloutInput, rollout: RolloutState): RolloutState {
+  const isOpen = rollout.state === 'progressing' || rollout.state === 'paused';
+  return isOpen && needsPromotion(input, rollout.from_revision) ? rollout : withoutCanary(rollout);
+}
+
+function withoutCanary({ canary: _canary, ...rollout }: RolloutState): RolloutState {
+  return rollout;
+}
+
+/** Pauses the rollout when its canaries are ready. It stays paused if they fail later: the operator decides. */
+function afterCanaries({ available, nowMs, replicas, service }: RolloutInput, rollout: RolloutState): RolloutState {
+  if (!rollout.canary) return rollout;
+  const instances = Math.min(updateOf(service.record).canary, replicas);
+  const { ready_at: readyAt = available >= instances ? timestamp(nowMs) : undefined } = rollout.canary;
+  if (readyAt === undefined) return { ...rollout, canary: { instances } };
+  const { deadline: _deadline, ...rest } = rollout;
+  return { ...rest, state: 'paused', canary: { instances, ready_at: readyAt } };
+}
+
+// ---------------------------------------------------------------- progress
+
+function afterProgress(input: RolloutInput, rollout: RolloutState): RolloutState {
+  const { isComplete, nowMs, revisions, service } = input;
+  const { from_revision: previous, state } = rollout;
+  if (isComplete && !rollout.canary && state !== 'complete' && state !== 'rolled_back') return completed(rollout, input.replicas > 0);
+  if (state !== 'progressing' || nowMs < (timeOf(rollout.deadline) ?? Number.POSITIVE_INFINITY)) return rollout;
+  const { auto_rollback: isAsked, deadline_s: deadlineS } = updateOf(service.record);
+  const mayRollBack = isAsked || followedOf(input)?.from !== undefined;
+  const late = `revision ${rollout.revision} was not ready within ${deadlineS} s`;
+  const ended = withoutCanary(rollout);
+  if (hasChangedData(input)) return { ...ended, state: 'failed', message: `${late}; it may have changed the data, so it stays` };
+  if (mayRollBack && previous !== undefined && revisions?.has(previous)) {
+    const secrets = describeVersions(revisions.get(previous)?.record.spec.run, service.record.run);
+    const message = `${late}; the service returns to revision ${previous}${secrets ? `, with ${secrets}` : ''}`;
+    return { ...ended, state: 'rolled_back', message };
+  }
+  const kept = previous === undefined ? 'its instances are kept' : `ready instances of revision ${previous} are kept`;
+  return { ...ended, state: 'failed', message: `${late}; ${kept}` };
+}
+
+function completed(rollout: RolloutState, hasReplicas: boolean): RolloutState {
+  const { deadline: _deadline, from_revision: previous, message: _message, ...rest } = rollout;
+  if (hasReplicas) return { ...rest, state: 'complete' };
+  // Without replicas, nothing has proved that the revision works: the previous one stays recorded.
+  return rollout.state === 'progressing'
+    ? { ...rest, ...(previous !== undefined && { from_revision: previous }), state: 'complete' }
+    : rollout;
+}
+
+// ---------------------------------------------------------------- revision of new instances
+
+/** The revision of the service, or the previous one if the rollout has stopped or has canaries. `unreadable`: the previous one, if its record is lost. */
+function targetOf(
+  input: RolloutInput,
+  { canary, from_revision: previous, state }: RolloutState,
+): Pick<RolloutDecision, 'target' | 'unreadable'> {
+  const { imageDigest, revision, revisions } = input;
+  const service = input.service.record;
+  const isStopped =
+    canary !== undefined || ((state === 'failed' || state === 'rolled_back' || state === 'paused') && !hasChangedData(input));
+  const recorded = isStopped && previous !== undefined ? revisions?.get(previous)?.record : undefined;
+  if (recorded) {
+    const target = { service, revision: recorded.revision, spec: recorded.spec, imageDigest: recorded.image_digest };
+    return { target, unreadable: undefined };
+  }
+  const spec = specOf(service);
+  if (!spec) throw new TypeError(`service ${service.name} has no run`);
+  return {
+    target: { service, revision, spec, imageDigest },
+    unreadable: isStopped && previous !== undefined && isKnown(input, previous) ? previous : undefined,
+  };
+}
+
+/** Whether the record or an instance of a revision still exists. */
+function isKnown({ isBroken, revisions, running }: RolloutInput, revision: string): boolean {
+  return (revisions?.has(revision) ?? false) || isBroken(revision) || running.includes(revision);
+}
+
+function timeOf(text: string | undefined): number | undefined {
+  return text === undefined ? undefined : parseTimestamp(text);
+}

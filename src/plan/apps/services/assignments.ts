@@ -1,0 +1,299 @@
+// Resolves what an agent needs to run one instance: when the instance is created, and in place if the service changes without a new
+// revision.
+// Guarantees: run, resources, app and revision of an assignment never change; health, drain, sidecar, the recorded image digest and the
+// versions of secrets that are not part of the revision may.
+// Ports that the instances of a service on a node share are allocated once and stay.
+import { backupCommandsOf } from '#model/backups.ts';
+import { reservedService } from '#model/validation/rules.ts';
+import { calledName } from '#model/address.ts';
+import { abilitiesOf } from '#model/drivers.ts';
+import {
+  appAddrOf,
+  calledProtocolOf,
+  drainOf,
+  extraPortsOf,
+  fixedPortsOf,
+  type PortsSpec,
+  hasEveryPort,
+  healthOf,
+  healthOfRevision,
+  meshModeOf,
+  type ResolvedExtraPort,
+  resolveRun,
+} from '#model/defaults.ts';
+import type { Assignment, InstancePort, Run, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
+import { sameJson } from '#model/json.ts';
+import { withVersionsOf } from '#model/secrets.ts';
+import { needsSidecars } from '#plan/network/policies/local-calls.ts';
+import { machinePortsOf } from '#model/publish.ts';
+import { portKeyOf } from '#plan/placement/ports.ts';
+import {
+  heldAddressOf,
+  holdShared,
+  localAddressOf,
+  mayShare,
+  type NodeUse,
+  type SharedPorts,
+  sharedPorts,
+} from '#plan/placement/node-usage.ts';
+
+export type RevisionSpec = ServiceRevision['spec'];
+
+/** What a new instance is created from. */
+export interface InstanceSpec {
+  service: Service;
+  revision: string;
+  spec: RevisionSpec;
+  imageDigest: string | undefined;
+}
+
+/** The part of a service that determines its revision; undefined if it is unmanaged. */
+export function specOf(service: Service): RevisionSpec | undefined {
+  if (!service.run) return undefined;
+  const { run, ports, protocol, extra_ports, resources, restart, health } = service;
+  return {
+    run,
+    ports,
+    protocol,
+    ...(extra_ports && { extra_ports }),
+    ...(resources && { resources }),
+    ...(restart && { restart }),
+    ...(health && { health }),
+  };
+}
+
+/** How the agent checks an instance. `revision`: the health check of its revision; `protocol`: undefined if it has no port. */
+function healthFor(service: Service, revision: Service['health'], protocol: Assignment['protocol']): Assignment['health'] {
+  const health = healthOfRevision(service.health, revision);
+  return healthOf({ protocol, ...(health && { health }) });
+}
+
+/** Ports that only one instance uses: the app's, and those of the sidecar if it has one. */
+export type OwnPorts = Pick<ServiceInstance, 'port' | 'mesh_port' | 'extra_ports'>;
+
+/** Takes the ports of a new instance; undefined if there are too few, which the caller should have checked. */
+export function takePorts(
+  use: NodeUse,
+  service: Service,
+  spec: PortsSpec & Pick<RevisionSpec, 'extra_ports' | 'run'>,
+): OwnPorts | undefined {
+  const extra = extraPortsOf(spec);
+  for (const one of machinePortsOf(spec.run)) use.ports.take(one.addr, portKeyOf(one));
+  const [main, ...others] = takePairs(use, service, fixedPortsOf({ ...spec, extra_ports: extra }), spec.run) ?? [];
+  return main && { port: main.app, ...(main.mesh !== undefined && { mesh_port: main.mesh }), ...withPairs(extra, others) };
+}
+
+/** Empty without extra ports, so that the record of the instance stays as it was. */
+export function takeExtraPorts(
+  use: NodeUse,
+  service: Service,
+  ports: readonly ResolvedExtraPort[],
+): Pick<ServiceInstance, 'extra_ports'> | undefined {
+  const pairs = takePairs(
+    use,
+    service,
+    ports.map((one) => one.host_port),
+  );
+  return pairs && withPairs(ports, pairs);
+}
+
+interface Pair {
+  app: number;
+  mesh?: number;
+}
+
+function withPairs(ports: readonly ResolvedExtraPort[], pairs: readonly Pair[]): Pick<ServiceInstance, 'extra_ports'> {
+  const taken = ports.flatMap((port, at): InstancePort[] => {
+    const { app, mesh } = pairs[at] ?? {};
+    return app === undefined ? [] : [{ ...port, app_port: app, ...(mesh !== undefined && { mesh_port: mesh }) }];
+  });
+  return taken.length === 0 ? {} : { extra_ports: taken };
+}
+
+/** Fixed ports are taken first, so that none of them is allocated for another port of the instance. */
+function takePairs(use: NodeUse, service: Service, ports: readonly (number | undefined)[], run?: Run): Pair[] | undefined {
+  const appAddr = heldAddressOf(run, appAddressOf(use, meshModeOf(service)));
+  for (const port of ports) if (port !== undefined) use.ports.take(appAddr, port);
+  const pairs: Pair[] = [];
+  for (const port of ports) {
+    const app = port ?? use.ports.allocate(appAddr, use.range);
+    const mesh = meshModeOf(service) === 'none' ? undefined : use.ports.allocate(use.node.ip, use.range);
+    if (app === undefined || (mesh === undefined && meshModeOf(service) !== 'none')) return undefined;
+    pairs.push({ app, ...(mesh !== undefined && { mesh }) });
+  }
+  return pairs;
+}
+
+/** The address of an app: the node's app_addr, or its ip if there is no sidecar. */
+export function appAddressOf(use: Pick<NodeUse, 'node'>, meshMode: 'agent' | 'none'): string {
+  return meshMode === 'none' ? use.node.ip : appAddrOf(use.node);
+}
+
+/** The managed assignment of a new instance that has its node, ports, slot and revision. */
+export function managedAssignment(use: NodeUse, from: InstanceSpec, instance: ServiceInstance): Assignment {
+  const { service, spec } = from;
+  const run = resolveRun(withVersionsOf(spec.run, service.run));
+  const protocol = calledProtocolOf(spec);
+  const containerPort = abilitiesOf(run).hasOwnNetwork ? spec.ports[spec.protocol] : undefined;
+  return {
+    instance_id: instance.instance_id,
+    service: service.name,
+    node_id: instance.node_id,
+    ...(service.stack !== undefined && { stack: service.stack }),
+    ...(instance.slot !== undefined && { slot: instance.slot }),
+    revision: from.revision,
+    managed: true,
+    desired: 'running',
+    drain_s: drainOf(service),
+    run,
+    ...(from.imageDigest !== undefined && { image_digest: from.imageDigest }),
+    ...(spec.resources && { resources: spec.resources }),
+    health: healthFor(service, spec.health, protocol),
+    ...(protocol !== undefined && { protocol }),
+    app: { addr: appAddressOf(use, meshModeOf(service)), port: instance.port, container_port: containerPort ?? instance.port },
+    ...(instance.extra_ports && { extra_ports: instance.extra_ports }),
+    mesh: meshOf(use, service, instance.mesh_port, run),
+    ...endingOf(service),
+  };
+}
+
+/** How the agent ends an instance, its order in a reboot, and the commands of its backups. This belongs to the service, not to its revision. */
+export function endingOf(service: Service): Pick<Assignment, 'after' | 'after_started' | 'backup' | 'pre_stop' | 'stop_after_s'> {
+  const { after, after_started, disconnect, pre_stop } = service;
+  return {
+    ...(after && { after }),
+    ...(after_started && { after_started }),
+    ...(pre_stop && { pre_stop }),
+    ...backupCommandsOf(service),
+    ...(disconnect?.stop_after_s !== undefined && { stop_after_s: disconnect.stop_after_s }),
+  };
+}
+
+/** An assignment for an app that the operator starts: the agent only runs its sidecar and its probe. `access`: what needs a grant. */
+export function unmanagedAssignment(use: NodeUse, service: Service, instance: ServiceInstance, access: string[]): Assignment {
+  return {
+    instance_id: instance.instance_id,
+    service: service.name,
+    node_id: instance.node_id,
+    managed: false,
+    ...(access.length > 0 && { host_access: access }),
+    desired: 'running',
+    drain_s: drainOf(service),
+    health: healthOf(service),
+    protocol: service.protocol,
+    app: { addr: appAddressOf(use, meshModeOf(service)), port: instance.port, container_port: instance.port },
+    ...(instance.extra_ports && { extra_ports: instance.extra_ports }),
+    mesh: meshOf(use, service, instance.mesh_port, undefined),
+  };
+}
+
+/** The record of an instance with the ports that its assignment uses; the same object if nothing changes. */
+export function withLocalPorts(instance: ServiceInstance, { mesh, protocol }: Pick<Assignment, 'mesh' | 'protocol'>): ServiceInstance {
+  const { control, upstreams = [] } = mesh;
+  const { mesh_port: meshPort } = instance;
+  const ports = { ...(control !== undefined && { control }), ...(upstreams.length > 0 && { upstreams }) };
+  const used = {
+    // Callers use a mesh port whenever the record has one.
+    ...(mesh.mode !== 'none' && meshPort !== undefined && { mesh_port: meshPort }),
+    // Another program may listen there. A ready instance keeps the mark, or callers would come before its sidecar.
+    ...(protocol === undefined && (!mesh.every_port || instance.has_no_port) && { has_no_port: true }),
+    ...(Object.keys(ports).length > 0 && { local_ports: ports }),
+  };
+  if (used.mesh_port === meshPort && used.has_no_port === instance.has_no_port && sameJson(used.local_ports, instance.local_ports))
+    return instance;
+  const { has_no_port: _noPort, local_ports: _ports, mesh_port: _meshPort, ...rest } = instance;
+  return { ...rest, ...used };
+}
+
+/** The sidecar of an instance. Allocates the control port and the upstream binds that the service does not have on the node yet. */
+export function meshOf(
+  use: NodeUse,
+  service: Pick<Service, 'name' | 'kind' | 'mesh_mode' | 'mtls_required' | 'run' | 'stack' | 'traffic' | 'upstreams'>,
+  meshPort: number | undefined,
+  run: Run | undefined,
+): Assignment['mesh'] {
+  if (meshModeOf(service) === 'none') return { mode: 'none' };
+  const addr = localAddressOf(use, service.name, run);
+  const shared = sharedPorts(use, service.name);
+  // Caddy calls only the ports of routes; a control port leads to every service.
+  const hasControl = service.name !== reservedService;
+  if (hasControl && (shared.control === undefined || use.ports.isAvoided(shared.control)))
+    shared.control = allocateShared(use, shared, addr) ?? shared.control;
+  const upstreams: NonNullable<Assignment['mesh']['upstreams']> = [];
+  for (const { bind: fixed, port, service: name } of service.upstreams ?? []) {
+    const called = { service: name, ...(port !== undefined && { port }) };
+    const bind = upstreamBind({ use, shared, addr, service: service.name }, calledName(called), fixed);
+    if (bind !== undefined) upstreams.push({ ...called, bind });
+  }
+  return {
+    mode: 'agent',
+    ...(needsSidecars(service) && { needs_sidecars: true }),
+    ...(meshPort !== undefined && { bind: { addr: use.node.ip, port: meshPort } }),
+    ...(run && hasEveryPort({ ...service, run }) && { every_port: true }),
+    ...(hasControl && shared.control !== undefined && { control: shared.control }),
+    upstreams,
+  };
+}
+
+function allocateShared(use: NodeUse, shared: SharedPorts, addr: string): number | undefined {
+  const port = use.ports.allocate(addr, use.range);
+  if (port !== undefined) holdShared(use, shared, addr, port, true);
+  return port;
+}
+
+interface Caller {
+  use: NodeUse;
+  shared: SharedPorts;
+  /** Address of its local ports. */
+  addr: string;
+  service: string;
+}
+
+/** The local port for a called service: the fixed one, else the present one, else a new one; undefined if none is free. */
+function upstreamBind({ use, shared, addr, service }: Caller, called: string, fixed: number | undefined): number | undefined {
+  const has = shared.upstreams.get(called);
+  const stays = has !== undefined && !(fixed === undefined && use.ports.isAvoided(has)) ? has : undefined;
+  const preferred = fixed ?? stays;
+  let bind: number | undefined;
+  if (preferred !== undefined && mayShare(use, service, addr, preferred)) {
+    holdShared(use, shared, addr, preferred);
+    bind = preferred;
+  } else if (fixed === undefined) bind = allocateShared(use, shared, addr);
+  if (bind === undefined) return has;
+  shared.upstreams.set(called, bind);
+  return bind;
+}
+
+/** The current health check of an instance. While a rollout adds or removes the port of its service, it keeps its own. */
+export function healthNow(service: Service, { health, protocol }: Assignment): Assignment['health'] {
+  const isAlike = (protocol === undefined) === (calledProtocolOf(service) === undefined);
+  return isAlike ? healthFor(service, health, protocol) : health;
+}
+
+/** An assignment with the versions that its service requests now; the same object if they are equal. The caller must check the grant. */
+export function withRequestedVersions(service: Service, assignment: Assignment): Assignment {
+  const run = assignment.run && assignment.stack === service.stack ? withVersionsOf(assignment.run, service.run) : undefined;
+  return !run || run === assignment.run ? assignment : { ...assignment, run };
+}
+
+/** An assignment with the versions, the hooks and the probe of its service: what changes in place, as far as a grant covers it. */
+export function inPlace(service: Service, assignment: Assignment): Assignment {
+  const next = withRequestedVersions(service, assignment);
+  if (!assignment.managed || assignment.job || service.kind === 'job') return next;
+  const { backup: _commands, pre_stop: _hook, ...rest } = next;
+  return { ...rest, ...endingOf(service), health: healthNow(service, assignment) };
+}
+
+/** The updated assignment; its identity and its run spec stay. */
+export function refreshed(use: NodeUse, service: Service, assignment: Assignment, imageDigest: string | undefined): Assignment {
+  const { after: _after, after_started: _started, backup: _commands, pre_stop: _hook, stop_after_s: _limit, ...rest } = assignment;
+  const next: Assignment = {
+    ...rest,
+    ...(assignment.managed && endingOf(service)),
+    drain_s: drainOf(service),
+    health: healthNow(service, assignment),
+    mesh: meshOf(use, service, assignment.mesh.bind?.port, assignment.run),
+  };
+  if (next.image_digest === undefined && imageDigest !== undefined) next.image_digest = imageDigest;
+  return next;
+}

@@ -1,0 +1,123 @@
+// `after`, `after_started` and `run.join`: the services that must be ready, or have started, before an instance of a service starts.
+// Guarantees: running instances are never affected; a cycle, which can never start, is reported with its services.
+import { dependenciesOf, dependencyFieldOf, type Dependent, desiredOf } from '#model/defaults.ts';
+import type { JobRun } from '#model/generated.ts';
+import { type Explained, explain } from '#model/reasons.ts';
+import type { PlanContext } from '#plan/core/cluster/context.ts';
+import { isAbsent } from '#plan/nodes/node-health.ts';
+import { isReady } from './instances.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import type { ReportedCondition } from '#plan/core/cluster/status.ts';
+
+/** The services that new instances wait for, and why; undefined if an instance may start. */
+export function dependencyWait(context: PlanContext, service: Dependent): Explained<'waiting_for_dependency'> | undefined {
+  const waits = dependenciesOf(service).flatMap((name) => {
+    const target = name === service.run?.join?.service ? context.snapshot.tables.services.get(name)?.record : undefined;
+    if (target && target.stack !== service.stack) return [{ name, problem: `${name}: it belongs to another stack, so it can't be joined` }];
+    const problem = waitFor(context, name, service.after?.includes(name) ? 'ready' : 'started');
+    return problem === undefined ? [] : [{ name, problem }];
+  });
+  if (waits.length === 0) return undefined;
+  return explain('waiting_for_dependency', { services: waits.map(({ name }) => name), problems: waits.map(({ problem }) => problem) });
+}
+
+function waitFor(context: PlanContext, name: string, until: 'ready' | 'started'): string | undefined {
+  const { isPartial, tables } = context.snapshot;
+  const entry = tables.services.get(name);
+  const broken = context.invalid.services.has(name);
+  if (!entry && !broken) return isPartial ? undefined : `${name}: there is no such service`;
+  // The instances and runs of a service count even if its record is broken.
+  if (until === 'ready' ? hasReady(context, name) : hasStarted(context, name)) return undefined;
+  const isJob = entry ? entry.record.kind === 'job' : (tables.jobRuns.get(name)?.size ?? 0) > 0;
+  const wait = isJob ? jobWait(tables, name) : `${name}: ${until === 'ready' ? 'it has no ready instance' : 'its app has not started'}`;
+  return wait !== undefined && broken ? `${wait}, and its record is invalid` : wait;
+}
+
+function hasReady(context: PlanContext, name: string): boolean {
+  for (const { record } of context.snapshot.tables.instances.get(name)?.values() ?? []) {
+    if (record.job !== undefined || desiredOf(record) !== 'running') continue;
+    if (record.state === 'completed' || isReady(record, context.nodes.get(record.node_id))) return true;
+  }
+  return false;
+}
+
+/** An app that has exited since counts too. A registered app has started if it is ready. */
+function hasStarted(context: PlanContext, name: string): boolean {
+  const { instances, jobRuns } = context.snapshot.tables;
+  for (const { record } of instances.get(name)?.values() ?? [])
+    if (record.started && desiredOf(record) === 'running' && !isAbsent(context.nodes.get(record.node_id))) return true;
+  const { tasks = [] } = lastRun([...(jobRuns.get(name)?.values() ?? [])].map(({ record }) => record)) ?? {};
+  return tasks.some(({ exit_code: code }) => code !== undefined) || hasReady(context, name);
+}
+
+function jobWait(tables: ClusterTables, name: string): string | undefined {
+  const last = lastRun([...(tables.jobRuns.get(name)?.values() ?? [])].map(({ record }) => record));
+  if (!last) return `${name}: the job has not run yet`;
+  const { run_id: id, state = 'pending' } = last;
+  if (state === 'succeeded') return undefined;
+  return state === 'failed' || state === 'stopped'
+    ? `${name}: its last run, ${id}, ${state === 'failed' ? 'failed' : 'was stopped'}`
+    : `${name}: its run ${id} has not ended yet`;
+}
+
+/** The latest run. */
+export function lastRun(runs: readonly JobRun[]): JobRun | undefined {
+  return [...runs].sort((a, b) =>
+    a.created_at === b.created_at ? (a.run_id < b.run_id ? 1 : -1) : a.created_at < b.created_at ? 1 : -1,
+  )[0];
+}
+
+/** The cycle through `after` from a service back to itself; undefined if there is none. */
+export function cycleOf(name: string, afterOf: (name: string) => readonly string[]): string[] | undefined {
+  const from = new Map<string, string>();
+  const open = [name];
+  for (let at = open.shift(); at !== undefined; at = open.shift()) {
+    for (const next of afterOf(at)) {
+      if (next === name) {
+        const way = [name];
+        for (let step: string | undefined = at; step !== undefined && step !== name; step = from.get(step)) way.unshift(step);
+        return [name, ...way];
+      }
+      if (from.has(next)) continue;
+      from.set(next, at);
+      open.push(next);
+    }
+  }
+  return undefined;
+}
+
+/** Services that may be part of a cycle: each waits for another of them, and another of them waits for it. */
+function suspects(after: ReadonlyMap<string, readonly string[]>): Map<string, string[]> {
+  let left = new Map([...after].map(([name, names]) => [name, names.filter((one) => after.has(one))]));
+  for (;;) {
+    const waitedFor = new Set([...left.values()].flat());
+    const next = new Map<string, string[]>();
+    for (const [name, names] of left) if (names.length > 0 && waitedFor.has(name)) next.set(name, names);
+    if (next.size === left.size) return next;
+    for (const [name, names] of next)
+      next.set(
+        name,
+        names.filter((one) => next.has(one)),
+      );
+    left = next;
+  }
+}
+
+const suspectsOf = new WeakMap<PlanContext, Map<string, string[]>>();
+
+/** The condition of a service that waits for itself, directly or through others: none of them can start. */
+export function cycleConditions(context: PlanContext, name: string): ReportedCondition[] {
+  let found = suspectsOf.get(context);
+  if (!found) {
+    const after = new Map<string, readonly string[]>();
+    for (const [service, { record }] of context.snapshot.tables.services)
+      if (record.after ?? record.after_started ?? record.run?.join) after.set(service, dependenciesOf(record));
+    found = suspects(after);
+    suspectsOf.set(context, found);
+  }
+  const all = found;
+  const way = all.has(name) ? cycleOf(name, (one) => all.get(one) ?? []) : undefined;
+  if (!way) return [];
+  const path = `$.${dependencyFieldOf(context.snapshot.tables.services.get(name)?.record ?? {}, way[1])}`;
+  return [{ type: 'dependency_cycle', ...explain('dependency_cycle', { services: way }), key: context.key('service', name), path }];
+}

@@ -1,0 +1,226 @@
+// Decides what a change of a service does to its grant. Pure.
+// Guarantees: an instance that the grant covers stays covered by the next grant. Without a confirmation, the next grant covers no access
+// that the service did not have, and nothing that a deployer wrote without a grant.
+import { canonicalJson } from '#model/digest.ts';
+import type { Assignment, Grant, JobRun, Service, ServiceRevision } from '#model/generated.ts';
+import { sameJson } from '#model/json.ts';
+import { inPlace } from './assignments.ts';
+import { requestedRevision } from '#plan/apps/rollouts/requested-revision.ts';
+import {
+  accessForLater,
+  grantedByRegistering,
+  type GrantGap,
+  type Registered,
+  registeredAccessOf,
+  requestGap,
+  runGap,
+  withoutSpec,
+  type Workload,
+  workloadOfAssignment,
+  workloadOfService,
+} from '#plan/grants/grants.ts';
+import { accessBeyond, hostAccessOf, routeAccessOf } from '#plan/grants/host-access.ts';
+import { isName, isReserved, nameAccessOf, nothingReserved, type Reserved, reservedBy, sharedAccessOf } from '#plan/grants/reserved.ts';
+
+/** The records of one service that show what it requests. */
+export interface Requested {
+  reserved: Reserved;
+  revisions: readonly ServiceRevision[];
+  registered: readonly Registered[];
+}
+
+/** What a service requests: its revision, with the image if that is recorded; without `run`, the ports of its registered instances. */
+export function requestedWorkload(service: Service, { registered, reserved, revisions }: Requested): Workload {
+  if (!service.run) {
+    // A node that has not joined yet will most likely have the default `app_addr`.
+    const access = registered.flatMap(({ instance, node = { ip: instance.ip } }) => [
+      ...registeredAccessOf(service, { instance: { granted_for: grantedByRegistering(service), ...instance }, node }),
+      ...routeAccessOf(service),
+    ]);
+    return { access: [...new Set([...access, ...nameAccessOf(service, reserved)])].sort() };
+  }
+  const id = requestedRevision(service, revisions);
+  const recorded = revisions.find(({ revision }) => revision === id);
+  return withImage(workloadOfService(service, reserved), recorded && imageOf(recorded));
+}
+
+function imageOf({ image_digest: digest, spec }: ServiceRevision): string | undefined {
+  return digest ?? spec.run.image;
+}
+
+function withImage(workload: Workload, image: string | undefined): Workload {
+  return image === undefined ? workload : { ...workload, image };
+}
+
+/** What is reserved once an operator has granted these services too. `laterRevisions`: as in `ServiceChange`. */
+export function reservedAfter(grants: readonly Grant[], services: readonly Service[], laterRevisions: boolean): Reserved {
+  const kept = grants.map((grant) =>
+    services.some(({ name }) => name === grant.service) ? { ...grant, access: grant.access.filter((one) => !isName(one)) } : grant,
+  );
+  const withServices = (reserved: Reserved): Reserved => {
+    const next = services.flatMap((service) => {
+      const { name, run = {} } = service;
+      const own = [...hostAccessOf(run), ...routeAccessOf(service), ...nameAccessOf(service, reserved)];
+      const grant = grants.find((one) => one.service === name);
+      const isLater = laterRevisions || (grant?.later_revisions === true && accessBeyond(grant.access, own).length === 0);
+      return isLater ? [] : [{ service: name, access: [...own, ...sharedAccessOf(run), `namespaces:${name}`] }];
+    });
+    return reservedBy([...kept, ...next]);
+  };
+  // The first round shows which aliases need a grant.
+  return withServices(withServices(nothingReserved));
+}
+
+/**
+ * The grants as they count for an operator's change of these services. One for later revisions loses the volumes and namespaces that only
+ * the change reserves: the operator allowed them when no app trusted them.
+ */
+export function grantsDuring(grants: readonly Grant[], services: readonly Service[], laterRevisions: boolean): Grant[] {
+  const current = grants.map(({ previous: _previous, ...grant }) => grant);
+  const [before, after] = [reservedBy(current), reservedAfter(current, services, laterRevisions)];
+  const isKept = (one: string): boolean => isReserved(one, before) || !isReserved(one, after);
+  return grants.map((grant) => (grant.later_revisions ? { ...grant, access: grant.access.filter(isKept) } : grant));
+}
+
+/** A change of a service, or of its registered instances. */
+export interface ServiceChange extends Requested {
+  grant: Grant | undefined;
+  /** The stored record; undefined if it is absent or invalid. */
+  before: Service | undefined;
+  after: Service;
+  /** The grant is to hold for later revisions. */
+  laterRevisions: boolean;
+  /** `after` has the spec of a recorded revision, which a deployer may have written. */
+  isUndo: boolean;
+  /** The versions in `after` whose values another person has chosen. */
+  othersSecrets: readonly OthersSecret[];
+}
+
+/** A version of a secret that the operator has not set. */
+export interface OthersSecret {
+  name: string;
+  version: string;
+  /** Absent if the version does not exist, or its record is invalid. */
+  created_by?: string;
+  /** The stored service does not have this version. */
+  is_new: boolean;
+}
+
+/** `keep` the grant as it is, `renew` it without a question, or `ask` an operator. */
+export type GrantVerdict = 'keep' | 'renew' | 'ask';
+
+/** Why the present grant does not cover the changed service; undefined if it does. */
+export function gapAfter(change: ServiceChange): GrantGap | undefined {
+  return requestGap(change.grant, change.after, requestedWorkload(change.after, change));
+}
+
+/** What an operator's change does to the grant. */
+export function grantVerdict(change: ServiceChange): GrantVerdict {
+  const { after, before, grant, isUndo, laterRevisions, othersSecrets } = change;
+  const requested = requestedWorkload(after, change);
+  if (laterRevisions && requested.spec !== undefined && !grant?.later_revisions) return 'ask';
+  const isCovered = gapAfter(change) === undefined;
+  if (!grant || !before || !wasCovered(change)) return isCovered ? 'keep' : 'ask';
+  const had = workloadOfService(before, change.reserved).access;
+  if (!isCovered) {
+    const isOwn = !isUndo && !othersSecrets.some((one) => one.is_new);
+    const isKnown = isOwn || runGap(grant, requested) === undefined;
+    return isKnown && accessBeyond(had, requested.access).length === 0 ? 'renew' : 'ask';
+  }
+  const isNarrower = accessBeyond(requested.access, had).length > 0 || !sameJson(placementOf(before), placementOf(after));
+  const pinsAgain = grant.image !== undefined && before.restart !== after.restart;
+  return isNarrower || pinsAgain ? 'renew' : 'keep';
+}
+
+/** A confined record does not count: a deployer may have replaced the granted one with it. */
+function wasCovered(change: ServiceChange): boolean {
+  const { before, grant } = change;
+  const workload = before?.run && requestedWorkload(before, change);
+  return workload !== undefined && workload.access.length > 0 && requestGap(grant, before as Service, workload) === undefined;
+}
+
+function placementOf({ placement: { constraints = [], roles = [] } = {}, run }: Service): Pick<Grant, 'placement'> {
+  if (!run || roles.length + constraints.length === 0) return {};
+  return { placement: { ...(roles.length > 0 && { roles }), ...(constraints.length > 0 && { constraints }) } };
+}
+
+/** What an operator confirms. */
+export type GrantTerms = Pick<Grant, 'service' | 'access' | 'spec_sha256' | 'later_revisions' | 'placement'>;
+
+/** The terms of the next grant. More access holds for later revisions only if the operator says so again. */
+export function termsAfter(change: ServiceChange): GrantTerms {
+  const { after, grant, laterRevisions } = change;
+  const requested = requestedWorkload(after, change);
+  const { access, spec } = requested;
+  const terms = { service: after.name, access };
+  if (spec === undefined) return terms;
+  const later = { access: accessForLater(requested), later_revisions: true };
+  const staysLater = grant?.later_revisions === true && accessBeyond(grant.access, later.access).length === 0;
+  return { ...terms, ...(laterRevisions || staysLater ? later : { spec_sha256: spec }), ...placementOf(after) };
+}
+
+/** The records of one service that show what runs, or may still be started. */
+export interface InUse {
+  assignments: readonly Assignment[];
+  /** `from_revision` of its rollout. */
+  fromRevision: string | undefined;
+  /** Runs that have not ended. */
+  runs: readonly Pick<JobRun, 'revision'>[];
+  /** One of its records is invalid, so more may run. */
+  isIncomplete: boolean;
+}
+
+/** The grant after an operator's change whose verdict is not `keep`, without its author; undefined if the service needs none any more. */
+export function grantAfter(change: ServiceChange, inUse: InUse): Grant | undefined {
+  const terms = termsAfter(change);
+  const image = terms.spec_sha256 === undefined ? undefined : keptImage(change);
+  const next: Grant = { ...terms, ...(image !== undefined && { image }) };
+  // Without an image, the terms cover every image only until the controller adds one.
+  const staysCovered = (one: Workload): boolean =>
+    runGap(next, one) === undefined && (one.image === undefined || next.later_revisions === true || image !== undefined);
+  const entries = coveredWorkloads(change, inUse)
+    .filter((one) => !staysCovered(one))
+    .map(({ spec = withoutSpec, unreserved: _unreserved, ...one }) => ({ ...one, spec_sha256: spec }));
+  const all = [...entries, ...(inUse.isIncomplete ? allTermsOf(change.grant) : [])];
+  const previous = [...new Map(all.map((one) => [canonicalJson(one), one])).values()];
+  if (previous.length > 0) return { ...next, previous };
+  return next.access.length > 0 ? next : undefined;
+}
+
+/** Without it, the controller pins the registry's answer again. */
+function keptImage(change: ServiceChange): string | undefined {
+  const { after, before, grant } = change;
+  const isSameImage = (['image', 'pinned_image'] as const).every((field) => before?.run?.[field] === after.run?.[field]);
+  const isSame = isSameImage && before?.restart === after.restart;
+  const { image: recorded = grant?.image } = requestedWorkload(after, change);
+  return isSame && recorded === grant?.image && wasCovered(change) ? grant?.image : undefined;
+}
+
+function allTermsOf(grant: Grant | undefined): NonNullable<Grant['previous']> {
+  const { access = [], image, previous = [], spec_sha256: spec } = grant ?? {};
+  return spec === undefined ? previous : [{ access, spec_sha256: spec, ...(image !== undefined && { image }) }, ...previous];
+}
+
+/** What the present grant covers of everything in use, and the same with the hooks and probes of the changed record. */
+function coveredWorkloads(change: ServiceChange, { assignments, fromRevision, runs }: InUse): Workload[] {
+  const { after, before, grant, reserved, revisions } = change;
+  const isCovered = (one: Workload): boolean => one.access.length > 0 && runGap(grant, one) === undefined;
+  const isConfirmed = grantVerdict(change) === 'ask';
+  const running = assignments.flatMap((assignment) => {
+    const workload = workloadOfAssignment(assignment, reserved);
+    if (!isCovered(workload)) return [];
+    const updatedFrom = (service: Service): Workload => workloadOfAssignment(inPlace(service, assignment), reserved);
+    // Unless the operator confirms them, the hooks of the stored record must have been covered for this instance too.
+    const follows = isConfirmed || (before !== undefined && isCovered(updatedFrom(before)));
+    return follows ? [workload, updatedFrom(after)] : [workload];
+  });
+  if (!before) return running;
+  const ids = before.kind === 'job' ? runs.map(({ revision }) => revision) : [requestedRevision(before, revisions), fromRevision];
+  const startable = revisions
+    .filter(({ revision }) => ids.includes(revision))
+    .flatMap((revision) => {
+      const withRecord = (service: Service): Workload => withImage(workloadOfService(service, reserved, revision.spec), imageOf(revision));
+      return isCovered(withRecord(before)) ? [withRecord(before), withRecord(after)] : [];
+    });
+  return [...running, ...startable];
+}

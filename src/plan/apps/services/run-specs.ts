@@ -1,0 +1,51 @@
+// Stores the `run` of assignments once for each node. The other parts of the planner write whole assignments, and know nothing of it.
+// Guarantees: an assignment names a run spec only if that exists when the assignment is written. A run spec stays while an assignment
+// names it, or may name it.
+import { specIdOf } from '#model/digest.ts';
+import type { ParsedEntry } from '#model/entry.ts';
+import type { Assignment, RunSpec } from '#model/generated.ts';
+import { parseKey } from '#model/keys.ts';
+import { planAction, type PlanContext } from '#plan/core/cluster/context.ts';
+import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
+
+/** Call it after all other parts: makes their assignments name run specs, restores lost ones, and deletes unused ones. */
+export function planRunSpecs(context: PlanContext): void {
+  const named = new Set<string>();
+  const { clusterId, meta, specs } = context.snapshot.tables;
+  // Until an upgrade is finished, agents of format 1 may run, and they need `run` in the assignment.
+  if ((meta?.record.format ?? 1) > 1)
+    for (const action of context.actions) action.writes = action.writes.map((write) => withSpecId(context, action, write, named));
+  for (const key of [...specs.unsettled.keys()].sort()) {
+    const { consumers, known, stored } = specs.get(key) ?? {};
+    const expect = modRevisionOf(stored);
+    if (named.has(key)) continue;
+    if (consumers?.size === 0) {
+      const { node_id: node, service = '' } = parseKey(clusterId, key)?.ids ?? {};
+      const isInDoubt = context.invalid.partsOf.get(service)?.some(({ ids, kind }) => kind === 'assignment' && ids['node_id'] === node);
+      if (!isInDoubt) planAction(context, 'spec_delete', key, 'no assignment names it', [{ key, expect }]);
+    } else if (known?.ok) planAction(context, 'spec_write', key, 'assignments name it', [{ key, record: known.entry.record, expect }]);
+  }
+}
+
+/** The write of an assignment with the id of its run spec; any other write as it is. Adds to the action what the id needs. */
+function withSpecId(context: PlanContext, action: ClusterAction, write: RecordWrite, named: Set<string>): RecordWrite {
+  const { clusterId, specs } = context.snapshot.tables;
+  const assignment = write.record as Assignment | undefined;
+  if (!assignment?.run || parseKey(clusterId, write.key)?.kind !== 'assignment') return write;
+  const { node_id, run, service } = assignment;
+  const spec: RunSpec = { node_id, service, spec_id: specIdOf(run), run };
+  const key = context.key('run-spec', node_id, service, spec.spec_id);
+  const { consumers, stored } = specs.get(key) ?? {};
+  const modRevision = modRevisionOf(stored);
+  const isAdded = [...action.guards, ...(action.specs ?? [])].some((one) => one.key === key);
+  if (!consumers?.has(write.key) && !isAdded) {
+    named.add(key);
+    if (stored?.ok) action.guards = [...action.guards, { key, modRevision }];
+    else action.specs = [...(action.specs ?? []), { key, record: spec, expect: modRevision }];
+  }
+  return { ...write, record: { ...assignment, spec_id: spec.spec_id } };
+}
+
+function modRevisionOf(stored: ParsedEntry | undefined): number {
+  return stored ? (stored.ok ? stored.entry : stored.invalid).modRevision : 0;
+}

@@ -1,0 +1,202 @@
+// Updates the assignments of running instances in place if their service changes without a new revision.
+// Guarantees: an assignment that is up to date is not evaluated again until it, its service or its node's address changes.
+import { portsTaken } from '#plan/placement/ports.ts';
+import { hasEveryPort, meshModeOf } from '#model/defaults.ts';
+import type { Entry } from '#model/entry.ts';
+import type { Assignment, Service } from '#model/generated.ts';
+import {
+  endingOf,
+  healthNow,
+  inPlace,
+  type InstanceSpec,
+  managedAssignment,
+  meshOf,
+  refreshed,
+  specOf,
+  withLocalPorts,
+  withRequestedVersions,
+} from './assignments.ts';
+import type { RecordWrite } from '#plan/core/cluster/actions.ts';
+import { volumeWrites } from '#plan/volumes/placement.ts';
+import { planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
+import { sameJson } from '#model/json.ts';
+import { workloadOfAssignment } from '#plan/grants/grants.ts';
+import { needsSidecars } from '#plan/network/policies/local-calls.ts';
+import { expectingCopies } from '#plan/volumes/copies.ts';
+import { grantWait } from './grants.ts';
+import type { InstanceView, ServiceParts } from './instances.ts';
+import type { RolloutDecision } from '#plan/apps/rollouts/rollout.ts';
+import { secretWait } from './secrets.ts';
+
+interface Checked {
+  service: Entry<Service>;
+  ip: string;
+  appAddr: string | undefined;
+  digest: string | undefined;
+  avoided: unknown;
+}
+
+const current = new WeakMap<Entry<Assignment>, Checked>();
+
+/** Plans the assignments of all running instances of a service: writes missing ones again, and refreshes the others. */
+export function keepUpToDate(
+  context: PlanContext,
+  entry: Entry<Service>,
+  parts: ServiceParts,
+  decision: RolloutDecision | undefined,
+): void {
+  for (const view of parts.instances) {
+    if (view.isEnding || view.gone || view.staysAsIs || view.failedWithNode || !view.node.entry) continue;
+    if (!view.assignment) assignAgain(context, view, decision);
+    else if (!passVersions(context, entry.record, view.assignment)) refresh(context, entry, view, view.assignment);
+  }
+}
+
+function refresh(context: PlanContext, entry: Entry<Service>, view: InstanceView, assignment: Entry<Assignment>): void {
+  const { record } = assignment;
+  const node = view.node.entry?.record;
+  if (!node || record.mesh.mode !== meshModeOf(entry.record)) return;
+  const digest = record.revision === undefined ? undefined : digestOf(context, entry.record.name, record.revision);
+  const avoided = context.snapshot.memory.avoidedPorts.get(view.node.machine);
+  const before = current.get(assignment);
+  if (
+    before?.service === entry &&
+    before.ip === node.ip &&
+    before.appAddr === node.app_addr &&
+    before.digest === digest &&
+    before.avoided === avoided
+  ) {
+    notePorts(context, view, record);
+    return;
+  }
+  const desired = desiredAssignment(context, entry, view, assignment, digest);
+  const next = desired && withinGrant(context, desired, record);
+  if (!next || sameJson(next, record)) {
+    // What the grant holds back is due when the grant changes.
+    if (next === desired) current.set(assignment, { service: entry, ip: node.ip, appAddr: node.app_addr, digest, avoided });
+    notePorts(context, view, record);
+    return;
+  }
+  // `recover` relies on the limit that a lost agent knows.
+  if (view.node.health !== 'alive' && next.stop_after_s !== record.stop_after_s) return;
+  const reason = `its service or its node changed: ${changed(record, next)}`;
+  planAction(context, 'assignment_write', assignment.key, reason, [replace(assignment, next), ...portsWrite(view, next)]);
+}
+
+/** Plans the versions of secrets that change without a rollout, if they exist and the grant covers them. Returns whether it does. */
+export function passVersions(context: PlanContext, service: Service, assignment: Entry<Assignment>): boolean {
+  const next = withRequestedVersions(service, assignment.record);
+  if (next === assignment.record || secretWait(context, next)) return false;
+  // A grant covers the versions together with the hooks and the probe that were applied with them.
+  const candidates = [next, inPlace(service, assignment.record)];
+  const granted = candidates.find((one) => !grantWait(context, service.name, workloadOfAssignment(one, context.reserved)));
+  if (granted) planAction(context, 'assignment_write', assignment.key, 'a secret has another version', [replace(assignment, granted)]);
+  return granted !== undefined;
+}
+
+/** Plans another control port for a task that can't start with its own. Returns whether it does. */
+export function replaceTakenControl(context: PlanContext, view: InstanceView): boolean {
+  const { assignment, node, record: instance } = view;
+  const taken = assignment?.record.mesh.control;
+  const use = taken !== undefined && portsTaken(instance).includes(taken) ? context.fleet().use(node.id) : undefined;
+  if (!assignment || !use) return false;
+  const { mesh, run, service } = assignment.record;
+  const { control = taken } = meshOf(use, { name: service }, undefined, run);
+  if (control === undefined || control === taken) return false;
+  const next = { ...assignment.record, mesh: { ...mesh, control } };
+  planAction(context, 'assignment_write', assignment.key, `port ${taken} is in use`, [
+    replace(assignment, next),
+    ...portsWrite(view, next),
+  ]);
+  return true;
+}
+
+/** An instance with host access keeps its probe, its hooks and its open ports, unless its grant covers the new ones. */
+function withinGrant(context: PlanContext, desired: Assignment, { backup, health, mesh, pre_stop }: Assignment): Assignment {
+  if (!grantWait(context, desired.service, workloadOfAssignment(desired, context.reserved))) return desired;
+  const { backup: _commands, pre_stop: _hook, ...rest } = desired;
+  const { every_port: _ports, ...sidecar } = desired.mesh;
+  return {
+    ...rest,
+    health,
+    mesh: { ...sidecar, ...(mesh.every_port && { every_port: true }) },
+    ...(pre_stop && { pre_stop }),
+    ...(backup && { backup }),
+  };
+}
+
+/** The write of the instance record, if its local ports change with its assignment. */
+function portsWrite(view: InstanceView, assignment: Assignment): RecordWrite[] {
+  const noted = withLocalPorts(view.record, assignment);
+  return noted === view.record ? [] : [replace(view.entry, noted)];
+}
+
+/** Adds the local ports to a record that an operator wrote without them. */
+function notePorts(context: PlanContext, view: InstanceView, assignment: Assignment): void {
+  const writes = portsWrite(view, assignment);
+  if (writes.length > 0) planAction(context, 'instance_ports', view.entry.key, 'its assignment has these ports', writes);
+}
+
+/** The updated assignment; undefined if a cheap test shows that it is up to date. */
+function desiredAssignment(
+  context: PlanContext,
+  entry: Entry<Service>,
+  view: InstanceView,
+  { record }: Entry<Assignment>,
+  digest: string | undefined,
+): Assignment | undefined {
+  const service = entry.record;
+  const running = record.desired === 'running' && record.drain_deadline === undefined;
+  const plain = (service.upstreams ?? []).length === 0 && (record.mesh.upstreams ?? []).length === 0;
+  const hasSameWay = (record.mesh.needs_sidecars ?? false) === needsSidecars(service);
+  const meshed =
+    record.mesh.mode === 'none' || (plain && hasSameWay && record.mesh.control !== undefined && record.mesh.bind !== undefined);
+  const avoids = (context.snapshot.memory.avoidedPorts.get(view.node.machine)?.size ?? 0) > 0;
+  const hasDigest = record.image_digest !== undefined || digest === undefined;
+  const ending = record.managed ? endingOf(service) : {};
+  const { after, after_started, backup, pre_stop, stop_after_s } = record;
+  const ends = sameJson({ after, after_started, backup, pre_stop, stop_after_s }, ending);
+  if (
+    running &&
+    meshed &&
+    !avoids &&
+    hasDigest &&
+    ends &&
+    (record.mesh.every_port ?? false) === (record.run !== undefined && hasEveryPort({ ...service, run: record.run })) &&
+    record.drain_s === (service.drain_s ?? 30) &&
+    sameJson(record.health, healthNow(service, record))
+  )
+    return undefined;
+  const use = context.fleet().use(view.node.id);
+  if (!use) return undefined;
+  const { drain_deadline: _over, ...rest } = record;
+  return refreshed(use, service, { ...rest, desired: 'running' }, digest);
+}
+
+function changed(before: Assignment, after: Assignment): string {
+  const names = [...new Set([...Object.keys(before), ...Object.keys(after)])] as (keyof Assignment)[];
+  return names.filter((name) => !sameJson(before[name], after[name])).join(', ');
+}
+
+function digestOf(context: PlanContext, service: string, revision: string): string | undefined {
+  return context.snapshot.tables.revisions.get(service)?.get(revision)?.record.image_digest;
+}
+
+/** Restores an assignment that an operator deleted. */
+function assignAgain(context: PlanContext, view: InstanceView, decision: RolloutDecision | undefined): void {
+  const { record } = view;
+  if (!decision || record.revision === undefined || view.node.health !== 'alive') return;
+  const { service } = decision.target;
+  const known = context.snapshot.tables.revisions.get(service.name)?.get(record.revision)?.record;
+  const spec = known?.spec ?? (record.revision === decision.revision ? specOf(service) : undefined);
+  const use = context.fleet().use(view.node.id);
+  if (!spec || !use) return;
+  const from: InstanceSpec = { service, revision: record.revision, spec, imageDigest: known?.image_digest };
+  const assignment = expectingCopies(context.snapshot.tables, managedAssignment(use, from, record));
+  const key = context.key('assignment', record.node_id, record.service, record.instance_id);
+  planAction(context, 'assignment_write', key, 'the assignment of this instance is missing', [
+    { key, record: assignment, expect: 0 },
+    ...portsWrite(view, assignment),
+    ...volumeWrites(context, assignment),
+  ]);
+}

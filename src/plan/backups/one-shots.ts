@@ -1,0 +1,137 @@
+// The containers in which dumps, loads and hooks run: the app's own, with another command. Pure.
+// Guarantees: such a container has no device, published port, namespace of the machine or further capability, except the app's network.
+// A load has no network, and can write to no volume of the app.
+import { capabilitiesOf, containerOptionsOf, dockerCapabilities, resolveRun } from '#model/defaults.ts';
+import { sha256Hex } from '#model/digest.ts';
+import { normalizePath } from '#model/path.ts';
+import { isWithin } from '#plan/grants/host-access.ts';
+import { type DatabaseKind, dataDirectoryOf, dumpMount, initDirectory, loadedPatternsOf, type OrderApp, type Work } from './dumps.ts';
+import { unitSecretsOf } from '#plan/secrets/contents.ts';
+import type { Unit, UnitSpec } from '#plan/core/unit.ts';
+import { joinedResolvConfOf } from '#plan/network/names/resolv-conf.ts';
+import { volumesOf } from '#plan/apps/instances/instance.ts';
+import { cgroupNameOf } from '#plan/network/firewall/host-network.ts';
+import { tableOf } from '#plan/network/firewall/packet-filter.ts';
+
+export interface OneShotPlace {
+  clusterId: string;
+  nodeId: string;
+  orderId: string;
+  /** Has the files of the app's secrets. */
+  secretsDirectory: string;
+}
+
+/** The app's container, without a network. */
+export function appSpecOf(app: OrderApp, { clusterId, nodeId, orderId, secretsDirectory }: OneShotPlace): UnitSpec {
+  const { image_digest: digest, resources = {}, revision = '', service, slot } = app;
+  const run = resolveRun(app.run);
+  const { files, group_add, shm_bytes, tmpfs, working_dir } = containerOptionsOf(run);
+  const { no_new_privileges: noNewPrivileges, pids_limit: pidsLimit, read_only_root: readOnlyRoot } = run.sandbox;
+  return withoutUndefined({
+    order: orderId,
+    labels: { cluster: clusterId, node: nodeId, service, instance: `order-${sha256Hex(`${nodeId}/${orderId}`).slice(0, 16)}`, revision },
+    image: digest ?? run.image,
+    command: run.command,
+    args: run.args,
+    env: run.env,
+    envFile: run.env_file,
+    secrets: run.secrets && unitSecretsOf(run, secretsDirectory),
+    user: run.user,
+    volumes: volumesOf(run, app),
+    imageVolumes: run.image_volumes === undefined ? undefined : { prefix: run.image_volumes, slot },
+    volumePaths: run.volume_paths,
+    cpuMillicores: resources.cpu_millicores,
+    memoryBytes: resources.memory_bytes,
+    sandbox: { capAdd: capabilitiesOf(run).filter((name) => dockerCapabilities.includes(name)), noNewPrivileges, pidsLimit, readOnlyRoot },
+    container: { files, group_add, shm_bytes, tmpfs, working_dir, network: 'none', attached: true },
+  });
+}
+
+const withoutUndefined = (spec: object): UnitSpec => JSON.parse(JSON.stringify(spec)) as UnitSpec;
+
+/** What the image adds to the app's container. */
+export interface Described {
+  volumes: UnitSpec['volumes'];
+  command: string[];
+}
+
+/** The data directory of a database. */
+export interface DatabaseFiles {
+  kind: DatabaseKind;
+  /** The volume that has it. */
+  source: string;
+  /** Its path in the volume: empty, or beginning with a slash. */
+  below: string;
+}
+
+function withWork(spec: UnitSpec, work: Work, { command }: Described, volumes: UnitSpec['volumes']): UnitSpec {
+  const { imageVolumes: _named, volumePaths: _paths, ...rest } = spec;
+  if ('command' in work) return { ...rest, volumes, command: work.command, args: [] };
+  // A script writes temporary files, and stops a server that has become another user.
+  const sandbox = { ...spec.sandbox, readOnlyRoot: false, capAdd: [...new Set([...spec.sandbox.capAdd, 'KILL'])] };
+  return { ...rest, volumes, sandbox, command: ['sh', '-ec', work.script, 'sh'], args: command };
+}
+
+/** Returns the container with the volume `source` as the directory of its script's dump. */
+export function withDump(spec: UnitSpec, source: string, readOnly: boolean): UnitSpec {
+  return { ...spec, volumes: [...spec.volumes, { source, target: dumpMount.directory, readOnly }] };
+}
+
+/** For a dump or a hook. `unit`: the running app, whose network it joins. */
+export function besideApp(spec: UnitSpec, work: Work, app: OrderApp, described: Described, unit: Unit | undefined): UnitSpec {
+  const alone = withWork(spec, work, described, described.volumes);
+  if (!unit) return alone;
+  const join = { service: app.service, network: true };
+  return {
+    ...alone,
+    joined: unit.id,
+    ...joinedResolvConfOf({ ...app.run, join }, unit),
+    ...(unit.hasHostNetwork && { cgroup: cgroupNameOf(tableOf(spec.labels.cluster, spec.labels.node), app.service) }),
+    container: { ...alone.container, join },
+  };
+}
+
+/** For a load. `scratch`: by the source of a volume, the one that takes its place. */
+export function forLoad(spec: UnitSpec, work: Work, described: Described, scratch: ReadonlyMap<string, string>): UnitSpec {
+  const volumes = described.volumes.flatMap((volume) => {
+    const { content: _content, isExternal: _external, ...plain } = volume;
+    const source = scratch.get(volume.source);
+    return source === undefined ? (volume.readOnly ? [volume] : []) : [{ ...plain, source }];
+  });
+  const load = withWork(spec, work, described, volumes);
+  if ('command' in work) return load;
+  const isKept = (path: string): boolean => !isWithin(normalizePath(path), initDirectory);
+  const { container: { files = [], tmpfs = [] } = {}, secrets } = load;
+  return {
+    ...load,
+    volumes: volumes.filter(({ target }) => isKept(target)),
+    ...(secrets && { secrets: { ...secrets, mounts: secrets.mounts.filter(({ target }) => isKept(target)) } }),
+    container: {
+      ...load.container,
+      files: files.filter(({ path }) => isKept(path)),
+      tmpfs: [...tmpfs.filter(({ path }) => isKept(path)), { path: initDirectory }],
+    },
+  };
+}
+
+/** Where a snapshot has a volume. The name has no character that a pattern of restic would read. */
+export function snapshotPathOf(source: string): string {
+  const name = source.replaceAll(/[^\w.-]/gu, (sign) => `%${sign.codePointAt(0)?.toString(16)}`);
+  return `/volumes/${name.length > 200 ? sha256Hex(source) : name}`;
+}
+
+/** Returns the data directory of a kind whose files do not tell it; undefined if no volume has it. */
+export function configuredFilesOf(kind: DatabaseKind, app: OrderApp, { volumes }: Described): DatabaseFiles | undefined {
+  const directory = dataDirectoryOf(kind, app.run);
+  if (directory === undefined) return undefined;
+  const [holder] = volumes
+    .map(({ source, target }) => ({ source, target: normalizePath(target) }))
+    .filter(({ target }) => isWithin(directory, target))
+    .sort((a, b) => b.target.length - a.target.length);
+  return holder && { kind, source: holder.source, below: directory.slice(holder.target.length) };
+}
+
+/** Returns the patterns of restic for the files that a load creates again. */
+export function loadedFilesOf({ below, kind, source }: DatabaseFiles): string[] {
+  return loadedPatternsOf(kind).map((pattern) => `${snapshotPathOf(source)}${below.replaceAll(/[*?[\\]/g, '\\$&')}/${pattern}`);
+}

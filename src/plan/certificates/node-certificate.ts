@@ -1,0 +1,41 @@
+// Renews the node's own certificate in time, and explains how to fix a missing or invalid one. Pure.
+// Guarantees: the node keeps its certificate until it has a new one; without a certificate, running apps continue.
+import type { Steps } from '#plan/apps/instances/local-instances.ts';
+import { timestamp } from '#model/time.ts';
+import { nodeDeleted } from './revocation.ts';
+import { isReplaceDue, whyReplaced } from './replacement.ts';
+import type { CertificateView, IdentityView, NodeSnapshot } from '#plan/core/node/snapshot.ts';
+
+export const identityKey = 'identity';
+
+/** Renews the node's certificate if it is old, revoked or from a previous CA. An expired one needs a new join. */
+export function planIdentity({ identity, trustLevel, monotonicMs }: NodeSnapshot): Steps {
+  const steps: Steps = { actions: [], blocked: [] };
+  const certificate = identity?.certificate;
+  if (trustLevel === 'waiting' || !certificate || certificate.state === 'expired' || certificate.revoked?.reissue === false) return steps;
+  if (isReplaceDue(certificate, monotonicMs))
+    steps.actions.push({ kind: 'renew_identity', key: identityKey, reason: whyReplaced(certificate) });
+  else if (certificate.state === 'renew')
+    steps.actions.push({ kind: 'renew_identity', key: identityKey, reason: 'its certificate is due for renewal' });
+  return steps;
+}
+
+/** Why controllers refuse this node, and the commands that fix it; undefined if they accept it. */
+export function identityProblem(nodeId: string, { certificate, joinLine }: IdentityView): { message: string; next: string } | undefined {
+  const barred = certificate?.revoked?.reissue === false ? certificate.revoked : undefined;
+  const distrusted = certificate?.superseded?.isTrusted === false;
+  if (certificate && certificate.state !== 'expired' && !barred && !distrusted) return undefined;
+  const message = `${troubleOf(certificate)}${certificate ? '; running apps continue' : ''}`;
+  const otherwise = barred?.reason === nodeDeleted ? 'Stop photoncloud-agent on this machine, or join it again: run' : 'Run';
+  const next = `${otherwise} photoncloud-ctl node token create --node ${nodeId} --replace, then on this machine, with the printed token: ${joinLine}`;
+  return { message, next };
+}
+
+function troubleOf(certificate: CertificateView | undefined): string {
+  if (!certificate) return 'this node has no certificate: it has not joined the cluster';
+  const { revoked } = certificate;
+  if (revoked?.reissue === false)
+    return revoked.reason === nodeDeleted ? 'an operator deleted this node' : `the certificate of this node is revoked: ${revoked.reason}`;
+  if (certificate.state === 'expired') return `the certificate of this node expired ${timestamp(certificate.notAfter)}`;
+  return 'the CA that issued the certificate of this node was retired while the node was offline';
+}

@@ -1,0 +1,67 @@
+// Decides which roots this node's programs trust, and which certificates come from a CA that no longer signs. Pure.
+// Guarantees: a root is removed only if the store reports it as retired. A root is reported as trusted only if every sidecar of the node
+// trusts it. Nodes replace certificates of a previous CA at different times, so that they do not all ask at once.
+import type { Steps } from '#plan/apps/instances/local-instances.ts';
+import type { CertificateAuthorities } from '#model/generated.ts';
+import { parseTimestamp } from '#model/time.ts';
+import { isIssuing, signingCa, trustedRoots } from './ca-record.ts';
+import type { IssuerView, NodeSnapshot, ServedView, SupersededView } from '#plan/core/node/snapshot.ts';
+
+export const trustKey = 'trust';
+
+/** Adds published roots and removes retired ones. */
+export function planTrust({ trust, trustLevel }: NodeSnapshot): Steps {
+  const steps: Steps = { actions: [], blocked: [] };
+  const desired = (trust?.record ? trustedRoots(trust.record) : []).map(({ fingerprint_sha256 }) => fingerprint_sha256);
+  if (trustLevel !== 'trusted' || !trust || desired.length === 0 || isSame(desired, trust.bundle)) return steps;
+  const isNew = desired.some((fingerprint) => !trust.bundle.includes(fingerprint));
+  const reason = isNew ? 'another root is published' : 'a root is retired';
+  steps.actions.push({ kind: 'trust_roots', key: trustKey, roots: desired, reason });
+  return steps;
+}
+
+/** Whether a sidecar has loaded the current bundle. */
+export function hasBundle({ trusts }: ServedView, bundle: readonly string[]): boolean {
+  // A sidecar without a certificate trusts no roots yet.
+  return trusts.length === 0 || isSame(trusts, bundle);
+}
+
+/** Ids of the roots that all programs here trust; empty if this node is not part of the mesh. Undefined if unknown. */
+export function trustedHere({ mesh, trust }: NodeSnapshot): string[] | undefined {
+  if (!trust) return [];
+  if (!trust.record || trust.bundle.length === 0 || (mesh.enabled && !mesh.processes.known)) return undefined;
+  const running = mesh.processes.known && [...mesh.processes.value.values()].some(({ state }) => state === 'running');
+  // If a sidecar does not answer, its roots are unknown. A stopped sidecar reads the bundle when it starts.
+  if (running && [...mesh.files.keys()].some((service) => !mesh.asked.has(service))) return undefined;
+  const served = [...mesh.served.values()].filter(({ fingerprintSha256 }) => fingerprintSha256 !== '');
+  const bundles = [trust.bundle, ...served.map(({ trusts }) => trusts)];
+  return trustedRoots(trust.record)
+    .filter(({ fingerprint_sha256 }) => bundles.every((trusts) => trusts.includes(fingerprint_sha256)))
+    .map(({ ca_id }) => ca_id)
+    .sort();
+}
+
+function isSame(one: readonly string[], other: readonly string[]): boolean {
+  return new Set(one).symmetricDifference(new Set(other)).size === 0;
+}
+
+// ---------------------------------------------------------------- certificates of a previous CA
+
+/** Undefined if the certificate's issuer is the signing CA, or either is unknown. */
+export function supersededView(
+  record: CertificateAuthorities | undefined,
+  issuer: IssuerView | undefined,
+  { nowMs, monotonicMs }: Pick<NodeSnapshot, 'nowMs' | 'monotonicMs'>,
+): SupersededView | undefined {
+  const signing = record && signingCa(record);
+  if (!signing || !issuer || issuer.caId === signing.ca_id) return undefined;
+  const own = record.authorities.find((authority) => isIssuing(authority) && authority.ca_id === issuer.caId);
+  const rootId = own?.root_id;
+  // A controller that did not know of the change yet may have issued the certificate later: its wait starts then.
+  const sinceMs = Math.max(parseTimestamp(signing.since) ?? 0, issuer.atMs);
+  return {
+    by: signing.ca_id,
+    replaceAtMs: monotonicMs + sinceMs + issuer.turnMs - nowMs,
+    isTrusted: rootId === undefined || trustedRoots(record).some(({ ca_id }) => ca_id === rootId),
+  };
+}

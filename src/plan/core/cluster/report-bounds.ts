@@ -1,0 +1,61 @@
+// Leaves out the parts of a report that are too large. Pure.
+// Guarantees: no report makes the record of a node or an instance large. The controller writes these records again with each small change,
+// and all sidecars read the instances.
+import type { InstanceReport, NodeReport, OrderReport } from '#model/generated.ts';
+import type { OrderStatus } from '#model/orders.ts';
+import { observedPart } from '#plan/core/observed-instance.ts';
+
+/** As JSON. */
+const mostBytes = {
+  capacity: 256,
+  names: 18_432,
+  policy: 16_384,
+  pools: 4096,
+  marked: 16_384,
+  conditions: 16_384,
+  details: 8192,
+  copies: 8192,
+  order: 16_384,
+};
+
+const sizeOf = (value: unknown): number => Buffer.byteLength(JSON.stringify(value));
+
+/** Keeps the smallest conditions. A policy that is left out still holds, as the agent enforces it. */
+export function boundedNodeReport({
+  capacity,
+  conditions,
+  local_names: names,
+  marked_volumes: marked,
+  policy,
+  pools,
+  ...rest
+}: NodeReport): NodeReport {
+  let left = mostBytes.conditions;
+  const bySize = (conditions ?? []).map((condition) => ({ condition, bytes: sizeOf(condition) })).sort((a, b) => a.bytes - b.bytes);
+  const kept = new Set(bySize.flatMap(({ condition, bytes }) => ((left -= bytes) >= 0 ? [condition] : [])));
+  return {
+    ...rest,
+    ...(capacity && sizeOf(capacity) <= mostBytes.capacity && { capacity }),
+    ...(names && sizeOf(names) <= mostBytes.names && { local_names: names }),
+    ...(policy && sizeOf(policy) <= mostBytes.policy && { policy }),
+    ...(pools && sizeOf(pools) <= mostBytes.pools && { pools }),
+    ...(marked && sizeOf(marked) <= mostBytes.marked && { marked_volumes: marked }),
+    ...(conditions && { conditions: conditions.filter((condition) => kept.has(condition)) }),
+  };
+}
+
+/** Also leaves out unknown fields, which can take twenty times their size in memory. */
+export function boundedInstanceReport(report: InstanceReport): InstanceReport {
+  const { copies, reason_details: details, ...rest } = observedPart(report);
+  return {
+    ...rest,
+    ...(details && sizeOf(details) <= mostBytes.details && { reason_details: details }),
+    ...(copies && sizeOf(copies) <= mostBytes.copies && { copies }),
+    reported_at: report.reported_at,
+  };
+}
+
+/** Undefined if the report is too large. */
+export function boundedOrderStatus({ status }: OrderReport): OrderStatus | undefined {
+  return sizeOf(status) <= mostBytes.order ? status : undefined;
+}

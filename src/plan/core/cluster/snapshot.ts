@@ -1,0 +1,511 @@
+// The input of the cluster planner: the records of a cluster, sorted into tables, and what the controller knows only from watching the
+// store.
+// Guarantees: putParsed and removeKey change one record, at a cost that does not depend on the size of the cluster. An unchanged entry
+// stays the same object, so that results may be cached by it.
+// The caller must: parse each record once per change (parseEntry), and never change an entry or a table during a plan.
+import type { PruneResult } from '#model/backups.ts';
+import { expressionProblems } from '#model/expressions.ts';
+import type { Entry, InvalidRecord, ParsedEntry } from '#model/entry.ts';
+import type * as t from '#model/generated.ts';
+import { isReportedKind, parseKey } from '#model/keys.ts';
+import { type Kind, kinds } from '#model/kinds.ts';
+import { secretKey } from '#model/secrets.ts';
+import type { ChosenLogin } from '#plan/secrets/logins.ts';
+import { boundedInstanceReport, boundedNodeReport, boundedOrderStatus } from './report-bounds.ts';
+import { RunSpecs } from './run-specs.ts';
+
+/** Records by the names in their keys. Tables for the parts of services are nested, by service first. */
+export interface ClusterTables {
+  readonly clusterId: string;
+  meta: Entry<t.ClusterMeta> | undefined;
+  readonly nodes: Map<string, Entry<t.Node>>;
+  /** By address. */
+  readonly peers: Map<string, Entry<t.Peer>>;
+  readonly liveness: Map<string, Entry<t.Liveness>>;
+  readonly services: Map<string, Entry<t.Service>>;
+  readonly grants: Map<string, Entry<t.Grant>>;
+  /** By stack. */
+  readonly quotas: Map<string, Entry<t.Quota>>;
+  /** By `secretKey`. */
+  readonly secrets: Map<string, Entry<t.Secret>>;
+  readonly statuses: Map<string, Entry<t.ServiceStatus>>;
+  /** What sidecars read of services. */
+  readonly targets: Map<string, Entry<t.CallTarget>>;
+  /** service → instance id. */
+  readonly instances: Map<string, Map<string, Entry<t.ServiceInstance>>>;
+  /** service → key: after a manual mistake, an instance id may exist on two nodes. */
+  readonly assignments: Map<string, Map<string, Entry<t.Assignment>>>;
+  /** The assignments above have their `run` from these. */
+  readonly specs: RunSpecs;
+  readonly ingress: Map<string, Entry<t.IngressTable>>;
+  /** service → revision. */
+  readonly revisions: Map<string, Map<string, Entry<t.ServiceRevision>>>;
+  /** By key. */
+  readonly moves: Map<string, Entry<t.Move>>;
+  /** job → run. */
+  readonly jobRuns: Map<string, Map<string, Entry<t.JobRun>>>;
+  /** service → binding of its certificates. */
+  readonly bindings: Map<string, Entry<t.CertificateBinding>>;
+  /** service → node. */
+  readonly issued: Map<string, Map<string, Entry<t.IssuedCertificate>>>;
+  /** node → binding of its own certificates. */
+  readonly nodeBindings: Map<string, Entry<t.CertificateBinding>>;
+  /** By fingerprint. */
+  readonly revoked: Map<string, Entry<t.RevokedCertificate>>;
+  /** service → slot. */
+  readonly volumes: Map<string, Map<string, Entry<t.Volume>>>;
+  /** node → order id. */
+  readonly orders: Map<string, Map<string, Entry<t.VolumeOrder>>>;
+  /** service → slot. */
+  readonly backups: Map<string, Map<string, Entry<t.Backup>>>;
+  readonly backupTargets: Map<string, Entry<t.BackupTarget>>;
+  /** service → request. */
+  readonly backupRequests: Map<string, Map<string, Entry<t.BackupRequest>>>;
+  /** Virtual addresses of services. */
+  readonly addresses: Map<string, Entry<t.ServiceAddress>>;
+  readonly policies: Map<string, Entry<t.MTLSPolicy>>;
+  /** Node → what its agent reports. Only `../reports/` reads it: everything else is decided on the copies. */
+  readonly reports: Map<string, NodeReports>;
+  authorities: Entry<t.CertificateAuthorities> | undefined;
+  masterKeys: Entry<t.MasterKeys> | undefined;
+  rebalance: Entry<t.Rebalance> | undefined;
+  /** Only living controllers. */
+  readonly controllers: Map<string, Entry<t.Controller>>;
+  /** Broken records of all kinds, by key: unknown, never absent. */
+  readonly invalid: Map<string, InvalidRecord>;
+  /** Service → a number that changes with each change of its records. */
+  readonly touched: Map<string, number>;
+  changes: number;
+  /** Changes of records that determine the virtual addresses of services. */
+  nameChanges: number;
+  secretChanges: number;
+}
+
+/** Everything below `reports/ID/` that the planner reads. */
+export interface NodeReports {
+  node: Entry<t.NodeReport> | undefined;
+  /** By key. */
+  readonly instances: Map<string, InstanceReportPlace>;
+  /** By key. */
+  readonly outputs: Map<string, JobOutputPlace>;
+  /** By key. `status` is undefined if the report is invalid or too large. */
+  readonly orders: Map<string, { orderId: string; modRevision: number; status: t.VolumeOrder['status'] }>;
+  /** Key → mod_revision of the reports that the controller only deletes. */
+  readonly others: Map<string, number>;
+}
+
+/** A report about an instance, valid or not. */
+export interface InstanceReportPlace {
+  service: string;
+  instanceId: string;
+  modRevision: number;
+  /** Undefined if it is invalid. */
+  record: t.InstanceReport | undefined;
+}
+
+interface JobOutputPlace {
+  service: string;
+  key: string;
+  runId: string;
+  modRevision: number;
+}
+
+/** The last valid state of lost or broken records (last-known.ts). */
+export interface LastKnown {
+  /** By instance key. */
+  readonly instances: ReadonlyMap<string, t.ServiceInstance>;
+  /** By assignment key. */
+  readonly assignments: ReadonlyMap<string, t.Assignment>;
+}
+
+/** What the controller asks a registry, and with which login. */
+export interface ImageQuestion extends ChosenLogin {
+  image: string;
+}
+
+/** What a registry answered about an image: its digest, why there is none, or why it needs a login. */
+export type ImageAnswer =
+  | { digest: string; architectures?: string[] }
+  | { problem: string }
+  | { refusal: string; advice: string | undefined };
+
+/** A cron expression and its IANA time zone. */
+export interface Schedule {
+  cron: string;
+  time_zone: string;
+}
+
+/** Evaluates schedules with calendars and time zones; comes with the snapshot. */
+export interface Schedules {
+  /** The first time of the schedule after `afterMs`; undefined if there is none, or if the schedule is invalid. */
+  nextRun(schedule: Schedule, afterMs: number): number | undefined;
+  /** Why a schedule is invalid, with the path of the problem. */
+  problem(schedule: Schedule): { path: string; message: string } | undefined;
+}
+
+/** What the store does not contain: since when each state exists, by the controller's monotonic clock. */
+export interface ClusterMemory {
+  /** When this process became the leader. It declares nothing lost within two lease times after that. */
+  leaderSinceMs: number;
+  /** Node id → since when its liveness is absent. A node that is not listed was never seen alive, or is alive. */
+  readonly absentSinceMs: ReadonlyMap<string, number>;
+  /** Instance key → since when it is ready. */
+  readonly readySinceMs: ReadonlyMap<string, number>;
+  /** Machine → port → until when it is not allocated, as another process used it. */
+  readonly avoidedPorts: ReadonlyMap<string, ReadonlyMap<number, number>>;
+  /** Ingress node → since when its agent has not applied the current table. */
+  readonly ingressBehindSinceMs: ReadonlyMap<string, number>;
+  /** Node → how far its clock is ahead, ms; 0 if it is right, absent if it is unknown. */
+  readonly clockOffMs: ReadonlyMap<string, number>;
+  /** The last valid state of lost or broken records. */
+  readonly recall: LastKnown;
+  /** What registries answered, by the keys of `ClusterPlan.images`. Absent if this program asks none. */
+  readonly images?: ReadonlyMap<string, ImageAnswer>;
+  /** Node of `ClusterPlan.probes` → for how long its machine has not answered. A machine that is not listed is unknown. */
+  readonly silentForMs?: ReadonlyMap<string, number | 'answers'>;
+  /** The results of `ClusterPlan.prunes`. */
+  readonly pruned?: ReadonlyMap<string, PruneResult>;
+  /** When mass loss last existed. The grace period of nodes that stay lost counts from then. */
+  massLossMs?: number;
+}
+
+/** Everything that `planCluster` reads. */
+export interface ClusterSnapshot {
+  /** Revision of the store that the tables show. */
+  revision: number;
+  /** Wall clock, ms since 1970: for timestamps that are recorded. */
+  nowMs: number;
+  /** Monotonic clock, ms: for durations. */
+  monotonicMs: number;
+  /** Makes the ids of new instances different from all previous ones. */
+  nonce: string;
+  /** Random hex that becomes `meta.uid` if that is missing. */
+  newUid: string;
+  schedules: Schedules;
+  tables: ClusterTables;
+  memory: ClusterMemory;
+  /** The tables have only what a role for stacks sees: other services, and their use of the nodes, are unknown. Never for a controller. */
+  isPartial?: boolean;
+}
+
+/** Tables without records; `putParsed` fills them. */
+export function emptyTables(clusterId: string): ClusterTables {
+  return {
+    clusterId,
+    meta: undefined,
+    nodes: new Map(),
+    peers: new Map(),
+    liveness: new Map(),
+    services: new Map(),
+    grants: new Map(),
+    quotas: new Map(),
+    secrets: new Map(),
+    statuses: new Map(),
+    targets: new Map(),
+    instances: new Map(),
+    assignments: new Map(),
+    specs: new RunSpecs(clusterId),
+    ingress: new Map(),
+    revisions: new Map(),
+    moves: new Map(),
+    jobRuns: new Map(),
+    bindings: new Map(),
+    issued: new Map(),
+    nodeBindings: new Map(),
+    revoked: new Map(),
+    volumes: new Map(),
+    orders: new Map(),
+    backups: new Map(),
+    backupTargets: new Map(),
+    backupRequests: new Map(),
+    addresses: new Map(),
+    policies: new Map(),
+    reports: new Map(),
+    authorities: undefined,
+    masterKeys: undefined,
+    rebalance: undefined,
+    controllers: new Map(),
+    invalid: new Map(),
+    touched: new Map(),
+    changes: 0,
+    nameChanges: 0,
+    secretChanges: 0,
+  };
+}
+
+/** Memory without any observation, so that nothing is in doubt because of time. For `diff` and tests. */
+export function emptyMemory(): ClusterMemory {
+  return {
+    leaderSinceMs: Number.NEGATIVE_INFINITY,
+    absentSinceMs: new Map(),
+    readySinceMs: new Map(),
+    avoidedPorts: new Map(),
+    ingressBehindSinceMs: new Map(),
+    clockOffMs: new Map(),
+    recall: { instances: new Map(), assignments: new Map() },
+  };
+}
+
+/** Puts a record into its table, in place of the previous one under its key. Ignores kinds that the planner does not read. */
+export function putParsed(tables: ClusterTables, given: ParsedEntry): void {
+  const { kind, ids } = given.ok ? given : given.invalid;
+  const { key } = given.ok ? given.entry : given.invalid;
+  const parsed = kind === 'assignment' ? tables.specs.putAssignment(key, given) : withExpressionsChecked(given);
+  if (kind === 'run-spec') for (const waiting of tables.specs.putSpec(key, parsed)) putParsed(tables, waiting);
+  if (isReport(kind, ids)) putReport(tables, parsed);
+  else if (parsed.ok) {
+    touch(tables, parsed.kind, parsed.ids);
+    tables.invalid.delete(key);
+    putValid(tables, parsed);
+  } else {
+    removeRecord(tables, key, kind, ids);
+    tables.invalid.set(key, parsed.invalid);
+  }
+}
+
+/** `parseEntry` does not check expressions, as agents and sidecars use it too. */
+function withExpressionsChecked(parsed: ParsedEntry): ParsedEntry {
+  if (!parsed.ok || parsed.kind !== 'service') return parsed;
+  const { createRevision, key, modRevision, record } = parsed.entry;
+  const problems = expressionProblems(record);
+  return problems.length === 0
+    ? parsed
+    : { ok: false, invalid: { key, kind: 'service', ids: parsed.ids, modRevision, createRevision, problems, service: record } };
+}
+
+function putValid(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): void {
+  switch (parsed.kind) {
+    case 'cluster':
+      tables.meta = parsed.entry;
+      return;
+    case 'node':
+      tables.nodes.set(parsed.entry.record.node_id, parsed.entry);
+      return;
+    case 'liveness':
+      tables.liveness.set(parsed.ids['node_id'] ?? '', parsed.entry);
+      return;
+    case 'service':
+      tables.services.set(parsed.entry.record.name, parsed.entry);
+      return;
+    case 'grant':
+      tables.grants.set(parsed.entry.record.service, parsed.entry);
+      return;
+    case 'quota':
+      tables.quotas.set(parsed.entry.record.stack, parsed.entry);
+      return;
+    case 'secret':
+      tables.secrets.set(secretKey(parsed.entry.record), parsed.entry);
+      return;
+    case 'service-status':
+      tables.statuses.set(parsed.ids['service'] ?? '', parsed.entry);
+      return;
+    case 'call-target':
+      tables.targets.set(parsed.entry.record.service, parsed.entry);
+      return;
+    case 'instance':
+      notePorts(tables, parsed.entry.record);
+      nest(tables.instances, parsed.entry.record.service, parsed.entry.record.instance_id, parsed.entry);
+      return;
+    case 'assignment':
+      nest(tables.assignments, parsed.entry.record.service, parsed.entry.key, parsed.entry);
+      return;
+    case 'ingress':
+      tables.ingress.set(parsed.ids['node_id'] ?? '', parsed.entry);
+      return;
+    case 'revision':
+      nest(tables.revisions, parsed.entry.record.service, parsed.entry.record.revision, parsed.entry);
+      return;
+    case 'job-run':
+      nest(tables.jobRuns, parsed.entry.record.service, parsed.entry.record.run_id, parsed.entry);
+      return;
+    case 'volume':
+      nest(tables.volumes, parsed.entry.record.service, parsed.entry.record.slot, parsed.entry);
+      return;
+    case 'service-address':
+      tables.addresses.set(parsed.entry.record.address, parsed.entry);
+      return;
+    case 'policy':
+      tables.policies.set(parsed.entry.record.policy_id, parsed.entry);
+      return;
+    case 'move':
+      tables.moves.set(parsed.entry.key, parsed.entry);
+      return;
+    case 'master-keys':
+      tables.masterKeys = parsed.entry;
+      return;
+    case 'ca':
+      tables.authorities = parsed.entry;
+      return;
+    case 'controller':
+      tables.controllers.set(parsed.entry.record.controller_id, parsed.entry);
+      return;
+    default:
+      putOther(tables, parsed);
+  }
+}
+
+function putOther(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): void {
+  switch (parsed.kind) {
+    case 'service-certificate':
+      tables.bindings.set(parsed.ids['service'] ?? '', parsed.entry);
+      return;
+    case 'issued-certificate':
+      nest(tables.issued, parsed.ids['service'] ?? '', parsed.entry.record.node_id, parsed.entry);
+      return;
+    case 'volume-order':
+      nest(tables.orders, parsed.entry.record.node_id, parsed.entry.record.order_id, parsed.entry);
+      return;
+    case 'node-certificate':
+      tables.nodeBindings.set(parsed.ids['node_id'] ?? '', parsed.entry);
+      return;
+    case 'revoked-certificate':
+      tables.revoked.set(parsed.entry.record.fingerprint_sha256, parsed.entry);
+      return;
+    case 'peer':
+      tables.peers.set(parsed.entry.record.address, parsed.entry);
+      return;
+    case 'rebalance':
+      tables.rebalance = parsed.entry;
+      return;
+    default:
+      putBackup(tables, parsed);
+  }
+}
+
+function putBackup(tables: ClusterTables, { entry, ids: { service = '' }, kind }: ParsedEntry & { ok: true }): void {
+  if (kind === 'backup') nest(tables.backups, service, entry.record.slot, entry);
+  else if (kind === 'backup-request') nest(tables.backupRequests, service, entry.record.request_id, entry);
+  else if (kind === 'backup-target') tables.backupTargets.set(entry.record.name, entry);
+}
+
+function removeBackup(
+  tables: ClusterTables,
+  kind: Kind,
+  { name = '', request_id: id = '', service = '', slot = '' }: Record<string, string>,
+): void {
+  if (kind === 'backup') unnest(tables.backups, service, slot);
+  else if (kind === 'backup-request') unnest(tables.backupRequests, service, id);
+  else if (kind === 'backup-target') tables.backupTargets.delete(name);
+}
+
+/** Whether an agent wrote it below its node's reports. An invalid report affects nothing but its copy. */
+function isReport(kind: Kind, ids: Readonly<Record<string, string>>): boolean {
+  return kinds[kind].path.startsWith('reports/') || (isReportedKind(kind) && ids['node_id'] !== undefined);
+}
+
+function putReport(tables: ClusterTables, parsed: ParsedEntry): void {
+  const { kind, ids } = parsed.ok ? parsed : parsed.invalid;
+  if (kind === 'event') return;
+  const { key, modRevision } = parsed.ok ? parsed.entry : parsed.invalid;
+  const { node_id: nodeId = '', service = '', instance_id: instanceId = '', run_id: runId = '' } = ids;
+  const reports: NodeReports = tables.reports.get(nodeId) ?? {
+    node: undefined,
+    instances: new Map(),
+    outputs: new Map(),
+    orders: new Map(),
+    others: new Map(),
+  };
+  tables.reports.set(nodeId, reports);
+  if (kind === 'node-report')
+    reports.node =
+      parsed.ok && parsed.kind === 'node-report' ? { ...parsed.entry, record: boundedNodeReport(parsed.entry.record) } : undefined;
+  else if (kind === 'job-output') reports.outputs.set(key, { key, service, runId, modRevision });
+  else if (kind === 'order-report') {
+    const status = parsed.ok && parsed.kind === 'order-report' ? boundedOrderStatus(parsed.entry.record) : undefined;
+    reports.orders.set(key, { orderId: ids['order_id'] ?? '', modRevision, status });
+  } else if (kind !== 'instance-report') reports.others.set(key, modRevision);
+  else {
+    const record = parsed.ok && parsed.kind === 'instance-report' ? boundedInstanceReport(parsed.entry.record) : undefined;
+    reports.instances.set(key, { service, instanceId, modRevision, record });
+  }
+}
+
+function removeReport(tables: ClusterTables, key: string, kind: Kind, nodeId: string): void {
+  const reports = tables.reports.get(nodeId);
+  if (!reports) return;
+  if (kind === 'node-report') reports.node = undefined;
+  reports.instances.delete(key);
+  reports.outputs.delete(key);
+  reports.orders.delete(key);
+  reports.others.delete(key);
+  if (!reports.node && reports.instances.size + reports.outputs.size + reports.orders.size + reports.others.size === 0)
+    tables.reports.delete(nodeId);
+}
+
+/** Removes the record under a key. */
+export function removeKey(tables: ClusterTables, key: string): void {
+  tables.invalid.delete(key);
+  const parsed = parseKey(tables.clusterId, key);
+  if (!parsed) return;
+  const { kind, ids } = parsed;
+  if (isReport(kind, ids)) return removeReport(tables, key, kind, ids['node_id'] ?? '');
+  if (kind === 'assignment') tables.specs.removeAssignment(key);
+  if (kind === 'run-spec') for (const waiting of tables.specs.putSpec(key, undefined)) putParsed(tables, waiting);
+  removeRecord(tables, key, kind, ids);
+}
+
+function removeRecord(tables: ClusterTables, key: string, kind: Kind, ids: Record<string, string>): void {
+  touch(tables, kind, ids);
+  removeBackup(tables, kind, ids);
+  const [node, service] = [ids['node_id'] ?? '', ids['service'] ?? ''];
+  if (kind === 'cluster') tables.meta = undefined;
+  else if (kind === 'node') tables.nodes.delete(node);
+  else if (kind === 'liveness') tables.liveness.delete(node);
+  else if (kind === 'service') tables.services.delete(ids['name'] ?? '');
+  else if (kind === 'grant') tables.grants.delete(service);
+  else if (kind === 'quota') tables.quotas.delete(ids['stack'] ?? '');
+  else if (kind === 'secret') tables.secrets.delete(secretKey({ scope: ids['scope'] ?? '', name: ids['name'] ?? '' }));
+  else if (kind === 'service-status') tables.statuses.delete(service);
+  else if (kind === 'call-target') tables.targets.delete(service);
+  else if (kind === 'instance') unnest(tables.instances, service, ids['instance_id'] ?? '');
+  else if (kind === 'assignment') unnest(tables.assignments, service, key);
+  else if (kind === 'volume-order') unnest(tables.orders, node, ids['order_id'] ?? '');
+  else if (kind === 'ingress') tables.ingress.delete(node);
+  else if (kind === 'service-certificate') tables.bindings.delete(service);
+  else if (kind === 'issued-certificate') unnest(tables.issued, service, node);
+  else if (kind === 'node-certificate') tables.nodeBindings.delete(node);
+  else if (kind === 'revoked-certificate') tables.revoked.delete(ids['fingerprint_sha256'] ?? '');
+  else if (kind === 'master-keys') tables.masterKeys = undefined;
+  else if (kind === 'ca') tables.authorities = undefined;
+  else if (kind === 'peer') tables.peers.delete(ids['address'] ?? '');
+  else if (kind === 'rebalance') tables.rebalance = undefined;
+  else if (kind === 'controller') tables.controllers.delete(ids['controller_id'] ?? '');
+  else if (kind === 'move') tables.moves.delete(key);
+  else if (kind === 'job-run') unnest(tables.jobRuns, service, ids['run_id'] ?? '');
+  else if (kind === 'revision') unnest(tables.revisions, service, ids['revision'] ?? '');
+  else if (kind === 'volume') unnest(tables.volumes, service, ids['slot'] ?? '');
+  else if (kind === 'service-address') tables.addresses.delete(ids['address'] ?? '');
+  else if (kind === 'policy') tables.policies.delete(ids['policy_id'] ?? '');
+}
+
+const naming: ReadonlySet<Kind> = new Set(['cluster', 'service', 'grant', 'policy', 'service-address']);
+
+function touch(tables: ClusterTables, kind: Kind, ids: Readonly<Record<string, string>>): void {
+  if (naming.has(kind)) tables.nameChanges++;
+  if (kind === 'secret') tables.secretChanges++;
+  const service = kind === 'service' ? ids['name'] : ids['service'];
+  if (service !== undefined) tables.touched.set(service, ++tables.changes);
+}
+
+/** Most changes of instances do not concern addresses. The ports of a deleted instance are released by the next full pass. */
+function notePorts(tables: ClusterTables, { instance_id: id, listening_ports: ports, service }: t.ServiceInstance): void {
+  if (ports?.length !== tables.instances.get(service)?.get(id)?.record.listening_ports?.length) tables.nameChanges++;
+}
+
+function nest<R>(table: Map<string, Map<string, R>>, outer: string, inner: string, entry: R): void {
+  const row = table.get(outer);
+  if (row) row.set(inner, entry);
+  else table.set(outer, new Map([[inner, entry]]));
+}
+
+function unnest<R>(table: Map<string, Map<string, R>>, outer: string, inner: string): void {
+  const row = table.get(outer);
+  if (!row) return;
+  row.delete(inner);
+  if (row.size === 0) table.delete(outer);
+}
+
+/** Returns all entries of a nested table. */
+export function entriesOf<R>(table: ReadonlyMap<string, ReadonlyMap<string, Entry<R>>>): Entry<R>[] {
+  return [...table.values()].flatMap((row) => [...row.values()]);
+}

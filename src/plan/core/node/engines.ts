@@ -1,0 +1,33 @@
+// The engines in the snapshot of a node. Pure.
+import type { Unit } from '#plan/core/unit.ts';
+import { abilitiesOf, driverNames } from '#model/drivers.ts';
+import { type Reason, reasonOf } from '#model/reasons.ts';
+import type { DriverName } from '#model/generated.ts';
+import type { NodeSnapshot } from './snapshot.ts';
+
+type Seen = Pick<NodeSnapshot, 'engines'>;
+
+/** The drivers that the agent runs, also if their engines do not answer. */
+export function enabledDrivers({ engines }: Seen): DriverName[] {
+  return driverNames.filter((driver) => engines[driver] !== undefined);
+}
+
+/** The enabled driver whose apps have their own network. A node has at most one. */
+export function networkDriverOf(snapshot: Seen): DriverName | undefined {
+  return enabledDrivers(snapshot).find((driver) => abilitiesOf({ driver }).hasOwnNetwork);
+}
+
+/** The units of a driver; empty if it is disabled, or if its engine does not answer. */
+export function knownUnits({ engines }: Seen, driver: DriverName | undefined): readonly Unit[] {
+  const engine = driver && engines[driver];
+  return engine?.known ? engine.value : [];
+}
+
+/** Why a unit does not run, if its engine does not answer and the kernel has no process of it. */
+export function whyLost({ alive, engines, packetFilter }: NodeSnapshot, driver: DriverName, id: string | undefined): Reason | undefined {
+  const engine = engines[driver];
+  // An engine without a bridge here may run its units on another machine.
+  const isHere = packetFilter?.lastNetworks?.some(({ bridge }) => bridge !== undefined);
+  if (!isHere || engine?.known !== false || id === undefined || alive?.[driver]?.has(id) !== false) return undefined;
+  return reasonOf('engine_lost', { problem: engine.reason, advice: engine.advice });
+}

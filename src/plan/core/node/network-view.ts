@@ -1,0 +1,72 @@
+// What the node planner knows of the packet filter and of virtual addresses. Plain data.
+import type { UnitNetwork } from '#plan/core/unit.ts';
+import type { ByTarget } from '#plan/network/firewall/local-targets.ts';
+
+/** The packet filter as the agent read it from the kernel. */
+export interface FilterView {
+  /** The agent's table in the kernel. `changed`: it is not as this agent wrote it, or another run of the agent wrote it. */
+  table: 'absent' | 'changed' | 'current';
+  /** The last text that this agent wrote, and its virtual addresses. */
+  written?: { rules: string; range?: string };
+  /** Whether the virtual addresses belong to this machine. */
+  isLocal: boolean;
+  /** A network or address that this machine uses already, among the virtual addresses. */
+  conflict?: string;
+  /** Bridges that lead to other machines. */
+  uplinkBridges?: readonly string[];
+  /** `closed`: Docker's chain lacks the rule for calls between its bridges. Absent if no engine has rules, and with `cannotForward`. */
+  forwarding?: 'closed' | 'open';
+  /** This machine cannot forward such calls, or cannot list them. */
+  cannotForward?: boolean;
+  /** The table is that of a previous run of the agent, and keeps calls in the kernel. */
+  hadLocalRoutes?: boolean;
+  /** Docker's chains were there, and another program has removed them. */
+  isDockerFlushed?: boolean;
+  /** Podman runs the containers. It does not separate its networks. */
+  hasPodman?: boolean;
+}
+
+/** A cgroup of version 2. */
+export interface Cgroup {
+  /** Below /sys/fs/cgroup. */
+  path: string;
+  /** Changes if the cgroup is created again. */
+  id: string;
+}
+
+/** Everything that `planPacketFilter` reads besides the instances. */
+export interface PacketFilterSnapshot {
+  /** Unknown if this agent may not read it, or has no `nft`. */
+  view: { known: true; value: FilterView } | { known: false; reason: string };
+  /** CIDR of the virtual addresses. */
+  range: string;
+  agentUid: number;
+  /** Absent if the sidecars run as the agent's user. */
+  sidecarUid?: number;
+  /** Caddy's user, and the admin API of an external Caddy: `http://HOST:PORT` or `unix:PATH`. */
+  caddy: { uid?: number; admin?: string };
+  /** The bridges when the engine last answered; absent if only the table of a previous agent knows them. */
+  lastNetworks?: readonly UnitNetwork[];
+  /** Users of processes: `run.user` → uid. */
+  users: ReadonlyMap<string, number>;
+  /** The cgroups of containers on the machine's network, by name; unknown if the packet filter can't use them. Absent: none. */
+  cgroups?: { known: true; value: ReadonlyMap<string, Cgroup> } | { known: false; reason: string };
+  /** Virtual addresses by service, and by extra port of a service (`back:9443`). */
+  addresses: ReadonlyMap<string, string>;
+  /** Virtual addresses at which only the ports in `addresses` lead to the service. Absent: none. */
+  exactAddresses?: readonly string[];
+  /** For calls that stay in the kernel: the allowed callers, and the ready instances if all are on this node. Absent: unknown. */
+  local?: { callers: ByTarget; ready: ByTarget } | undefined;
+  /** The path of these calls, as test packets have shown it. Absent: unknown. */
+  localPath?: 'kernel' | 'sidecars' | undefined;
+  /** Docker's firewall backend is nftables. */
+  hasNftablesBackend?: boolean;
+  /** Port for names of each sidecar process. */
+  namesPorts: ReadonlyMap<string, number>;
+  /** Whether an operator has removed this node from the cluster. */
+  isNodeDeleted: boolean;
+  /** The machine's hosts file, and whether the names of services belong there. */
+  hosts: { text: string; hasNames: boolean };
+  /** The file that containers have as /etc/resolv.conf, and the text of the machine's own. Undefined: missing or unreadable. */
+  resolvConf: { path: string; text: string | undefined; machine: string | undefined };
+}

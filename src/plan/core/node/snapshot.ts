@@ -1,0 +1,540 @@
+// The input of the node planner: the node's desired state, its actual state, and what the agent remembers.
+// Plain data. Durations use the agent's monotonic clock (`monotonicMs`); `nowMs` is for timestamps only.
+import type { ErrorFacts } from '#model/errors.ts';
+import type {
+  Assignment,
+  CaddyFeature,
+  CertificateAuthorities,
+  DriverName,
+  Grant,
+  IngressTable,
+  NodePolicy,
+  SecretUse,
+  ServiceInstance,
+} from '#model/generated.ts';
+import type { Reason } from '#model/reasons.ts';
+import type { SecretId, SecretVersionId } from '#model/secrets.ts';
+import type { SecretFile } from '#plan/secrets/contents.ts';
+import type { Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
+import type { Backoff } from '#plan/core/backoff.ts';
+import type { MarkViews } from '#plan/volumes/marks.ts';
+import type { UnusedImage } from './images-view.ts';
+import type { PacketFilterSnapshot } from './network-view.ts';
+import type { Action, Plan } from '#plan/core/plan.ts';
+import type { DiskSpace } from '#plan/explain/usage/usage.ts';
+import type { CopyIds } from '#plan/volumes/copy-ids.ts';
+
+/** Present, absent or unknown: the state of an unreachable program is unknown, not absent. */
+export type Observed<T> = { known: true; value: T } | { known: false; reason: string; advice?: string };
+
+/**
+ * How far the agent trusts the store. `trusted`: it has a live, complete mirror of its own cluster. `frozen`: the store is unreachable or
+ * not trusted, and the agent keeps the last trusted assignments. `waiting`: the agent has no state yet, or tries the store after a boot.
+ */
+export type TrustLevel = 'trusted' | 'frozen' | 'waiting';
+
+/** A disk to which the agent or an engine can't write. */
+export interface UnusableDisk {
+  path: string;
+  problem: 'full' | 'read_only';
+}
+
+/** The results of the probes of one unit so far. */
+export interface ProbeState {
+  /** The probed unit. Another unit starts with a new state. */
+  unit: string;
+  ready: boolean;
+  passes: number;
+  failures: number;
+  /** Number of probes of this unit. */
+  probes: number;
+  /** When probing began, monotonic ms. */
+  sinceMs: number;
+  /** When the unit started, monotonic ms: before `sinceMs` if a previous agent started it. */
+  upSinceMs: number;
+  /** Why the last probe failed. */
+  reason?: string;
+  /** Set if the app did not answer the last probe within this time. */
+  timeoutMs?: number;
+  /** When it became unready; absent if it is ready, or never was. */
+  unreadySinceMs?: number;
+}
+
+/** A `pre_stop` call that is running or complete. */
+export interface HookCall {
+  /** The unit run that was called. */
+  unit: string;
+  over: boolean;
+  /** Why the call failed. */
+  problem?: string;
+}
+
+/** The HTTP request of `pre_stop`. */
+export interface HookTarget {
+  addr: string;
+  port: number;
+  path: string;
+  timeoutMs: number;
+}
+
+/** The node's own certificate. */
+export interface IdentityView {
+  /** Undefined if there is no complete certificate. */
+  certificate: CertificateView | undefined;
+  /** The command that joins this machine again, without the token. */
+  joinLine: string;
+}
+
+/** How a task ended, as the agent first saw it. */
+export interface TaskEnd {
+  exitCode?: number;
+  endedAtMs: number;
+  /** Absent if it succeeded. */
+  reason?: Reason;
+}
+
+/** A restart that the agent has begun. */
+export interface Restart {
+  /** The unit run that is stopped. */
+  unit: string;
+  reason: Reason;
+}
+
+/** A certificate that is revoked, or will be. */
+export interface RevokedView {
+  reason: string;
+  /** Whether its owner may get a new one. */
+  reissue: boolean;
+  /** When to request a new one, monotonic ms. */
+  replaceAtMs: number;
+}
+
+/** The roots that the store names, and those that this node trusts. */
+export interface TrustView {
+  /** The store's record of the authorities; undefined if the store is not trusted or the record is unreadable. */
+  record: CertificateAuthorities | undefined;
+  /** Fingerprints of the roots in the trust bundle of this node. */
+  bundle: readonly string[];
+}
+
+/** The issuer of a certificate. */
+export interface IssuerView {
+  caId: string;
+  /** When it was issued, ms since 1970. */
+  atMs: number;
+  /** How long the node waits before it replaces the certificate, so that not all nodes ask at once. */
+  turnMs: number;
+}
+
+/** A certificate whose CA no longer signs, or that a restored store does not know. */
+export interface SupersededView {
+  /** The CA that signs now; absent after a restore. */
+  by?: string;
+  /** When to request a new one, monotonic ms. */
+  replaceAtMs: number;
+  /** Whether the nodes still trust its root. */
+  isTrusted: boolean;
+}
+
+/** What an agent keeps about an instance from one pass to the next. */
+export interface InstanceMemory {
+  /** When the agent learned that this instance must drain, monotonic ms. */
+  drainingSinceMs?: number;
+  /** The same in ms since 1970. Saved once, because a later calculation would differ by the drift of the clocks. */
+  drainBeganAt?: number;
+  /** The last crash. Each crash counts once. */
+  crash?: Backoff & { unit: string; reason: Reason };
+  probe?: ProbeState;
+  /** Set while the agent restarts it. */
+  restarting?: Restart;
+  /** The unit run that the agent stopped because the store was unreachable, or for a shutdown. */
+  halted?: string;
+  /** Since when it could start after a boot, monotonic ms. */
+  restingSinceMs?: number;
+  /** The exit code of an app that stays ended, because of `run.restart_policy`. */
+  endedWith?: number;
+  /** Set if the last pass saw the engine of an app that may stay ended. `undecided`: it has exited during an action. */
+  watch?: 'on' | 'undecided';
+  /** How a task of a job ended. */
+  taskEnd?: TaskEnd;
+  /** Open inbound connections, through the sidecar and in the kernel; absent if one of them does not answer. */
+  inbound?: number;
+  /** The ports at which a container of a stack listens now; absent if there are none. */
+  listening?: readonly number[];
+  /** The container's address on its service's bridge, chosen before the container exists. */
+  address?: string;
+}
+
+/** A certificate on this node's disk. */
+export interface CertificateView {
+  fingerprint: string;
+  state: 'good' | 'renew' | 'expired';
+  notAfter: number;
+  /** When to renew it, ms since 1970. */
+  renewAt?: number;
+  certFile: string;
+  keyFile: string;
+  /** Set if it is revoked, or will be. */
+  revoked?: RevokedView;
+  /** Absent if its chain does not name the issuer. */
+  issuer?: IssuerView;
+  /** Set if its CA no longer signs. */
+  superseded?: SupersededView;
+}
+
+/** A service as the sidecar serves it now. */
+export interface ServedView {
+  configDigest: string;
+  /** Instances that accept calls through the sidecar. */
+  instances: string[];
+  fingerprintSha256: string;
+  /** Fingerprints of the roots that it trusts; empty if it has no certificate in use. */
+  trusts: string[];
+  problems: string[];
+  /** Addresses where another process listens instead of the sidecar. */
+  taken: string[];
+  /** TCP and UDP routes at which it does not listen, such as `5432/tcp`: the system's error code, or `pending`. */
+  closedStreams?: Record<string, string>;
+}
+
+/** A program that the agent runs for itself, such as a sidecar. */
+export interface ProcessView {
+  state: 'running' | 'exited' | 'absent';
+  /** The agent would now start it with another program or other settings. */
+  isOutdated?: boolean;
+  /** It can't start its replacement, which needs another user. */
+  hasOtherUser?: boolean;
+  /** It is shutting down and needs a replacement. */
+  isLeaving?: boolean;
+  /** Earliest time of the next start, monotonic ms. */
+  retryAtMs?: number;
+  /** How often in a row it exited shortly after its start. */
+  failures?: number;
+}
+
+/** The sidecars of this node, and their configuration. */
+export interface MeshSnapshot {
+  enabled: boolean;
+  isolation: 'node' | 'service';
+  /** Configuration on disk, by service. */
+  files: ReadonlyMap<string, string>;
+  /** Certificate in use, by service; missing if there is no valid one. */
+  certificates: ReadonlyMap<string, CertificateView>;
+  /** Directories of previous certificates, by service. */
+  previousCertificates: ReadonlyMap<string, readonly string[]>;
+  /** Jobs whose certificate is kept for their next run. */
+  keptCertificates: ReadonlySet<string>;
+  /** Services that an operator has excluded from certificates on this node, with the reason. */
+  barred: ReadonlyMap<string, string>;
+  bundleFile: string;
+  /** By process name; see `meshProcessOf`. */
+  processes: Observed<ReadonlyMap<string, ProcessView>>;
+  /** By service. `asked` has the services whose sidecar answers. */
+  served: ReadonlyMap<string, ServedView>;
+  asked: ReadonlySet<string>;
+  /** Since when a running sidecar is not up to date, or when it was last asked to reload, monotonic ms. */
+  pendingSinceMs?: number;
+  /** The `[cluster]` table of each configuration, except for the ids. */
+  store: {
+    chainfire_endpoint: string[];
+    ca_file?: string;
+    cert_file?: string;
+    key_file?: string;
+    username?: string;
+    password_file?: string;
+  };
+}
+
+/** This node's Caddy, and its settings. */
+export interface CaddySnapshot {
+  mode: 'managed' | 'external' | 'off';
+  /** Caddy's default addresses, if the ingress record has none. */
+  listen: readonly string[];
+  /** Where a managed Caddy stores its certificates, and reads the roots of the ACME server. */
+  files?: { certificates: string; acmeRoots: string };
+  /** The values that routes use, by `secretKey`; without those that have not arrived. */
+  secrets?: ReadonlyMap<string, string>;
+  /** The roots of the cluster, if the table has the dashboard. */
+  rootsPem?: string | undefined;
+  /** The last known ingress record; undefined if this node has none. */
+  table: IngressTable | undefined;
+  /** The ingress record exists, but was never readable. */
+  tableUnknown: boolean;
+  /** The whole running configuration. The value is undefined if Caddy has none. */
+  running: Observed<unknown>;
+  /** Valid while `running` is known. */
+  features?: readonly CaddyFeature[];
+  process: Observed<ProcessView>;
+  /** Since when Caddy's routes differ from the desired ones, monotonic ms. */
+  behindSinceMs?: number;
+  /** Since when the admin API of a required Caddy does not answer, monotonic ms. */
+  pendingSinceMs?: number;
+}
+
+/** The pause of a key whose last action failed. */
+export interface KeyWait {
+  remainingMs: number;
+  code: string;
+  message: string;
+  facts?: ErrorFacts;
+  failures: number;
+}
+
+/** A port of the machine that an instance or a sidecar is about to take. */
+export interface NewPort {
+  /** Key of the actions that take it. */
+  key: string;
+  address: string;
+  port: number;
+}
+
+/** An instance of a service that an app waits for after a boot. */
+export interface DependencyView {
+  record: ServiceInstance;
+  /** False if nothing listens at its port: after a power cut, its record stays ready until its node is lost. */
+  isReachable: boolean;
+}
+
+/** The secrets that an instance has in memory. */
+export interface WrittenSecrets {
+  revision: string;
+  /** In the order of its resolved `run.secrets`. Empty for a secret that is being written. */
+  versions: string[];
+  /** The signals that this run of its unit has not got yet. */
+  due?: { run: string; signals: string[] };
+}
+
+export interface SecretsSnapshot {
+  /** The agent's directory in memory. */
+  root: string;
+  /** The versions whose values the agent has. */
+  cached: readonly SecretVersionId[];
+  /** By `service/instance`. */
+  written: ReadonlyMap<string, WrittenSecrets>;
+}
+
+/** Everything that `planNode` reads. */
+export interface NodeSnapshot {
+  nowMs: number;
+  monotonicMs: number;
+  clusterId: string;
+  nodeId: string;
+  environment: string;
+  /** Address of this node's apps and local ports. */
+  appAddr: string;
+  trustLevel: TrustLevel;
+  /** Why the store is not trusted, as text. */
+  distrustReason: string | undefined;
+  /**
+   * `forMs`: time since the last trusted store; `triedForMs`: the part of it in this run of the agent. Both are 0 while the store is
+   * trusted.
+   */
+  storeOutage: { forMs: number; triedForMs: number };
+  /** Set until the agent has trusted the store in this boot. */
+  isFromLastBoot?: boolean;
+  isShuttingDown?: boolean;
+  /** As in `DesiredState`. */
+  resting?: Readonly<Record<string, string | null>>;
+  /** Of `awaitedServices`, once they are read. */
+  dependencies?: ReadonlyMap<string, readonly DependencyView[]>;
+  /** What the agent's configuration allows. */
+  policy: NodePolicy;
+  /** Ports of the cluster's programs on this machine, with their names. No app gets them, also while these programs are stopped. */
+  ownPorts?: ReadonlyMap<number, string>;
+  /** Those of `newPortsOf` at which another program listens. Checked only if the agent uses the packet filter. */
+  portsInUse?: readonly NewPort[];
+  /** The copies of volumes on which no app starts. */
+  marks?: MarkViews;
+  /** Of the services with assignments, or with a route that needs one. */
+  grants: readonly Grant[];
+  assignments: readonly Assignment[];
+  /** Instances (`service/instance`) with an unreadable record: they stay as they are. */
+  broken: ReadonlySet<string>;
+  /** Last known assignments of instances whose record is gone, but of which something is left. */
+  leaving: readonly Assignment[];
+  /** Instances (`service/instance`) whose driver has always been off: they can't have a unit. */
+  untouched: ReadonlySet<string>;
+  /** The units of each driver; undefined if it is disabled. */
+  engines: Readonly<Partial<Record<DriverName, Observed<readonly Unit[]> | undefined>>>;
+  /** For engines that do not answer: the ids of the units that have a process on this machine, if the kernel shows that. */
+  alive?: Readonly<Partial<Record<DriverName, ReadonlySet<string>>>>;
+  networks: Observed<readonly UnitNetwork[]>;
+  /** DNS server and virtual addresses of services; absent while names do not work on this node. */
+  names?: { dns: string; range: string };
+  /** Absent if the agent must leave the packet filter alone. */
+  packetFilter?: PacketFilterSnapshot;
+  /**
+   * User of each service's processes, for records that name none; a service without one can't start processes. Absent: they run as the
+   * agent's user.
+   */
+  processUsers?: ReadonlyMap<string, string>;
+  /** Present if the agent chooses these users itself. Their processes are confined. */
+  confinedUids?: { from: number; to: number };
+  /** Images that this agent has pulled or found, each as `imageKey`. */
+  images: ReadonlySet<string>;
+  /** An image that this node may remove now. */
+  unusedImage?: UnusedImage;
+  /** The fuller one of the disks with Docker's volumes and images; absent if both are unknown. */
+  engineDisk?: DiskSpace;
+  unusableDisks?: readonly UnusableDisk[];
+  memory: ReadonlyMap<string, InstanceMemory>;
+  /** Tasks of jobs (`service/instance`) whose unit was seen. */
+  begun: ReadonlySet<string>;
+  /** As in `DesiredState`. */
+  interrupted?: readonly string[];
+  /** The saved exit codes of apps that stay ended, by `service/instance`. */
+  ended?: Readonly<Record<string, number>>;
+  /** Tasks whose last output is in the store, or could not be saved there for too long. */
+  outputs: ReadonlySet<string>;
+  /** `pre_stop` calls, by instance. */
+  hooks: ReadonlyMap<string, HookCall>;
+  /** The node's own certificate; absent if no controller is configured. */
+  identity?: IdentityView;
+  trust?: TrustView;
+  secrets: SecretsSnapshot;
+  mesh: MeshSnapshot;
+  caddy: CaddySnapshot;
+  /** Keys of actions that ran during the observation. */
+  busy: ReadonlySet<string>;
+  /** Actions in backoff, by `waitName`. */
+  waits: ReadonlyMap<string, KeyWait>;
+}
+
+interface Act<Kind extends string> extends Action<Kind> {
+  service: string;
+}
+
+interface InstanceAct<Kind extends string> extends Act<Kind> {
+  instance: string;
+  driver: DriverName;
+}
+
+export interface SecretsWrite {
+  scope: string;
+  /** All secrets of the instance. */
+  uses: (SecretUse & { version: string })[];
+  /** The files that change. */
+  files: SecretFile[];
+  /** No unit uses what its directory has. */
+  isNew: boolean;
+  isContainer: boolean;
+  /** Of a process; absent: that of the agent. */
+  user?: string;
+  during: WrittenSecrets;
+  after: WrittenSecrets;
+}
+
+export type NodeAction =
+  | (Act<'ensure_network'> & { hasIpv6: boolean })
+  | (Act<'remove_network'> & { network: string })
+  | (InstanceAct<'ensure_image'> & { image: string; stack?: string })
+  | (InstanceAct<'fetch_secrets'> & { secrets: SecretVersionId[] })
+  | (InstanceAct<'write_secrets'> & SecretsWrite)
+  | (InstanceAct<'signal_unit'> & { unit: string; signals: string[] })
+  /** `name`: `service/instance`. */
+  | (Action<'remove_secrets'> & { name: string })
+  | (InstanceAct<'create_unit'> & { spec: UnitSpec; copies?: CopyIds })
+  /** Without `unit`: the unit of the preceding `create_unit`. */
+  | (InstanceAct<'start_unit'> & { unit?: string; restart: boolean; copies?: CopyIds })
+  /** Only starts the call. `hooks` of later snapshots has the result. */
+  | (InstanceAct<'pre_stop'> & { unit: string; target: HookTarget })
+  | (InstanceAct<'stop_unit'> & { unit: string; signal: string | undefined; timeoutS: number })
+  | (InstanceAct<'remove_unit'> & { unit: string })
+  /** `image`: its id. `names`: everything that finds it. */
+  | (Action<'remove_image'> & { image: string; names: string[]; sizeBytes: number })
+  /** `range`: the virtual addresses, if they belong to this machine. */
+  | (Action<'write_packet_filter'> & { rules: string; range?: string })
+  | (Action<'remove_packet_filter'> & { range: string })
+  | Action<'allow_local_calls'>
+  | Action<'restore_docker_chains'>
+  | (Action<'write_hosts'> & { content: string })
+  | (Action<'write_resolv_conf'> & { content: string })
+  | Action<'renew_identity'>
+  /** Fingerprints of all roots to trust. */
+  | (Action<'trust_roots'> & { roots: string[] })
+  /** `first`: the service has no certificate yet. */
+  | (Act<'issue_certificate'> & { first: boolean })
+  | (Act<'write_mesh_config'> & { content: string })
+  /** `keeps`: the certificate stays for the next run of the job. */
+  | (Act<'remove_mesh_config'> & { keeps: boolean })
+  | Act<'reload_sidecar'>
+  | (Act<'prune_certificates'> & { directories: string[] })
+  /** `replaces`: the running sidecar hands over its ports. `restart`: the previous one has exited. */
+  | (Action<'start_sidecar'> & { process: string; service?: string; replaces: boolean; restart: boolean })
+  | (Action<'stop_sidecar'> & { process: string; isForShutdown?: true })
+  /** `id`: under which the agent caches it. With `rootsPem`, it is a certificate. */
+  | (Action<'fetch_route_secret'> & { id: SecretId; secret: SecretVersionId; rootsPem?: string })
+  /** `validUntilMs`: an earlier expiry would be due for renewal at once. */
+  | (Action<'issue_route_certificate'> & { id: SecretId; host: string; ca: string | undefined; validUntilMs: number })
+  | (Action<'start_caddy'> & { restart: boolean })
+  | (Action<'stop_caddy'> & { isForShutdown?: true })
+  | (Action<'put_routes'> & CaddyWrite & { revision: number })
+  | Action<'remove_routes'>;
+
+export type NodeActionKind = NodeAction['kind'];
+
+const endings: ReadonlySet<NodeActionKind> = new Set([
+  'remove_network',
+  'remove_packet_filter',
+  'pre_stop',
+  'stop_unit',
+  'remove_unit',
+  'remove_secrets',
+  'remove_mesh_config',
+  'stop_sidecar',
+  'stop_caddy',
+  'remove_routes',
+]);
+
+/** Key of an action's backoff. Removals have their own, so that a failed start does not delay them. */
+export function waitName(action: NodeAction): string {
+  const { kind, key } = action;
+  // If a replacement failed and the running sidecar then exits, the next start must not wait.
+  if (kind === 'start_sidecar' && action.replaces) return `${key}/replace`;
+  return endings.has(kind) ? `${key}/end` : key;
+}
+
+export type NodePlan = Plan<NodeAction>;
+
+/** The server `photoncloud` in Caddy's own format. */
+export interface CaddyServer {
+  listen: string[];
+  automatic_https: { disable: true } | { disable_redirects: true; ignore_loaded_certificates: true; skip: string[] };
+  protocols?: string[];
+  tls_connection_policies?: object[];
+  trusted_proxies?: object;
+  trusted_proxies_strict?: 1;
+  listener_wrappers?: object[];
+  routes: object[];
+}
+
+/** Replaces the value at one path of Caddy's configuration. */
+export interface CaddyWrite {
+  path: string;
+  value: object;
+  /** Must be in their file before the write. */
+  acmeRoots?: string;
+}
+
+/** Name of an instance on its node. Instance ids are unique only within a service. */
+export function instanceName(of: { service: string; instance_id: string }): string {
+  return `${of.service}/${of.instance_id}`;
+}
+
+/** Key of all actions on an instance. Actions of one key run one after another. */
+export function instanceKey(name: string): string {
+  return `instance/${name}`;
+}
+
+/** Key of all actions on a service's sidecar files. */
+export function meshKey(service: string): string {
+  return `mesh/${service}`;
+}
+
+/** A single exit of a sidecar or Caddy is only a restart. After this many in a row, the node reports that it is down. */
+export const downAfterExits = 3;
+
+/** Name of the sidecar process that serves a service. */
+export function meshProcessOf(isolation: 'node' | 'service', service: string): string {
+  return isolation === 'node' ? 'mesh-agent' : `mesh-agent-${service}`;
+}

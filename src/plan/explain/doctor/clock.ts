@@ -1,0 +1,53 @@
+// Compares this machine's clock with the heartbeats of live nodes, as the store has no clock.
+import { timingsOf } from '#model/defaults.ts';
+import { parseTimestamp } from '#model/time.ts';
+import { backdateMs } from '#plan/certificates/lifetime.ts';
+import { reasonOf } from '#model/reasons.ts';
+import { adviceOn } from '#model/reasons/advice.ts';
+import type { DoctorFacts } from './facts.ts';
+import { checkFindings, fail, type Finding, isKnown, notChecked, span, type Trouble, troubleOf, troublesOf } from './finding.ts';
+
+/** Heartbeats may be this late, and clocks may differ by this much. */
+const toleratedMs = 90_000;
+/** The controller copies a heartbeat into the node's record after this time. */
+const copiedEveryMs = 300_000;
+
+/** Checks this machine's clock, and reports nodes whose clocks the controller found wrong. */
+export function checkClock({ nowMs, store }: DoctorFacts): Finding[] {
+  const { alive, meta, nodes } = store;
+  const heartbeatMs = copiedEveryMs + 1000 * timingsOf(isKnown(meta) ? meta.value : undefined).heartbeat_s;
+  const own = troublesOf(nodes, (records) => {
+    if (!isKnown(alive)) return [notChecked(alive)];
+    const behindMs = records
+      .filter(({ node_id: id }) => alive.value.has(id))
+      .flatMap(({ last_heartbeat: at }) => (at === undefined ? [] : [nowMs - (parseTimestamp(at) ?? nowMs)]))
+      .sort((a, b) => Math.abs(a) - Math.abs(b));
+    // The median: if half of the nodes agree with this clock, the others are wrong.
+    const middleMs = behindMs[(behindMs.length - 1) >> 1];
+    if (middleMs === undefined)
+      return [
+        notChecked({
+          unknown: 'no live node sends heartbeats to compare with',
+          next: adviceOn('clock_differs'),
+        }),
+      ];
+    return [offsetTrouble(middleMs < 0 ? middleMs : Math.max(0, middleMs - heartbeatMs))];
+  });
+  const others = isKnown(nodes)
+    ? nodes.value.flatMap(({ node_id: id, conditions = [] }) =>
+        conditions
+          .filter(({ type }) => type === 'clock_off')
+          .map(({ message }): Trouble => ({ result: 'warn', message: `node/${id}: ${message}`, advice: adviceOn('clock_off') })),
+      )
+    : [];
+  // A node has no other heartbeats to compare with.
+  if (store.isNode) return checkFindings('clock', others, 0, '');
+  return checkFindings('clock', [...own, ...others], 1, 'this clock agrees with those of the live nodes');
+}
+
+/** `aheadMs`: how far this clock is ahead of the others. */
+function offsetTrouble(aheadMs: number): Trouble | undefined {
+  if (Math.abs(aheadMs) < toleratedMs) return undefined;
+  const reason = reasonOf('clock_differs', { by: span(aheadMs), direction: aheadMs > 0 ? 'ahead of' : 'behind' });
+  return Math.abs(aheadMs) < backdateMs ? troubleOf(reason) : fail(reason);
+}

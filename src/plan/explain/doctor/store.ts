@@ -1,0 +1,101 @@
+// Checks the store: whether it accepts writes, whether it has access control, and the limits of that.
+import { reasonOf } from '#model/reasons.ts';
+import { adviceOn } from '#model/reasons/advice.ts';
+import { nameOfStore, storeLimits, unavoidable } from '#plan/access/etcd-caveats.ts';
+import { suspensionOf } from '#plan/store/suspension.ts';
+import { backupProblems } from '#plan/install/recovery/backups.ts';
+import { keyProblems } from '#plan/secrets/master-keys.ts';
+import { formatRefusal } from '#plan/store/store-trust.ts';
+import type { StoreAccessFacts, StoreFacts } from './facts.ts';
+import { checkFindings, type Finding, isKnown, notChecked, type Trouble, troubleOf, troublesOf } from './finding.ts';
+
+/** Checks whether programs trust the store, its space, and its access control. */
+export function checkStore(store: StoreFacts): Finding[] {
+  return [...checkTrust(store), ...checkUse(store)];
+}
+
+/** A client that may not read the controllers learns that from `store_trust`. */
+export function checkBackups({ controllers }: Pick<StoreFacts, 'controllers'>, nowMs: number): Finding[] {
+  const all = isKnown(controllers) ? controllers.value : [];
+  const backups = all.flatMap(({ backup }) => backup ?? []);
+  const { at, copied } = backups.find((one) => one.copied?.target) ?? backups.find((one) => one.copied) ?? {};
+  const troubles = backupProblems(all, nowMs).map((problem) => troubleOf(problem));
+  if (backups.length > 0 && !copied && troubles.length === 0) troubles.push(troubleOf(reasonOf('backup_not_copied')));
+  const how = copied?.target === undefined ? 'copy_command has copied' : `the target ${copied.target} has received`;
+  return checkFindings('backup', troubles, backups.length, `${how} the backup of the cluster from ${at}`);
+}
+
+/** A node may not read the record. A sealed cluster is a warning: it is the expected state after a restart or a restore. */
+export function checkMasterKey({ controllers, isNode, masterKeys }: StoreFacts): Finding[] {
+  if (!masterKeys || isNode || !isKnown(controllers)) return [];
+  const troubles = troublesOf(masterKeys, (record) =>
+    keyProblems(record, controllers.value).map((problem) => ({
+      ...troubleOf(problem),
+      result: problem.code === 'sealed' ? 'warn' : 'fail',
+    })),
+  );
+  const having = controllers.value.filter(({ master_key_ids: ids = [] }) => ids.length > 0);
+  return checkFindings('master_key', troubles, having.length, 'the controllers have the master key of secrets');
+}
+
+function checkTrust({ controllers, format }: StoreFacts): Finding[] {
+  const newer = formatRefusal(format);
+  if (newer) return checkFindings('store_trust', [troubleOf(newer)], 1, '');
+  const troubles = troublesOf(controllers, (all) =>
+    all.map(
+      ({ distrust: refusal }) =>
+        refusal && { result: 'fail' as const, message: refusal.message, advice: adviceOn(refusal.reason, {}, refusal.details) },
+    ),
+  );
+  return checkFindings('store_trust', troubles, troubles.length, 'the controllers trust the store');
+}
+
+function checkUse({ access, nodes, people, isOwn, isNode }: StoreFacts): Finding[] {
+  if (!isKnown(access)) return checkFindings('store_access', [notChecked(access)], 1, '');
+  const name = nameOfStore(access.value);
+  return [
+    ...checkSpace(access.value, nodes),
+    ...checkAccess(name, access.value, isOwn),
+    ...(access.value.isOn && !isNode ? checkPeople(people) : []),
+  ];
+}
+
+/** A client that may not read the nodes learns that from other checks. */
+function checkSpace(access: StoreAccessFacts, nodes: StoreFacts['nodes']): Finding[] {
+  const suspensions = (isKnown(nodes) ? nodes.value : []).map((record) => {
+    const [node, condition] = [record.node_id, suspensionOf(record)];
+    return condition && { result: 'fail' as const, message: `node ${node}: ${condition.message}`, advice: adviceOn('suspended', { node }) };
+  });
+  return checkFindings('store_space', [...suspensions, ...spaceTroubles(access)], 1, `${nameOfStore(access)} accepts writes`);
+}
+
+export function spaceTroubles(access: StoreAccessFacts): Trouble[] {
+  const { isFull, isAlmostFull, crowded = [] } = access;
+  const name = nameOfStore(access);
+  return [
+    isFull ? troubleOf(reasonOf('store_full', { problem: `${name} is out of space and accepts no writes` })) : undefined,
+    isAlmostFull ? troubleOf(reasonOf('store_full', { problem: `${name} is almost full and accepts no writes of deployers` })) : undefined,
+    ...crowded.map(({ nodeId: node, part, bytes, limit }) => troubleOf(reasonOf('share_crowded', { node, part, bytes, limit }), { node })),
+  ].filter((one) => one !== undefined);
+}
+
+/** Only an administrator may list all people. */
+function checkPeople(people: StoreFacts['people']): Finding[] {
+  const all = isKnown(people) ? people.value : [];
+  const list = all.map(({ user, role }) => `${user} (${role})`).join(', ');
+  return checkFindings(
+    'store_people',
+    troublesOf(people, () => []),
+    all.length,
+    `people with access that this client may list: ${list}`,
+  );
+}
+
+function checkAccess(name: string, access: StoreAccessFacts, isOwn: boolean): Finding[] {
+  if (!access.isOn && isOwn) return checkFindings('store_access', [], 1, `${name} accepts only root and its own user on this machine`);
+  if (!access.isOn) return checkFindings('store_access', [troubleOf(reasonOf('store_open', { store: name }))], 1, '');
+  const limits = storeLimits(access).flatMap(({ id, message, next = '' }) =>
+    checkFindings(id, [unavoidable.has(id) ? undefined : { result: 'warn', message, advice: next }], 1, `known limit: ${message}`),
+  );
+  return [...checkFindings('store_access', [], 1, `${name} authenticates clients and restricts each to its own keys`), ...limits];
+}

@@ -1,0 +1,123 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { parseEntry } from '#model/entry.ts';
+import { explain, reasonFields, reasonOf } from '#model/reasons.ts';
+import { timestamp } from '#model/time.ts';
+import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+import type { ClusterProblem, ProblemFacts } from './problem.ts';
+import { findProblems } from './problems.ts';
+
+function problemsOf({ nowMs, store }: ModelCluster, more: Partial<ProblemFacts> = {}): ClusterProblem[] {
+  const all = [...store].flatMap(([key, kv]) => parseEntry(clusterId, { ...kv, key, lease: '1' }) ?? []);
+  return findProblems({ all, nowMs, leader: 'c', strays: [], waiting: 0, previousMeta: undefined, access: undefined, ...more });
+}
+
+const lines = (cluster: ModelCluster, more?: Partial<ProblemFacts>): string[] =>
+  problemsOf(cluster, more).map(({ reason, severity, subject }) => `${severity} ${subject} ${reason}`);
+
+function rounds(cluster: ModelCluster, each = (): void => {}): void {
+  for (let round = 0; round < 20; round++) {
+    for (const action of cluster.plan().actions) cluster.apply(action);
+    each();
+    cluster.runAgents();
+    each();
+    cluster.pass(1);
+  }
+}
+
+function running(nodes = 2): ModelCluster {
+  const cluster = new ModelCluster();
+  for (let at = 1; at <= nodes; at++) cluster.addNode(`node-${at}`);
+  cluster.put('service', serviceOf('shop-web', { replicas: 2, stack: 'shop' }));
+  rounds(cluster);
+  return cluster;
+}
+
+test('a first start behind a dependency and a rolling update are no problem at any step', () => {
+  const cluster = running();
+  cluster.put('service', serviceOf('db'));
+  cluster.put('service', serviceOf('shop-web', { replicas: 3, stack: 'shop', after: ['db'], run: { image: 'app:2' } }));
+  rounds(cluster, () => assert.deepEqual(lines(cluster), []));
+  assert.equal(cluster.status('shop-web')?.rollout?.state, 'complete');
+});
+
+test('an instance that waits for its first probe is a problem only after the deadline', () => {
+  const cluster = running();
+  const [first = assert.fail()] = cluster.instances('shop-web');
+  cluster.put('instance', { ...first, state: 'starting', ...reasonFields(reasonOf('probe_failed', { problem: 'refused' })) });
+  assert.deepEqual(lines(cluster), []);
+  cluster.pass(600);
+  assert.partialDeepStrictEqual(problemsOf(cluster), [
+    { subject: 'service/shop-web', stack: 'shop', severity: 'warning', reason: 'probe_failed', since: first.registered_at },
+  ]);
+});
+
+test('a service without a ready instance is critical, and a person of another stack sees nothing', () => {
+  const cluster = running();
+  cluster.put('service', serviceOf('blog-large', { stack: 'blog', placement: { roles: ['gpu'] } }));
+  rounds(cluster);
+  const own = 'critical service/blog-large slot 0 no_node';
+  assert.deepEqual(lines(cluster, { leader: undefined }), ['critical cluster no_leader', own]);
+  assert.deepEqual(lines(cluster, { leader: undefined, stacks: ['blog'] }), [own]);
+  assert.deepEqual(lines(cluster, { leader: undefined, stacks: ['shop'] }), []);
+});
+
+test('a node without its agent is a problem before and after it counts as failed, and a mass loss is one problem', () => {
+  const cluster = running(6);
+  cluster.die('node-6');
+  assert.deepEqual(lines(cluster), ['critical node/node-6 node_doubt']);
+  for (let turn = 0; turn < 4; turn++) rounds(cluster);
+  assert.deepEqual(lines(cluster), ['critical node/node-6 node_failed']);
+  for (const at of [3, 4, 5]) cluster.die(`node-${at}`);
+  rounds(cluster);
+  const losses = (more?: Partial<ProblemFacts>): string[] => lines(cluster, more).filter((line) => line.endsWith('mass_loss'));
+  assert.deepEqual([losses(), losses({ stacks: ['shop'] })], [['critical cluster mass_loss'], ['warning service/shop-web mass_loss']]);
+});
+
+test('a full disk is critical, and a condition with the wrong details hides nothing', () => {
+  const cluster = running();
+  const since = timestamp(cluster.nowMs);
+  const conditions = [
+    { type: 'data_unrecorded', reason: 'x', message: 'x', since },
+    { type: 'disk_full', ...explain('no_space', { path: '/' }), since },
+  ];
+  cluster.put('node', { ...(cluster.node('node-1') ?? assert.fail()), conditions });
+  assert.deepEqual(lines(cluster), ['critical node/node-1 disk_full', 'warning node/node-1 data_unrecorded']);
+});
+
+test('a failed run is a problem until a later one succeeds', () => {
+  const cluster = running();
+  cluster.put('service', serviceOf('task', { kind: 'job', ports: {}, protocol: 'tcp' }));
+  const run = (id: string, state: 'failed' | 'running' | 'succeeded'): string[] => {
+    cluster.pass(5);
+    cluster.put('job-run', { service: 'task', run_id: id, trigger: 'operator', created_at: timestamp(cluster.nowMs), state }, 'task', id);
+    return lines(cluster);
+  };
+  const failed = ['warning service/task run_failed'];
+  assert.deepEqual([run('c', 'failed'), run('b', 'running'), run('a', 'succeeded')], [failed, failed, []]);
+});
+
+test('an almost full store, a failed backup and a member of the store without its controller are problems', () => {
+  const cluster = running();
+  const [first, second] = ['node-1', 'node-2'].map((id) => cluster.node(id)?.ip);
+  const controller = { controller_id: 'c', api: [`https://${first}:8443`], ca_ids: [], version: '1', backup: { failed: 'copy' as const } };
+  cluster.put('controller', controller, 'c');
+  const access = { isOn: true, isFull: false, version: '3.6.0', peerUrls: [`https://${second}:2380`] };
+  assert.deepEqual(lines(cluster, { access }), ['warning cluster backup_failed']);
+  assert.deepEqual(lines(cluster, { access: { ...access, isAlmostFull: true, peerUrls: [...access.peerUrls, `https://${first}:2380`] } }), [
+    'critical store store_full',
+    'warning cluster controller_missing',
+    'warning cluster backup_failed',
+  ]);
+});
+
+test('a host name of the dashboard that no node serves is a problem', () => {
+  const cluster = running();
+  cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), dashboard_host: 'cloud.shop.com' });
+  assert.match(lines(cluster).join(), /cluster dashboard_unserved$/);
+  const node = cluster.node('node-1') ?? assert.fail();
+  cluster.put('node', { ...node, roles: ['ingress'] });
+  cluster.put('controller', { controller_id: 'c', api: [`https://${node.ip}:7443`], ca_ids: [], version: '1' }, 'c');
+  rounds(cluster);
+  assert.doesNotMatch(lines(cluster).join(), /dashboard_unserved/);
+});

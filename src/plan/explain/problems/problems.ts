@@ -1,0 +1,79 @@
+// Lists what is wrong now: for `problems`, `status`, the dashboard and alerts. A new kind of problem is one more entry of `checks`.
+// Guarantees: pure; linear in the number of records; each problem once, the most severe first. A normal rollout is no problem.
+import { explain, explainReason } from '#model/reasons.ts';
+import { editCommand } from '#model/reasons/commands.ts';
+import { describeProblem } from '#model/validation/problem.ts';
+import { formatOf, formatRefusal } from '#plan/store/store-trust.ts';
+import { byId, idsOf, kindOf } from '#plan/core/entries.ts';
+import { certificateProblems, channelProblems, controllerProblems, dashboardProblems, hostProblems, storeProblems } from './cluster.ts';
+import { bySeverity, type ClusterProblem, type ProblemFacts, problemOf, recordOfSubject } from './problem.ts';
+import {
+  callProblems,
+  dataProblems,
+  instanceProblems,
+  jobProblems,
+  localNameProblems,
+  moveProblems,
+  nodeProblems,
+  statusProblems,
+  unsavedProblems,
+} from './workloads.ts';
+
+const checks: readonly ((facts: ProblemFacts) => ClusterProblem[])[] = [
+  storeProblems,
+  recordProblems,
+  controllerProblems,
+  certificateProblems,
+  nodeProblems,
+  statusProblems,
+  instanceProblems,
+  jobProblems,
+  moveProblems,
+  dataProblems,
+  unsavedProblems,
+  callProblems,
+  hostProblems,
+  localNameProblems,
+  channelProblems,
+  dashboardProblems,
+];
+
+export function findProblems(facts: ProblemFacts): ClusterProblem[] {
+  const { all, stacks } = facts;
+  // Records of a newer format may look invalid here, and must not be repaired.
+  const newer = formatRefusal(formatOf(all.find((one) => kindOf(one) === 'cluster')));
+  if (newer) return [problemOf('store', explainReason(newer))];
+  const [services, statuses] = [byId(all, 'service'), byId(all, 'service-status')];
+  const found = new Map<string, ClusterProblem>();
+  for (const problem of checks.flatMap((check) => check(facts))) {
+    const { message, reason, subject } = problem;
+    const name = subject.startsWith('service/') ? recordOfSubject(subject).slice('service/'.length) : '';
+    const stack = problem.stack ?? services.get(name)?.stack;
+    const key = `${subject} ${reason} ${message}`;
+    if (found.has(key) || (stacks && (stack === undefined || !stacks.includes(stack)))) continue;
+    const status = statuses.get(name);
+    const isDown = status !== undefined && status.desired > 0 && status.ready + (status.completed ?? 0) === 0;
+    // Other replicas have other data.
+    const lacksData = reason === 'copy_missing' || reason === 'data_on_deleted_node';
+    const severity = !status || problem.severity === 'notice' ? problem.severity : isDown || lacksData ? 'critical' : 'warning';
+    found.set(key, { ...problem, ...(stack !== undefined && { stack }), severity });
+  }
+  return [...found.values()].sort(bySeverity);
+}
+
+/** Invalid records, and unknown fields and keys. */
+function recordProblems({ all, strays }: ProblemFacts): ClusterProblem[] {
+  const ofRecords = all.flatMap((found) => {
+    if (found.ok && found.entry.unknown.length === 0) return [];
+    const ids = idsOf(found);
+    const kind = found.ok && found.kind === 'service-status' ? 'service' : kindOf(found);
+    const reasons = found.ok
+      ? found.entry.unknown.map(({ path, nearest }) => ({
+          reason: 'unknown_field',
+          message: `${path}${nearest ? `; did you mean ${nearest}?` : ''}`,
+        }))
+      : found.invalid.problems.map((problem) => ({ reason: 'invalid_record', message: describeProblem(problem) }));
+    return reasons.map((one) => problemOf([kind, ...ids].join('/'), one, { edit: editCommand(kind, ...ids) }));
+  });
+  return [...strays.map((key) => problemOf(key, explain('unknown_key'))), ...ofRecords];
+}

@@ -1,0 +1,173 @@
+// Problems of nodes, services and jobs, from what controllers and agents have recorded.
+import { desiredOf, nodeStateOf, updateOf } from '#model/defaults.ts';
+import { lastFailedRuns } from '#model/failed-runs.ts';
+import type { Condition, Service, ServiceInstance } from '#model/generated.ts';
+import { explain, type ReasonCode } from '#model/reasons.ts';
+import type { About } from '#model/core/reason-row.ts';
+import { editCommand, outputPlace } from '#model/reasons/commands.ts';
+import { parseTimestamp } from '#model/time.ts';
+import { backupFindings } from '#plan/backups/findings.ts';
+import { settingsTablesOf } from '#plan/backups/settings.ts';
+import { unsavedData } from '#plan/backups/unsaved.ts';
+import { faultsOf } from '#plan/nodes/faults.ts';
+import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';
+import { isOneOff } from '#plan/stacks/one-off.ts';
+import { explainMove, failedMoves } from '#plan/volumes/move-record.ts';
+import { deniedCalls } from '#plan/explain/why/denied-calls.ts';
+import { byId, recordsOf } from '#plan/core/entries.ts';
+import { reasonIn } from '#plan/core/explained-reason.ts';
+import { localNameStates } from '#plan/explain/why/local-names.ts';
+import { runFailure } from '#plan/explain/why/run.ts';
+import { type ClusterProblem, type ProblemFacts, problemOf } from './problem.ts';
+
+/** An invalid record has a problem of its own, and mass loss is one problem of the cluster. */
+function conditionReader({ all, stacks }: ProblemFacts): (subject: string, one: Condition, about: Partial<About>) => ClusterProblem[] {
+  const broken = new Set(all.flatMap((one) => (one.ok ? [] : [one.invalid.key])));
+  return (subject, { type, key = '', ...rest }, about) =>
+    broken.has(key) ? [] : [problemOf(type === 'mass_loss' && !stacks ? 'cluster' : subject, { ...rest, reason: type }, about)];
+}
+
+/** Lost nodes, and the conditions of all nodes. */
+export function nodeProblems(facts: ProblemFacts): ClusterProblem[] {
+  const [liveness, ofCondition] = [byId(facts.all, 'liveness'), conditionReader(facts)];
+  return recordsOf(facts.all, 'node').flatMap((record) => {
+    const { conditions = [], node_id: node } = record;
+    const [subject, about, state] = [`node/${node}`, { node, edit: editCommand('node', node) }, nodeStateOf(record)];
+    const lost = conditions.find(({ type }) => type === 'node_lost');
+    const absence = explain(state === 'failed' ? 'node_failed' : lost ? 'node_lost' : 'node_doubt', { node });
+    const closing = new Set(faultsOf(record).flatMap(({ closes, condition }) => (closes ? condition : [])));
+    return [
+      ...(liveness.has(node) || state === 'pending' ? [] : [problemOf(subject, { ...absence, since: lost?.since }, about)]),
+      ...conditions
+        .filter((one) => one !== lost)
+        .flatMap((one) =>
+          ofCondition(subject, one, about).map((found) => (closing.has(one) ? { ...found, severity: 'critical' as const } : found)),
+        ),
+    ];
+  });
+}
+
+/** What a normal rollout waits for. */
+const rolloutWaits: ReadonlySet<string> = new Set<ReasonCode>(['waiting_for_dependency', 'waiting_for_drain', 'ungranted_writer']);
+
+/** Conditions of services, what blocks them, and failed rollouts. */
+export function statusProblems(facts: ProblemFacts): ClusterProblem[] {
+  const ofCondition = conditionReader(facts);
+  return [...byId(facts.all, 'service-status')].flatMap(([service, status]) => {
+    if (!status) return [];
+    const { blocked, conditions, rollout } = status;
+    const [subject, about] = [`service/${service}`, { service, edit: editCommand('service', service) }];
+    const found = conditions.flatMap((one) => ofCondition(subject, one, about));
+    for (const one of blocked)
+      if (rollout?.state !== 'progressing' || !rolloutWaits.has(one.reason))
+        found.push(problemOf(one.slot === undefined ? subject : `${subject} slot ${one.slot}`, one, about));
+    if (rollout?.state !== 'failed' && rollout?.state !== 'rolled_back') return found;
+    if (failedUpdateOf(status)) return found;
+    const failure = { reason: `rollout_${rollout.state}`, message: rollout.message ?? rollout.revision, since: rollout.deadline };
+    return [...found, problemOf(subject, failure, about)];
+  });
+}
+
+/** Steps of each start. With the detail `problem`, the step has failed. */
+const startSteps: ReadonlySet<string> = new Set<ReasonCode>(['certificate_pending', 'network_pending', 'secret_pending']);
+/** Each start waits for these, whatever their details say. */
+const startWaits: ReadonlySet<string> = new Set<ReasonCode>(['join_waits', 'probe_failed', 'sidecar_pending', 'waiting']);
+
+/** An instance may take as long as the deadline of a rollout. A task has the deadline of its run. */
+function startsNormally(record: ServiceInstance, service: Service | undefined, nowMs: number): boolean {
+  const { reason, reason_code: code = '', reason_details: details, registered_at: registeredAt = '', slot, state } = record;
+  if (reason === undefined && (slot === undefined || state !== 'starting')) return true;
+  const isWaiting = reason === undefined || startWaits.has(code) || (startSteps.has(code) && details?.['problem'] === undefined);
+  if (state !== 'starting' || !isWaiting) return false;
+  if (!service || record.job || desiredOf(record) !== 'running') return true;
+  return nowMs - (parseTimestamp(registeredAt) ?? nowMs) < 1000 * updateOf(service).deadline_s;
+}
+
+/** Why instances are not ready, once for each service and reason. A lost node has a problem of its own. */
+export function instanceProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
+  const services = byId(all, 'service');
+  const stuck = recordsOf(all, 'instance').filter(
+    (one) =>
+      ['starting', 'unhealthy'].includes(one.state) &&
+      one.reason_code !== 'node_lost' &&
+      !startsNormally(one, services.get(one.service), nowMs),
+  );
+  const events = Map.groupBy(stuck.length === 0 ? [] : recordsOf(all, 'event'), ({ kind, id }) => `${kind}/${id}`);
+  const groups = Map.groupBy(stuck, ({ reason_code: code, service, state }) => `${service} ${code ?? state}`);
+  return [...groups.values()].flatMap(([first, ...others]) => {
+    if (!first) return [];
+    const { service, node_id: node, instance_id: id, state } = first;
+    const explained = first.reason === undefined ? explain('starting') : reasonIn(first, state);
+    const failures = new Set([explained.reason, 'crashed', 'unhealthy']);
+    const times = (events.get(`instance/${id}`) ?? []).flatMap(({ first_at: at, reason }) => (failures.has(reason) ? at : []));
+    const since = times.sort().at(-1) ?? (state === 'starting' ? first.registered_at : first.ended_at);
+    const message = `${id}${others.length === 0 ? '' : ` and ${others.length} more`}: ${explained.message}`;
+    const about = { service, node, instance: `${service}/${id}`, edit: editCommand('service', service), output: outputPlace(first) };
+    return problemOf(`service/${service}`, { ...explained, message, since }, about);
+  });
+}
+
+/** Jobs whose last completed run has failed. The operator of a one-off run sees its end. */
+export function jobProblems({ all }: ProblemFacts): ClusterProblem[] {
+  const services = byId(all, 'service');
+  return [...lastFailedRuns(recordsOf(all, 'job-run'))].flatMap(([service, run]) => {
+    const job = services.get(service);
+    if (job?.kind !== 'job' || isOneOff(job)) return [];
+    const failure = runFailure(run);
+    const explained = { ...failure, message: `run ${run.run_id}: ${failure.message}`, since: run.ended_at };
+    return problemOf(`service/${service}`, explained, { service, run: `${service}/${run.run_id}` });
+  });
+}
+
+/** Moves of data that have failed. */
+export function moveProblems({ all }: ProblemFacts): ClusterProblem[] {
+  return failedMoves(recordsOf(all, 'move')).map((move) =>
+    problemOf(`service/${move.service} slot ${move.slot}`, { ...explainMove({ orders: new Map() }, move), since: move.ended_at }),
+  );
+}
+
+/** Backups that have failed or are overdue. They have their own subject, so that their alerts hide none about the service. */
+export function dataProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
+  return recordsOf(all, 'backup').flatMap((backup) =>
+    backupFindings(backup, nowMs).map((one) => ({
+      ...problemOf(`backup/${backup.service}/${backup.slot}`, one),
+      ...(backup.stack !== undefined && { stack: backup.stack }),
+    })),
+  );
+}
+
+const mostNamed = 5;
+
+/** Data without backups. A missing target is one problem of the cluster. */
+export function unsavedProblems({ all, stacks }: ProblemFacts): ClusterProblem[] {
+  if (all.some((one) => !one.ok && ['cluster', 'backup-target'].includes(one.invalid.kind))) return [];
+  const services = byId(all, 'service');
+  const found = [...unsavedData(recordsOf(all, 'service'), recordsOf(all, 'volume'), settingsTablesOf(all))];
+  const { ofCluster = [], own = [] } = Object.groupBy(found, ([, [first]]) =>
+    !stacks && first?.reason === 'no_backup_target' ? 'ofCluster' : 'own',
+  );
+  const names = ofCluster.map(([name]) => name).sort();
+  const text = `${names.slice(0, mostNamed).join(', ')}${names.length > mostNamed ? ` and ${names.length - mostNamed} more` : ''}`;
+  return [
+    ...(names.length > 0 ? [problemOf('cluster', explain('no_backup_target', { services: text }))] : []),
+    ...own.flatMap(([name, reasons]) => {
+      const stack = services.get(name)?.stack;
+      return reasons.map((one) => ({ ...problemOf(`backup/${name}`, one), ...(stack !== undefined && { stack }) }));
+    }),
+  ];
+}
+
+/** The `.local` names of routes that are not announced. */
+export function localNameProblems({ all }: ProblemFacts): ClusterProblem[] {
+  const liveness = byId(all, 'liveness');
+  const nodes = recordsOf(all, 'node');
+  if (!nodes.some(({ local_names: names, node_id: id }) => names && liveness.has(id))) return [];
+  return [...byId(all, 'service-status')].flatMap(([service, status]) =>
+    localNameStates(status?.hosts?.names ?? [], nodes, liveness).problems.map((one) => problemOf(`service/${service}`, one, { service })),
+  );
+}
+
+/** Calls that no policy allows. */
+export function callProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
+  return deniedCalls(all, nowMs).map((call) => problemOf(`service/${call.source}`, explain('call_denied', call)));
+}

@@ -1,0 +1,68 @@
+// Summarizes a cluster. Pure.
+import type { ClusterMeta, Node } from '#model/generated.ts';
+import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/problem.ts';
+import { findProblems } from '#plan/explain/problems/problems.ts';
+import { formatOf, formatRefusal } from '#plan/store/store-trust.ts';
+import { type VersionInUse, versionsIn } from '#plan/install/upgrade/versions.ts';
+import { byId, kindOf, recordsOf } from '#plan/core/entries.ts';
+
+/** An overview of the cluster. A value is null if its record is missing or invalid; the counts include invalid records. */
+export interface ClusterStatus {
+  /** The state of the cluster's own record. `newer`: this version does not support the format that it names. */
+  meta: 'valid' | 'invalid' | 'missing' | 'newer';
+  cluster_id: string | null;
+  environment: ClusterMeta['environment'] | null;
+  uid: string | null;
+  format: number | null;
+  /** Of the living agents and controllers, the newest first. */
+  versions: VersionInUse[];
+  /** The leading controller. */
+  leader: string | null;
+  /** Of the store. */
+  revision: number;
+  counts: Record<'nodes' | 'nodes_active' | 'agents_alive' | 'services' | 'instances' | 'instances_ready' | 'invalid_records', number>;
+  nodes: ({ node_id: string; valid: boolean; alive: boolean } & Required<Pick<Node, 'state' | 'intent'>>)[];
+  services: ({ name: string; valid: boolean; managed: boolean } & Record<'desired' | 'ready' | 'updated', number | null>)[];
+  findings: ClusterProblem[];
+}
+
+/** The overview that follows from the facts. */
+export function summarizeCluster(facts: ProblemFacts & { revision: number }): ClusterStatus {
+  const { all, leader, revision } = facts;
+  const [meta] = recordsOf(all, 'cluster');
+  const [nodes, services, statuses] = [byId(all, 'node'), byId(all, 'service'), byId(all, 'service-status')];
+  const liveness = byId(all, 'liveness');
+  const ready = recordsOf(all, 'instance').filter(({ state, desired }) => state === 'ready' && (desired ?? 'running') === 'running');
+  const newer = formatRefusal(formatOf(all.find((one) => kindOf(one) === 'cluster')));
+  return {
+    meta: newer ? 'newer' : meta ? 'valid' : byId(all, 'cluster').size > 0 ? 'invalid' : 'missing',
+    cluster_id: meta?.cluster_id ?? null,
+    environment: meta?.environment ?? null,
+    uid: meta?.uid ?? null,
+    format: newer?.details.format ?? (meta ? (meta.format ?? 1) : null),
+    versions: versionsIn(all),
+    leader: leader ?? null,
+    revision,
+    counts: {
+      nodes: nodes.size,
+      nodes_active: recordsOf(all, 'node').filter(({ state }) => state === 'active').length,
+      agents_alive: liveness.size,
+      services: services.size,
+      instances: byId(all, 'instance').size,
+      instances_ready: ready.length,
+      invalid_records: all.filter(({ ok }) => !ok).length,
+    },
+    nodes: [...nodes].map(([id, node]) => ({
+      node_id: id,
+      valid: node !== undefined,
+      state: node?.state ?? 'pending',
+      intent: node?.intent ?? 'active',
+      alive: liveness.has(id),
+    })),
+    services: [...services].map(([name, service]) => {
+      const { desired = null, ready = null, updated = null } = statuses.get(name) ?? {};
+      return { name, valid: service !== undefined, managed: service?.run !== undefined, desired, ready, updated };
+    }),
+    findings: findProblems(facts),
+  };
+}

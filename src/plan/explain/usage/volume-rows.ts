@@ -1,0 +1,102 @@
+// All volumes of a cluster, by name and node: from the records, and from what the agents report about their own nodes.
+import { mountedVolumes, runOfSlot, slotSuffix } from '#model/defaults.ts';
+import type { Run } from '#model/generated.ts';
+import { isImageVolume, volumePrefixOf } from '#model/slot-volumes.ts';
+import { agesOf, type BackupAges } from '#plan/backups/findings.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import type { NodeVolume } from '#plan/volumes/report.ts';
+
+/** One volume on one node. */
+export interface VolumeRow extends BackupAges, Partial<Pick<NodeVolume, 'mark' | 'measured_at' | 'pool' | 'size_bytes'>> {
+  /** Its name, or the path of a directory of the machine. */
+  volume: string;
+  node_id: string;
+  /** Services that use it there, or would if they had instances. */
+  services: string[];
+  in_use: boolean;
+  /** `service/slot` of the volume records. */
+  data_of: string[];
+  /** Whether the cluster has created it; absent if the agent has not answered. */
+  is_own?: boolean;
+}
+
+type Tables = Pick<ClusterTables, 'assignments' | 'backups' | 'revisions' | 'services' | 'statuses' | 'volumes'>;
+
+/** `reports`: by node; absent for a node that has not answered. */
+export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly NodeVolume[]>): VolumeRow[] {
+  const rows = new Map<string, VolumeRow>();
+  /** Nodes of each service, by volume. */
+  const places = new Map<string, Set<string>>();
+  const rowOf = (volume: string, nodeId: string): VolumeRow => {
+    const key = `${nodeId} ${volume}`;
+    const row = rows.get(key) ?? { volume, node_id: nodeId, services: [], in_use: false, data_of: [] };
+    rows.set(key, row);
+    return row;
+  };
+  const place = (service: string, volume: string, node: string): void => {
+    const key = `${service} ${withoutSlot(volume)}`;
+    places.set(key, (places.get(key) ?? new Set()).add(node));
+  };
+  for (const { node_id: node, service, slot, sources } of recordsIn(tables.volumes))
+    for (const source of sources) {
+      rowOf(source, node).data_of.push(`${service}/${slot}`);
+      place(service, source, node);
+    }
+  for (const { node_id: node, run, service, slot } of recordsIn(tables.assignments))
+    for (const source of mountedVolumes(runOfSlot(run, slot))) {
+      rowOf(source, node).in_use = true;
+      place(service, source, node);
+    }
+  for (const [node, volumes] of reports)
+    for (const { source, ...report } of volumes)
+      if (report.is_own || report.mark || rows.has(`${node} ${source}`)) Object.assign(rowOf(source, node), report);
+  const ofImages = [...rows.values()].filter(({ volume }) => volumePrefixOf(volume) !== undefined);
+  for (const assignment of recordsIn(tables.assignments))
+    for (const row of ofImages.filter(({ node_id: node, volume }) => node === assignment.node_id && isImageVolume(volume, assignment))) {
+      row.in_use = true;
+      place(assignment.service, row.volume, row.node_id);
+    }
+  const volumesOf = (run: Run | undefined): string[] => [
+    ...mountedVolumes(run),
+    ...ofImages.map(({ volume }) => withoutSlot(volume)).filter((volume) => isImageVolume(volume, { run })),
+  ];
+  for (const [name, { record }] of tables.services)
+    for (const source of new Set([record.run, runBefore(tables, name)].flatMap(volumesOf))) {
+      const nodes = places.get(`${name} ${source}`);
+      // A service that has never run there may start beside the data.
+      for (const row of rows.values()) if (withoutSlot(row.volume) === source && (nodes?.has(row.node_id) ?? true)) row.services.push(name);
+    }
+  const backupsBySlot = new Map(recordsIn(tables.backups).map((one) => [`${one.service}/${one.slot}`, one]));
+  for (const row of rows.values()) {
+    // A service without a record may start beside any other copy.
+    if (isLeftBehind(row) && row.data_of.length === 0) row.services = [];
+    row.services.sort();
+    row.data_of.sort();
+    const backups = row.data_of.flatMap((id) => backupsBySlot.get(id) ?? []);
+    Object.assign(row, agesOf(backups.filter(({ sources }) => sources.includes(row.volume))));
+  }
+  return [...rows.values()].sort((a, b) => compare(a.volume, b.volume) || compare(a.node_id, b.node_id));
+}
+
+/** Returns whether a move or a restore has replaced this copy. */
+export function isLeftBehind({ mark }: VolumeRow): boolean {
+  return mark === 'outdated' || mark === 'diverged';
+}
+
+function withoutSlot(source: string): string {
+  return source.startsWith('/') ? source : source.replace(slotSuffix, '');
+}
+
+/** What the service runs again if its rollout fails. */
+function runBefore({ revisions, statuses }: Tables, service: string): Run | undefined {
+  const { from_revision: previous = '' } = statuses.get(service)?.record.rollout ?? {};
+  return revisions.get(service)?.get(previous)?.record.spec.run;
+}
+
+function recordsIn<R>(table: ReadonlyMap<string, ReadonlyMap<string, { record: R }>>): R[] {
+  return [...table.values()].flatMap((row) => [...row.values()].map(({ record }) => record));
+}
+
+function compare(a: string, b: string): number {
+  return a < b ? -1 : Number(a > b);
+}

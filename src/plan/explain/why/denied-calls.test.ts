@@ -1,0 +1,45 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { parseEntry } from '#model/entry.ts';
+import { keyOf } from '#model/keys.ts';
+import { nextReport } from '#plan/network/policies/seen-calls.ts';
+import { suggestPolicies } from '#plan/network/policies/suggested-policies.ts';
+import { summarizeCluster } from '#plan/explain/status/status.ts';
+
+const nowMs = Date.UTC(2026, 11, 1);
+const call = { source: 'web', target: 'db', last_seen: nowMs };
+const reportOf = (node: string) => nextReport(node, undefined, [{ ...call, denied: true }], nowMs) ?? assert.fail();
+
+function findings({ access = '', node = 'node-1', atMs = nowMs }): string[] {
+  const meta = { cluster_id: 'demo', environment: 'prod', created_at: '2026-01-01T00:00:00Z', mesh_access: 'deny' };
+  const instance = { instance_id: 'db-0', service: 'db', node_id: 'node-1', ip: '10.0.0.1', port: 5432, state: 'ready' };
+  const policy = { policy_id: 'p', environment: 'prod', source_service: 'web', target_service: 'db', access };
+  const records: [string, object][] = [
+    [keyOf('demo', 'cluster'), meta],
+    [keyOf('demo', 'service', 'web'), { name: 'web', protocol: 'tcp', ports: { tcp: 80 } }],
+    [keyOf('demo', 'instance', 'db', 'db-0'), instance],
+    [keyOf('demo', 'calls', node), reportOf(node)],
+  ];
+  if (access !== '') records.push([keyOf('demo', 'policy', 'p'), policy]);
+  const all = records.flatMap(
+    ([key, record]) => parseEntry('demo', { key, value: JSON.stringify(record), modRevision: 1, createRevision: 1, lease: '0' }) ?? [],
+  );
+  const facts = { all, nowMs: atMs, leader: 'c', revision: 1, strays: [], waiting: 0, previousMeta: undefined, access: undefined };
+  return summarizeCluster(facts).findings.map(({ message, subject }) => `${subject}: ${message}`);
+}
+
+test('a call that no policy allows needs attention until a policy decides, or until it has ended for hours', () => {
+  assert.deepEqual(findings({}), ['service/web: node node-1 has refused calls from web to db: no policy allows them']);
+  for (const change of [{ access: 'allow' }, { access: 'deny' }, { atMs: nowMs + 7 * 3_600_000 }]) assert.deepEqual(findings(change), []);
+});
+
+test('a node reports no refused calls of a service that it does not run', () => {
+  assert.deepEqual(findings({ node: 'node-2' }), []);
+});
+
+test('a refused call is reported at once, also of a known caller, and gets no suggested policy', () => {
+  const allowed = nextReport('node-1', undefined, [call], nowMs);
+  assert.equal(nextReport('node-1', allowed, [{ ...call, denied: true }], nowMs)?.calls.length, 2);
+  const facts = { nowMs, policies: [], reports: [reportOf('node-1')], services: new Set(['web', 'db']), places: new Map() };
+  assert.deepEqual(suggestPolicies({ ...facts, environment: 'prod' }).policies, []);
+});

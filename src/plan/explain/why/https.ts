@@ -1,0 +1,55 @@
+// The certificate of each host on each ingress node, and what is wrong with it.
+// Guarantees: pure. A report counts only for its own node, and only for the hosts in the node's table.
+import type { ParsedEntry } from '#model/entry.ts';
+import type { IngressTable, TlsReport } from '#model/generated.ts';
+import { explain, type Explained } from '#model/reasons.ts';
+import { parseTimestamp } from '#model/time.ts';
+import { byId, recordsOf } from '#plan/core/entries.ts';
+
+export interface HostCertificate extends Pick<NonNullable<IngressTable['https']>['hosts'][number], 'host' | 'tls'> {
+  node_id: string;
+  /** `unknown`: the node has no agent now. `http_only`: its Caddy does not listen on port 443. */
+  state: 'valid' | 'expired' | 'pending' | 'failed' | 'http_only' | 'unknown';
+  expires_at?: string;
+  problems: Explained[];
+}
+
+type Seen = TlsReport['hosts'][number];
+
+/** By host, then by node. */
+export function hostCertificates(all: readonly ParsedEntry[], nowMs: number): HostCertificate[] {
+  const [reports, liveness, tables] = [byId(all, 'tls-report'), byId(all, 'liveness'), byId(all, 'ingress')];
+  const own = new Set(recordsOf(all, 'node').flatMap(({ ip, node_id: id }) => (tables.has(id) ? [ip] : [])));
+  for (const { address, endpoint } of recordsOf(all, 'peer')) if (endpoint !== undefined && own.has(address)) own.add(endpoint);
+  const rows = [...tables].flatMap(([node, table]) => {
+    const report = reports.get(node);
+    const seen = new Map(report?.hosts.map((one) => [one.host, one]));
+    return (table?.https?.hosts ?? []).map(({ host, tls }): HostCertificate => {
+      const one = seen.get(host) ?? { host };
+      const row = { host, tls, node_id: node, ...(one.expires_at && { expires_at: one.expires_at }) };
+      if (!liveness.has(node)) return { ...row, state: 'unknown', problems: [] };
+      return report?.is_http_only ? { ...row, state: 'http_only', problems: [] } : { ...row, ...stateOf(one, tls, own, nowMs) };
+    });
+  });
+  // The name may lead to a load balancer, or to a public address of another node.
+  const reached = new Set(rows.flatMap(({ host, state, problems }) => (state === 'valid' && problems.length === 0 ? [host] : [])));
+  return rows
+    .map((row) => (reached.has(row.host) ? { ...row, problems: row.problems.filter(({ reason }) => reason !== 'host_elsewhere') } : row))
+    .sort((a, b) => (`${a.host} ${a.node_id}` < `${b.host} ${b.node_id}` ? -1 : 1));
+}
+
+function stateOf(
+  seen: Seen,
+  tls: HostCertificate['tls'],
+  own: ReadonlySet<string>,
+  nowMs: number,
+): Pick<HostCertificate, 'problems' | 'state'> {
+  const { addresses, expires_at: expiresAt, host, problem } = seen;
+  const problems: Explained[] = [];
+  if (addresses && !addresses.some((address) => own.has(address))) problems.push(explain('host_elsewhere', { host, addresses }));
+  if (problem !== undefined) problems.push(explain(tls === 'acme' ? 'https_failed' : 'https_unusable', { host, problem }));
+  if (expiresAt === undefined)
+    return problem === undefined ? { state: 'pending', problems: [explain('https_pending', { host })] } : { state: 'failed', problems };
+  if ((parseTimestamp(expiresAt) ?? 0) > nowMs) return { state: 'valid', problems };
+  return { state: 'expired', problems: [explain('https_expired', { host, expired_at: expiresAt }), ...problems] };
+}

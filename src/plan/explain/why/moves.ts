@@ -1,0 +1,33 @@
+// Explains moves of data, and the steps of a rebalance.
+import type { Move } from '#model/generated.ts';
+import { parseTimestamp } from '#model/time.ts';
+import { describeStep, isOpen, type RebalanceStep } from '#plan/volumes/rebalance-step.ts';
+import { explainMove, failedMoves, hasEnded, isBeforeSwitch, movesOf, slotName, usesOldCopy } from '#plan/volumes/move-record.ts';
+import type { Why } from './parts.ts';
+
+/** Adds the moves that are under way, and those that have failed. */
+export function explainMoves(why: Why, isMeant: (move: Move) => boolean): void {
+  const { answer, tables } = why;
+  const moves = movesOf(tables).map(({ record }) => record);
+  for (const move of moves.filter((one) => isMeant(one) && !hasEnded(one))) {
+    const slots = (move.slots ?? [move]).map(slotName).join(', ');
+    answer.actual.push(explainMove(tables, move).message);
+    if (usesOldCopy(move) || move.copy_as !== undefined) continue;
+    if (move.stopped_at === undefined) why.follow(`the controller stops ${slots} for the last pass`, 'when the difference is small');
+    if (isBeforeSwitch(move)) why.follow(`the controller starts ${slots} on node ${move.to}`, 'when the copies are equal');
+  }
+  for (const move of failedMoves(moves).filter(isMeant))
+    why.block(`slot ${move.slot}`, { ...explainMove(tables, move), since: move.ended_at });
+}
+
+/** As long as the records of moves stay. */
+const failureShownMs = 86_400_000;
+
+/** Adds the steps that have not ended, and those that have failed lately. */
+export function explainRebalance(why: Why, isMeant: (step: RebalanceStep) => boolean): void {
+  for (const step of why.tables.rebalance?.record.steps.filter(isMeant) ?? []) {
+    const isRecent = why.snapshot.nowMs - (parseTimestamp(step.since ?? '') ?? 0) < failureShownMs;
+    if (isOpen(step)) why.follow(describeStep(step), step.state === 'moving' ? why.soon : 'when its turn comes');
+    else if (step.state === 'failed' && isRecent) why.answer.actual.push(describeStep(step));
+  }
+}

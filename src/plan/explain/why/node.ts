@@ -1,0 +1,135 @@
+// Explains a node.
+import { emptyText, holderOf, leftOnNodes } from '#plan/placement/drain.ts';
+import { type NodeView, whyNotPlaceable } from '#plan/nodes/node-health.ts';
+import { hasEnded, movesOf } from '#plan/volumes/move-record.ts';
+import { whyNoNode } from './placement.ts';
+import { isRebooting } from '#plan/reboots/record.ts';
+import { explain } from '#model/reasons.ts';
+import { editCommand } from '#model/reasons/commands.ts';
+import { failsAt, followInstance } from './follow.ts';
+import { absentAgentReason, blockInstance } from './instance.ts';
+import { explainMoves, explainRebalance } from './moves.ts';
+import { blockCertificates, brokenSince, followPlan, invalidRecordReason, releaseOf, type Why } from './parts.ts';
+import { adviceOn } from '#model/reasons/advice.ts';
+import { checkMeshPath } from '#model/network/reasons.ts';
+
+const mostLeft = 12;
+
+/** Adds the node to the answer; false if it has no record. */
+export function explainNode(why: Why, id: string): boolean {
+  const { answer, context, tables } = why;
+  const broken = context.invalid.nodes.get(id);
+  const entry = tables.nodes.get(id);
+  if (!entry && !broken) return false;
+  const view = context.nodes.get(id);
+  const here = instancesOn(why, id);
+  answer.desired.push(broken ? 'unknown: its record is invalid' : describeDesired(view));
+  answer.actual.push(stateLine(view, here.length));
+  if (entry?.record.container_engine !== undefined) answer.actual.push(`${entry.record.container_engine} runs its containers`);
+  const peer = tables.peers.get(entry?.record.ip ?? '')?.record;
+  if (peer?.endpoint !== undefined) answer.actual.push(`at ${peer.address} in the WireGuard mesh, and at ${peer.endpoint} outside it`);
+  if (broken) {
+    why.block(`node ${id}`, invalidRecordReason(broken, 'nothing on the node changes'), {
+      since: brokenSince(why, broken),
+      about: { edit: editCommand('node', id) },
+    });
+  }
+  if (context.invalid.liveness.has(id))
+    why.block(
+      `node ${id}`,
+      { reason: 'invalid_record', message: 'its liveness record is invalid: the state of its agent is unknown' },
+      {
+        advice: `nothing while its agent runs: it repairs the record. For a machine that is gone for good: etcdctl del ${context.key('liveness', id)}`,
+      },
+    );
+  blockHealth(why, view);
+  for (const { type, details, message, since } of entry?.record.conditions ?? []) {
+    if (type === 'node_lost' || type === 'draining' || type === 'mass_loss') continue;
+    why.block(`node ${id}`, { reason: type, details, message, since }, { about: { node: id, edit: editCommand('node', id) } });
+  }
+  explainMoves(why, ({ from, to }) => from === id || to === id);
+  explainRebalance(why, ({ from, to }) => from === id || to === id);
+  blockCertificates(why, ({ node_id: node }) => node === id);
+  if (entry?.record.reboot && isRebooting(entry.record)) {
+    const { phase, requested_at: since } = entry.record.reboot;
+    why.block(`node ${id}`, explain(phase === 'ordered' ? 'reboot_ordered' : 'reboot_draining'), { since, about: { node: id } });
+  }
+  if (view.intent === 'cordoned') why.block('new instances', explain('cordoned', { node: id }), { about: { node: id } });
+  if (view.intent === 'draining') blockDrain(why, view);
+  else if (view.health === 'alive') for (const { record } of here) blockInstance(why, record);
+  followPlan(why, (key) => key.endsWith(`nodes/${id}`) || key.includes(`/assignments/${id}/`) || here.some(({ key: own }) => own === key));
+  const at = failsAt(why, id);
+  if (at !== undefined && here.length === 0) why.follow(`node ${id} counts as failed unless its agent returns`, at);
+  for (const { record } of here) followInstance(why, record);
+  return true;
+}
+
+function instancesOn({ tables }: Why, id: string) {
+  return [...tables.instances.values()]
+    .flatMap((row) => [...row.values()])
+    .filter(({ record }) => record.node_id === id)
+    .sort((a, b) => (a.key < b.key ? -1 : 1));
+}
+
+function describeDesired({ intent }: NodeView): string {
+  if (intent === 'draining') return 'drained: its instances are replaced elsewhere';
+  return intent === 'cordoned' ? 'cordoned: it keeps its instances and takes no new ones' : 'active: it takes new instances';
+}
+
+function stateLine(view: NodeView, instances: number): string {
+  const alive = view.health === 'alive' ? 'its agent is alive' : view.health === 'failed' ? 'its agent is missing' : whyNotPlaceable(view);
+  return `${view.state}; ${alive}; ${instances} ${instances === 1 ? 'instance' : 'instances'} on it`;
+}
+
+function blockHealth(why: Why, view: NodeView): void {
+  const { nodes } = why.context;
+  const what = `node ${view.id}`;
+  const conditions = view.entry?.record.conditions ?? [];
+  const since = (type: string): string | undefined => conditions.find((condition) => condition.type === type)?.since;
+  const node = view.id;
+  const about = { node };
+  const isInMesh = why.tables.peers.has(view.entry?.record.ip ?? '');
+  const advised = (code: string) => ({ about, advice: isInMesh ? `${checkMeshPath}. Otherwise, ${adviceOn(code, about)}` : undefined });
+  if (view.health === 'new') why.block(what, explain('no_agent', { node }), advised('no_agent'));
+  else if (view.health === 'lost')
+    why.block(what, explain('node_lost', { node }), { since: since('node_lost'), retryAt: failsAt(why, node), ...advised('node_lost') });
+  else if (view.health === 'failed')
+    why.block(what, explain('node_failed', { node }), { since: since('node_lost'), ...advised('node_failed') });
+  else if (view.health === 'doubt')
+    why.block(what, absentAgentReason(why, node), { since: nodes.massLoss ? since('mass_loss') : undefined, about });
+}
+
+/** Adds what is left on a draining node, and why. */
+function blockDrain(why: Why, view: NodeView): void {
+  const { answer, tables } = why;
+  const left = leftOnNodes(tables, new Set([view.id])).get(view.id) ?? [];
+  const since = (view.entry?.record.conditions ?? []).find(({ type }) => type === 'draining')?.since;
+  if (left.length === 0) {
+    if (!movesOf(tables).some(({ record }) => record.from === view.id && !hasEnded(record)))
+      answer.actual.push(`drained: ${emptyText(tables, view.id)}`);
+    return;
+  }
+  for (const one of left.slice(0, mostLeft)) {
+    const holder = holderOf(tables, one);
+    if (holder.reason === 'moving') continue;
+    const service = tables.services.get(one.service)?.record;
+    const { record } = one;
+    why.block(
+      one.instance,
+      { ...holder, message: `still on the node: ${holder.message}`, since },
+      {
+        about: {
+          node: view.id,
+          service: one.service,
+          instance: `${one.service}/${one.instance}`,
+          edit: editCommand('instance', one.service, one.instance),
+          ...(record && { release: releaseOf(why, record) }),
+          ...(record?.job && { run: `${one.service}/${record.job.run_id}` }),
+        },
+        advice: holder.reason === 'no_node' && service ? whyNoNode(why, service)?.advice : undefined,
+      },
+    );
+  }
+  if (left.length > mostLeft) answer.actual.push(`${left.length} instances left`);
+  why.follow('the drain is done', 'when no instance is left');
+}

@@ -1,0 +1,127 @@
+// Explains why no node fits one more instance of a service.
+import type { Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
+import { age } from '#model/duration.ts';
+import { explain, readReason } from '#model/reasons.ts';
+import { parseTimestamp } from '#model/time.ts';
+import { specOf } from '#plan/apps/services/assignments.ts';
+import { dependencyWait } from '#plan/apps/services/dependencies.ts';
+import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
+import { lackText } from '#plan/placement/explain.ts';
+import { isAbsent } from '#plan/nodes/node-health.ts';
+import { requestOf } from '#plan/placement/request.ts';
+import { joinedHomeOf } from '#plan/placement/joins.ts';
+import { dataHomeOf } from '#plan/volumes/placement.ts';
+import { nodesWithOldCopy } from '#plan/moves/revert.ts';
+import { adviceOn } from '#model/reasons/advice.ts';
+import { editCommand, releaseVolumeCommand, revertCommand } from '#model/reasons/commands.ts';
+import { activeRun, dependencyAdvice, isBound, releaseOf, type Why } from './parts.ts';
+import { type NodeSearch, refusalsOf, remedyOf } from './remedy.ts';
+
+const mostNodes = 10;
+
+/** Adds a blocked entry of a service's status. */
+export function blockWaiting(why: Why, what: string, blocked: ServiceStatus['blocked'][number], name: string): void {
+  const { reason, slot } = blocked;
+  const service = why.tables.services.get(name)?.record;
+  const bound = slot === undefined ? undefined : boundIn(why, name, slot);
+  const instance = bound && { instance: `${name}/${bound.instance_id}`, release: releaseOf(why, bound) };
+  const run = activeRun(why, name);
+  const none = reason === 'no_node' && service ? whyNoNode(why, service, slot) : undefined;
+  const advice = reason === 'waiting_for_dependency' && service ? dependencyAdvice(why, service) : none?.advice;
+  const about = { service: name, edit: editCommand('service', name), ...instance, ...(run && { run: `${name}/${run.run_id}` }) };
+  const revert = revertAdvice(why, name, blocked);
+  why.block(
+    what,
+    { ...blocked, message: `${withBackupAge(why, blocked)}${none?.text ?? ''}` },
+    { advice: revert === undefined ? advice : `${advice ?? adviceOn(reason, about, blocked.details)}; or ${revert}`, about },
+  );
+}
+
+/** For data on a lost node: how to return to the copy that a move has left. */
+function revertAdvice({ context, tables }: Why, service: string, { reason, slot }: ServiceStatus['blocked'][number]): string | undefined {
+  if (slot === undefined || !['local_volume', 'no_node', 'data_on_failed_node', 'data_on_deleted_node'].includes(reason)) return undefined;
+  const home = tables.volumes.get(service)?.get(String(slot))?.record.node_id;
+  if (home === undefined || tables.liveness.has(home)) return undefined;
+  const commands = nodesWithOldCopy(context, { service, slot }).map((node) => revertCommand(`${service}/${slot}`, node));
+  if (commands.length === 0) return undefined;
+  return `make sure that the machine of ${home} is off, and return to an outdated copy, without the later writes: ${commands.slice(0, mostNodes).join('; or ')}`;
+}
+
+/** A status has only the time of a backup: its age would change in each plan. */
+function withBackupAge({ snapshot }: Why, { details, message, reason }: ServiceStatus['blocked'][number]): string {
+  const at = details?.['backup_at'];
+  if (reason === 'local_volume') return `${message}, and has no backup`;
+  const known = readReason(reason, details);
+  if (known?.code !== 'data_on_failed_node' || typeof at !== 'string') return message;
+  return explain(known.code, { ...known.details, backup_at: `${at}, ${age(snapshot.nowMs - (parseTimestamp(at) ?? 0))} ago` }).message;
+}
+
+/**
+ * What each node lacks, as ` (node-2 is cordoned; …)`, unless the slot is bound to one node. If no node fits, also what would make one fit.
+ */
+export function whyNoNode(
+  why: Why,
+  service: Service,
+  slot?: number,
+): { text: string; advice: string | undefined; fits: boolean } | undefined {
+  const spec = specOf(service);
+  if (!spec) return undefined;
+  const fleet = why.context.fleet();
+  const tie = slot === undefined ? undefined : tieOf(why, service, slot);
+  const request = requestOf(service, spec, {
+    slot: slot ?? 0,
+    boundTo: tie?.node,
+    isTied: tie !== undefined,
+    claims: why.context.disks,
+    affinities: why.context.affinitiesOf(service),
+    architectures: why.tables.revisions.get(service.name)?.get(requestedIn(why.tables, service))?.record.image_architectures,
+  });
+  const search: NodeSearch = { fleet, request, leave: tie?.leave };
+  const refusals = refusalsOf(search);
+  if ([...refusals.values()].every((filter) => filter === undefined)) return undefined;
+  const texts: string[] = [];
+  for (const [id, filter] of refusals) {
+    const use = fleet.use(id);
+    // Only the controller's message has the true free amounts then.
+    if (filter === 'resources' && why.snapshot.isPartial) continue;
+    if (filter !== undefined && use) texts.push(lackText(why.context, filter, use, request));
+  }
+  const more = texts.length > mostNodes ? [`and ${texts.length - mostNodes} more nodes do not fit`] : [];
+  const fits = [...refusals.values()].includes(undefined);
+  const text = tie || texts.length === 0 ? '' : ` (${[...texts.slice(0, mostNodes), ...more].join('; ')})`;
+  return { text, advice: fits ? undefined : remedyOf(why, search, refusals), fits };
+}
+
+/** The node that a slot is bound to, and how to start it elsewhere. */
+function tieOf(why: Why, service: Service, slot: number): { node: string; leave: string } | undefined {
+  const without = 'start elsewhere without its data';
+  const bound = boundIn(why, service.name, slot);
+  if (bound) return { node: bound.node_id, leave: `${without}: ${releaseOf(why, bound)}` };
+  const subject = { service: service.name, slot, run: service.run };
+  const home = joinedHomeOf(why.context, subject, dataHomeOf(why.context, subject));
+  if (!home || !('node' in home) || home.isOptional) return undefined;
+  if ('joins' in home) return { node: home.node, leave: `move ${home.joins} to another node: ${editCommand('service', home.joins)}` };
+  const { node, volume } = home;
+  const shared = why.context.sharedVolumes().dataAt(subject, node);
+  // Other services still use the data there.
+  if (shared.length > 0 && !isAbsent(why.context.nodes.get(node)))
+    return { node, leave: `${without}, by another name of its volume: ${editCommand('service', service.name)}` };
+  return { node, leave: `${without}: ${releaseVolumeCommand(...new Set([volume, ...shared]))}` };
+}
+
+/**
+ * Adds what prevents a service from starting an instance: a dependency, or else that no node fits. Returns whether there is an obstacle.
+ */
+export function blockStart(why: Why, what: string, service: Service): boolean {
+  const wait = dependencyWait(why.context, service);
+  const none = wait === undefined ? whyNoNode(why, service) : undefined;
+  if (wait !== undefined) why.block(what, wait, { advice: dependencyAdvice(why, service) });
+  else if (none?.fits === false) why.block(what, { reason: 'no_node', message: `no node fits${none.text}` }, { advice: none.advice });
+  return wait !== undefined || none?.fits === false;
+}
+
+/** The instance of a slot if only the operator may move it. */
+function boundIn(why: Why, service: string, slot: number): ServiceInstance | undefined {
+  const records = [...(why.tables.instances.get(service)?.values() ?? [])].map(({ record }) => record);
+  return records.find((one) => one.slot === slot && one.job === undefined && isBound(why, one) && why.tables.nodes.has(one.node_id));
+}

@@ -1,0 +1,148 @@
+// Finds what the operator can change so that an instance fits on a node: tries each node without the filter that refuses it.
+// Guarantees: the named change alone makes a node fit; if no single change does, the advice says so.
+import type { NodeUse } from '#plan/placement/node-usage.ts';
+import { portUser } from '#plan/placement/explain.ts';
+import { isPlaceable, type NodeView, whyNotPlaceable } from '#plan/nodes/node-health.ts';
+import { filters, missingPort, type PlacementFilter, refusalBy, type Search, unmetAffinity } from '#plan/placement/filters.ts';
+import type { PlacementRequest } from '#plan/placement/request.ts';
+import { Placer } from '#plan/placement/placer.ts';
+import { hostPortsOf } from '#model/defaults.ts';
+import { machinePortsOf } from '#model/publish.ts';
+import { adviceOn } from '#model/reasons/advice.ts';
+import { editCommand, pushCommand, uncordonCommand } from '#model/reasons/commands.ts';
+import { type Why } from './parts.ts';
+
+/** A search for a node. */
+export interface NodeSearch extends Search {
+  /** How to start the instance elsewhere, if it is bound to a node. */
+  leave: string | undefined;
+}
+
+/** The filter that refuses each node, by node. */
+export function refusalsOf({ fleet, request }: Search): Map<string, PlacementFilter | undefined> {
+  return new Placer(fleet, request).refusals(request);
+}
+
+/** Quick and cheap changes first; changes of where the service may run last. */
+const order: readonly PlacementFilter[] = [
+  'active',
+  'image',
+  'ports',
+  'resources',
+  'disks',
+  'marks',
+  'max_per_node',
+  'driver',
+  'policy',
+  'architecture',
+  'affinity',
+  'roles',
+  'constraints',
+  'bound',
+];
+
+/** The advice that makes the instance fit. `refusals`: the filter that refuses each node, by its id. */
+export function remedyOf(why: Why, search: NodeSearch, refusals: ReadonlyMap<string, PlacementFilter | undefined>): string {
+  const large: NodeUse[] = [];
+  for (const filter of order) {
+    const refused = new Set([...refusals].filter(([, by]) => by === filter).map(([id]) => id));
+    if (refused.size === 0) continue;
+    const fits = refusalsOf(filters[filter].relax(search));
+    const helped = search.fleet.uses.filter(({ view }) => refused.has(view.id) && fits.get(view.id) === undefined);
+    const able = filter === 'resources' ? helped.filter((use) => isLargeEnough(use, search.request)) : helped;
+    if (able.length > 0) return adviceOnFilter(why, filter, able, search);
+    large.push(...helped);
+  }
+  return large.length > 0
+    ? 'add a larger node, or lower its limits of CPU and memory: no node is large enough'
+    : 'add a node that fits, or change placement, resources or ports: every node lacks more than one thing';
+}
+
+/** Whether the node would fit if it were empty. */
+function isLargeEnough({ node: { capacity = {} } }: NodeUse, { resources: requested }: PlacementRequest): boolean {
+  return (
+    (requested.cpu_millicores ?? 0) <= (capacity.cpu_millicores ?? Number.POSITIVE_INFINITY) &&
+    (requested.memory_bytes ?? 0) <= (capacity.memory_bytes ?? Number.POSITIVE_INFINITY)
+  );
+}
+
+function adviceOnFilter(why: Why, filter: PlacementFilter, nodes: readonly NodeUse[], search: NodeSearch): string {
+  const { leave } = search;
+  const [{ id }] = nodes.map(({ view }) => view) as [NodeView];
+  switch (filter) {
+    case 'active':
+      return `${adviceOnNodes(nodes.map(({ view }) => view))}; or ${leave ?? 'add a node that fits'}`;
+    case 'driver':
+      return adviceOn('driver_off');
+    case 'policy':
+      return adviceOn('policy_refused', {}, { rule: refusalBy(nodes[0]?.node ?? {}, search.request)?.rule });
+    case 'bound':
+      return leave ?? adviceOn('bound');
+    case 'image':
+      return `send the image, from a machine whose Docker has it: ${pushCommand(search.request.run.image ?? '', id)}`;
+    case 'roles':
+      return `give a node the role: ${editCommand('node', id)}; or add a node that has it, or remove it from placement.roles`;
+    case 'constraints':
+      return `correct placement.constraints, or the labels of a node: ${editCommand('node', id)}`;
+    case 'architecture':
+      return `build the image for ${nodes[0]?.node.arch} too, and run photoncloud-ctl rollout restart ${search.request.service}; or add a node that can run it`;
+    case 'affinity':
+      return adviceOnAffinity(nodes, search);
+    case 'ports':
+      return adviceOnPorts(why, nodes, search);
+    case 'resources':
+      return `free capacity on ${id}, add a node, or lower its limits of CPU and memory`;
+    case 'disks':
+      return adviceOnPools(nodes, search);
+    case 'marks':
+      return `delete the outdated copy on ${id}, which photoncloud-ctl volume list shows; or add a node`;
+    case 'max_per_node':
+      return 'add a node, raise placement.max_per_node, or lower replicas';
+  }
+}
+
+function adviceOnNodes(nodes: readonly NodeView[]): string {
+  const kept = nodes
+    .filter((node) => isPlaceable({ ...node, intent: 'active' }))
+    // A draining node is the last choice.
+    .sort((a, b) => Number(a.intent === 'draining') - Number(b.intent === 'draining'))[0];
+  if (kept?.intent === 'draining') return `end the drain of ${kept.id}: ${uncordonCommand(kept.id)}`;
+  if (kept) return `let ${kept.id} take new instances: ${uncordonCommand(kept.id)}`;
+  const [node] = nodes as [NodeView];
+  return `repair ${node.id}, which ${whyNotPlaceable(node)}: photoncloud-ctl why node/${node.id}`;
+}
+
+function adviceOnAffinity(nodes: readonly NodeUse[], { request }: NodeSearch): string {
+  const [unmet] = nodes.flatMap((use) => unmetAffinity(use, request) ?? []);
+  return unmet?.isNegated
+    ? `add a node, or remove not beside from placement.constraints of ${request.service} or of ${unmet.service}`
+    : `run ${unmet?.service} on a node that fits, or remove beside from placement.constraints: ${editCommand('service', request.service)}`;
+}
+
+function adviceOnPools(nodes: readonly NodeUse[], { request: { claims, disks } }: NodeSearch): string {
+  const lacks = nodes.map(({ node }) => ({ id: node.node_id, ...claims.lackOn(node, disks) }));
+  const { code, id, pool } =
+    lacks.find((one) => one.code === 'pool_unmounted') ?? lacks.find((one) => one.code === 'pool_full') ?? lacks[0] ?? {};
+  if (code === 'pool_unmounted') return `mount the disk of the pool ${pool} on ${id}`;
+  if (code === 'pool_full') return `free space in the pool ${pool} of ${id}, add a node, or lower size_bytes of the volume`;
+  return `add ${pool} to [pools] in node-agent.toml of ${id}, or correct the pool of the volume`;
+}
+
+function adviceOnPorts(why: Why, nodes: readonly NodeUse[], { request }: NodeSearch): string {
+  const { run, service } = request;
+  const missing = nodes.flatMap((use) => {
+    const at = missingPort(use, request);
+    return at ? [{ use, port: at.port, user: portUser(why.context, use, at) }] : [];
+  });
+  const [first] = missing;
+  if (!first) return 'free a port on a node, add a node, or widen the port_range of a node';
+  const extra = hostPortsOf(request).includes(first.port) ? 'its host_port in extra_ports' : 'the bind of the upstream';
+  const isOwn = run.network === 'host' && hostPortsOf(request).includes(first.port);
+  const field = isOwn ? 'the port of the app' : first.port === run.host_port ? 'run.host_port' : extra;
+  const isPublished = machinePortsOf(run).some(({ port }) => port === first.port);
+  const others = `add a node, or change ${isPublished ? 'the published port' : field}: ${editCommand('service', service)}`;
+  const { user, use, port } = missing.find((one) => one.user) ?? first;
+  if (!user) return `free port ${port} on a node, ${others}`;
+  if (user.service === service) return `add a node, or lower replicas: ${use.view.id} already runs an instance of it`;
+  return `move service ${user.service} off ${use.view.id}, where ${user.text} uses port ${port}; ${others}`;
+}

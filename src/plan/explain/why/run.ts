@@ -1,0 +1,111 @@
+// Explains a run of a job.
+import { abilitiesOf, moduleFailure } from '#model/drivers.ts';
+import type { JobRun, Service } from '#model/generated.ts';
+import { explain, type Explained } from '#model/reasons.ts';
+import { editCommand } from '#model/reasons/commands.ts';
+import { followInstance } from './follow.ts';
+import { blockInstance } from './instance.ts';
+import { blockStart, whyNoNode } from './placement.ts';
+import type { Blocked } from '#plan/core/plan.ts';
+import { dependencyAdvice, followPlan, invalidRecordReason, timeText, whenDependenciesAre, type Why } from './parts.ts';
+
+const withOwnAdvice = ['grant_missing', 'secret_missing', 'quota_exceeded', 'quota_needs_resources', 'quota_in_use', 'size_exceeded'];
+
+/** Adds the run to the answer; false if it has no record. */
+export function explainRun(why: Why, service: string, id: string): boolean {
+  const { answer, context, plan, tables } = why;
+  const run = tables.jobRuns.get(service)?.get(id)?.record;
+  if (!run) return false;
+  const key = context.key('job-run', service, id);
+  const tasks = run.tasks?.length;
+  answer.desired.push(
+    run.desired === 'stopped' ? 'stopped' : `run to completion${tasks === undefined ? '' : `: ${tasks} ${tasks === 1 ? 'task' : 'tasks'}`}`,
+  );
+  answer.actual.push(runLine(run));
+  for (const task of run.tasks ?? []) {
+    if (task.state === 'succeeded') continue;
+    const where = task.node_id === undefined ? '' : ` on ${task.node_id}`;
+    const exit = task.exit_code === undefined ? '' : `, exit code ${task.exit_code}`;
+    answer.actual.push(
+      `task ${task.index}: ${task.state ?? 'pending'}${where}, attempt ${task.attempts}${exit}${task.reason === undefined ? '' : `: ${task.reason}`}`,
+    );
+  }
+  const broken = context.invalid.services.get(service);
+  if (broken) why.block(`service ${service}`, invalidRecordReason(broken), { about: { edit: editCommand('service', service) } });
+  blockRun(why, run);
+  for (const task of run.tasks ?? []) {
+    const record = task.instance_id === undefined ? undefined : tables.instances.get(service)?.get(task.instance_id)?.record;
+    if (!record || task.state !== 'running') continue;
+    blockInstance(why, record);
+    followInstance(why, record);
+  }
+  for (const one of plan.blocked) if (one.key === key) blockPlanned(why, run, one);
+  followRun(why, run);
+  // This plan has no answers of registries.
+  const login = tables.statuses.get(service)?.record.blocked.find(({ reason }) => reason === 'login_needed');
+  if (login && run.revision === undefined) why.block(`service ${service}`, login);
+  else followPlan(why, (one) => one === key);
+  return true;
+}
+
+/** Adds what the run waits for, according to the plan. */
+function blockPlanned(why: Why, { deadline, run_id: id, service }: JobRun, { details, message, reason, retryAt }: Blocked): void {
+  const when = timeText(retryAt);
+  if (reason === 'job_timer') {
+    // followRun adds the deadline.
+    if (when !== undefined && when !== deadline && why.leader !== undefined) why.follow(message, when);
+    return;
+  }
+  const job = why.tables.services.get(service)?.record;
+  const none = reason === 'no_node' && job ? whyNoNode(why, job) : undefined;
+  const explained = { reason, details, message: `${message}${none?.text ?? ''}` };
+  const task = details?.['task'];
+  const what = typeof task === 'number' ? `task ${task}` : `run ${id}`;
+  const advice = none?.advice ?? (task === undefined && !withOwnAdvice.includes(reason) && job ? dependencyAdvice(why, job) : undefined);
+  why.block(what, explained, { retryAt: when, advice });
+  if (when !== undefined) why.follow(`the controller retries it: ${explained.message}`, when);
+}
+
+/** Adds a failed run: where to read its output or, if it never started, what would prevent the next run from starting too. */
+export function blockRun(why: Why, run: JobRun): void {
+  const { ended_at: since, run_id: id, service, state } = run;
+  if (state !== 'failed') return;
+  const never = run.started_at === undefined && startedTasks(run) === 0;
+  const job = why.tables.services.get(service)?.record;
+  const isHeld = never && job !== undefined && blockStart(why, `run ${id}`, job);
+  why.block(`run ${id}`, runFailure(run), {
+    since,
+    advice: never ? `${isHeld ? 'fix that; then ' : ''}run it again: photoncloud-ctl job run ${service}` : moduleAdvice(job, run),
+    about: { run: `${service}/${id}`, service },
+  });
+}
+
+function moduleAdvice(job: Service | undefined, { run_id: id, service, tasks = [] }: JobRun): string | undefined {
+  const task = tasks.find(({ exit_code: code }) => code === moduleFailure);
+  if (!task || !job?.run || !abilitiesOf(job.run).isModule) return undefined;
+  const causes = `${job.run.command?.[0]} is missing on ${task.node_id ?? 'its node'}, its digest is not run.digest, or wasmer failed`;
+  return `code ${moduleFailure} means that ${causes}. Read which: photoncloud-ctl job logs ${service}/${id}`;
+}
+
+const startedTasks = ({ tasks = [] }: JobRun): number => tasks.filter(({ attempts }) => attempts > 0).length;
+
+export function runFailure(run: JobRun): Explained {
+  return explain('run_failed', { started: startedTasks(run), problem: run.message });
+}
+
+/** When a run starts, and its deadline. */
+export function followRun(why: Why, { deadline, ended_at: endedAt, ending, revision, run_id: id, service }: JobRun): void {
+  if (endedAt !== undefined || ending !== undefined || why.leader === undefined) return;
+  const job = why.tables.services.get(service)?.record;
+  const there = job && revision === undefined ? whenDependenciesAre(why, job) : undefined;
+  if (there !== undefined) why.follow(`run ${id} starts`, there);
+  if (deadline !== undefined) why.follow(`run ${id} fails unless it has ended by then`, deadline);
+}
+
+/** One line: its progress. */
+export function runLine(run: JobRun): string {
+  const tasks = run.tasks ?? [];
+  const done = tasks.filter(({ state }) => state === 'succeeded').length;
+  const message = run.message === undefined ? '' : `: ${run.message}`;
+  return `run ${run.run_id}: ${run.state ?? 'pending'}${tasks.length > 0 ? `, ${done} of ${tasks.length} tasks done` : ''}, created ${run.created_at}${message}`;
+}

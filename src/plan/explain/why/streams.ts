@@ -1,0 +1,43 @@
+// Says where the TCP and UDP routes of a service are served, and why not. Pure.
+// Guarantees: a route counts as served only on nodes whose agents report that.
+import type { Condition, Node, Service } from '#model/generated.ts';
+import { explain, type Explained } from '#model/reasons.ts';
+import { placeOfStream, type Stream, streamName, streamsOf } from '#model/routes.ts';
+import { ingressRole } from '#plan/ingress/cluster/ingress.ts';
+import { hostPort } from '#plan/network/addresses/service-addresses.ts';
+
+/** Whether a condition says that a service does not get this route. */
+function isAbout({ details = {}, type }: Condition, stream: Stream): boolean {
+  const { host, path } = placeOfStream(stream);
+  if (details['service'] !== stream.service) return false;
+  if (type === 'route_conflict') return details['host'] === host && details['path'] === path;
+  return type === 'route_closed' && details['listen'] === stream.listen && details['protocol'] === stream.protocol;
+}
+
+export interface StreamStates {
+  /** Such as `10.0.0.1:5432/tcp`. */
+  served: string[];
+  /** The conditions of the service's status that close a route. */
+  refused: Condition[];
+  /** What else is missing, with the node that it concerns. */
+  missing: { node?: string; reason: Explained | Condition }[];
+}
+
+/** `nodes`: those with a living agent. `conditions`: of the service's status. */
+export function streamStates(service: Service, nodes: readonly Node[], conditions: readonly Condition[] = []): StreamStates {
+  const states: StreamStates = { served: [], refused: [], missing: [] };
+  const ingress = nodes.filter(({ roles }) => roles?.includes(ingressRole));
+  for (const { stream } of streamsOf(service)) {
+    const refused = conditions.filter((one) => isAbout(one, stream));
+    states.refused.push(...refused);
+    if (ingress.length === 0) states.missing.push({ reason: explain('no_ingress', placeOfStream(stream)) });
+    for (const { conditions: own = [], ip, node_id: node, streams } of ingress) {
+      if (streams?.[streamName(stream)] === service.name) states.served.push(`${hostPort(ip, stream.listen)}/${stream.protocol}`);
+      else if (refused.length === 0) {
+        const reason = own.find((one) => isAbout(one, stream)) ?? explain('routes_pending', { node, ...placeOfStream(stream) });
+        states.missing.push({ node, reason });
+      }
+    }
+  }
+  return states;
+}

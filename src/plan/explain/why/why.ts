@@ -1,0 +1,204 @@
+// Explains a record: its desired and actual state, what blocks it and since when, what follows and when, and what happened. The answers
+// come from the plan of the same snapshot, statuses, reasons that agents reported, and recent events.
+// Guarantees: pure; decides nothing; every obstacle has advice for the operator.
+// The caller must: pass the plan of the same snapshot.
+import type { Entry } from '#model/entry.ts';
+import type { Event } from '#model/generated.ts';
+import { timingsOf } from '#model/defaults.ts';
+import { parseTimestamp, timestamp } from '#model/time.ts';
+import { type ClusterPlan, planCluster } from '#plan/loops/cluster/cluster.ts';
+import { createContext } from '#plan/core/cluster/context.ts';
+import { eventId } from '#plan/core/event.ts';
+import { machineOf } from '#plan/nodes/node-health.ts';
+import { avoidPortMs, portsTaken, routePortsTaken } from '#plan/placement/ports.ts';
+import { type ClusterMemory, type ClusterTables, emptyMemory } from '#plan/core/cluster/snapshot.ts';
+import { signingApis } from '#plan/certificates/controller-order.ts';
+import { secretsOf } from '#plan/secrets/access.ts';
+import { keyProblems } from '#plan/secrets/master-keys.ts';
+import { formatRefusal } from '#plan/store/store-trust.ts';
+import { explain as explainCode, explainReason } from '#model/reasons.ts';
+import { adviceOn } from '#model/reasons/advice.ts';
+import { editCommand } from '#model/reasons/commands.ts';
+import { explainInstance } from './instance.ts';
+import { explainNode } from './node.ts';
+import {
+  brokenSince,
+  type Explanation,
+  lastEvent,
+  timeOf,
+  invalidRecordReason,
+  type Why,
+  type WhyInput,
+  type WhySubject,
+} from './parts.ts';
+import { explainRun } from './run.ts';
+import { explainService } from './service.ts';
+
+const mostHistory = 8;
+
+/** Undefined if there is no such record, and nothing left of it. */
+export function explain(input: WhyInput, subject: WhySubject): Explanation | undefined {
+  const why = begin(input);
+  const [first = '', second = ''] = subject.ids;
+  explainCluster(why);
+  let found: boolean;
+  if (subject.kind === 'service') found = explainService(why, first);
+  else if (subject.kind === 'instance') found = explainInstance(why, first, second);
+  else if (subject.kind === 'node') found = explainNode(why, first);
+  else found = explainRun(why, first, second);
+  if (!found) return undefined;
+  if (subject.kind !== 'node') explainMasterKey(why, first);
+  const { answer } = why;
+  if (answer.blocked.some(({ reason }) => reason === 'mass_loss')) {
+    const { node_grace_s: graceS } = timingsOf(why.tables.meta?.record);
+    why.follow(
+      `nodes that are still missing count as lost, and ${graceS} s later as failed; their instances are replaced elsewhere if they may move`,
+      'when fewer nodes are missing',
+    );
+  }
+  if (answer.next.length === 0) {
+    answer.next.push({
+      action: answer.blocked.length === 0 ? 'nothing to do, as it matches the desired state' : 'nothing happens without the operator',
+      when: 'now',
+    });
+  }
+  return { kind: subject.kind, id: subject.ids.join('/'), ...answer, history: historyOf(input.events, subject) };
+}
+
+function begin(input: WhyInput): Why {
+  const answer: Why['answer'] = { desired: [], actual: [], blocked: [], next: [], history: [] };
+  const plans = new Map<number, ClusterPlan>();
+  const planIn = (ms: number): ClusterPlan => {
+    const { monotonicMs, nowMs } = input.snapshot;
+    const plan = plans.get(ms) ?? planCluster({ ...input.snapshot, nowMs: nowMs + ms, monotonicMs: monotonicMs + ms });
+    plans.set(ms, plan);
+    return plan;
+  };
+  const signers = signingApis([...input.snapshot.tables.controllers.values()].map(({ record }) => record));
+  return {
+    ...input,
+    planIn,
+    context: createContext(input.snapshot),
+    tables: input.snapshot.tables,
+    answer,
+    soon: input.leader === undefined ? 'when a controller leads' : 'now',
+    block: (
+      subject,
+      { reason, details, message, ...reported },
+      { since = reported.since, retryAt = reported.retry_at, advice, about } = {},
+    ) => {
+      if (answer.blocked.some((one) => one.subject === subject && one.reason === reason && one.message === message)) return;
+      answer.blocked.push({
+        subject,
+        reason,
+        message,
+        ...(since !== undefined && { since }),
+        ...(retryAt !== undefined && { retry_at: retryAt }),
+        advice: advice ?? adviceOn(reason, { signers, ...about }, details),
+      });
+    },
+    follow: (action, when) => {
+      if (!answer.next.some((step) => step.action === action && step.when === when)) answer.next.push({ action, when });
+    },
+  };
+}
+
+/** What blocks the whole cluster. */
+function explainCluster(why: Why): void {
+  const { context, leader, tables } = why;
+  const brokenMeta = context.invalid.meta;
+  const newer = formatRefusal(tables.meta?.record.format ?? brokenMeta?.newerFormat);
+  if (newer) why.block('the store', explainReason(newer));
+  if (why.storeFull) why.block('the store', explainCode('store_full'));
+  if (!tables.meta && !brokenMeta) why.block('the store', explainCode('no_meta'));
+  for (const { record } of tables.controllers.values()) if (record.distrust) why.block('the store', record.distrust);
+  if (leader === undefined) {
+    const last = Math.max(
+      ...why.events.filter(({ record }) => record.by?.startsWith('controller/')).map(({ record }) => timeOf(record) ?? 0),
+    );
+    why.block('the cluster', explainCode('no_leader', last > 0 ? { last: timestamp(last) } : {}));
+  }
+  if (brokenMeta && !newer) {
+    why.block('the cluster', invalidRecordReason(brokenMeta), {
+      since: brokenSince(why, brokenMeta),
+      about: { edit: editCommand('cluster') },
+    });
+  }
+}
+
+/** A service without secrets can wait for the key too, such as for the login of its registry. */
+function explainMasterKey(why: Why, name: string): void {
+  const { controllers, masterKeys, services } = why.tables;
+  if (why.answer.blocked.length === 0 && secretsOf(services.get(name)?.record ?? {}).length === 0) return;
+  const live = [...controllers.values()].map(({ record }) => record);
+  for (const problem of keyProblems(masterKeys?.record, live))
+    if (problem.code === 'sealed' || problem.code === 'master_key_lost') why.block('the cluster', explainReason(problem));
+}
+
+function historyOf(events: readonly Entry<Event>[], subject: WhySubject): Event[] {
+  const id = eventId(subject.kind, subject.ids);
+  const about = events.filter(
+    ({ record }) => (record.kind === subject.kind && record.id === id) || (subject.kind === 'service' && record.service === id),
+  );
+  about.sort((a, b) => (timeOf(a.record) ?? 0) - (timeOf(b.record) ?? 0) || a.modRevision - b.modRevision);
+  return about.slice(-mostHistory).map(({ record }) => record);
+}
+
+/**
+ * The memory of the leading controller, derived from records and events: since when nodes are lost and instances ready, and which ports are
+ * in use. `term`: create_revision of the leader key, undefined if no controller leads.
+ */
+export function memoryOfRecords(
+  tables: ClusterTables,
+  events: readonly Entry<Event>[],
+  term: number | undefined,
+  { nowMs, monotonicMs }: { nowMs: number; monotonicMs: number },
+): ClusterMemory {
+  const at = (text: string | undefined): number =>
+    monotonicMs - Math.max(0, nowMs - ((text === undefined ? undefined : parseTimestamp(text)) ?? nowMs));
+  const avoidedPorts = new Map<string, Map<number, number>>();
+  const avoid = (nodeId: string, ports: readonly number[]): void => {
+    if (ports.length === 0) return;
+    const machine = machineOf(tables, nodeId);
+    const avoided = avoidedPorts.get(machine) ?? new Map<number, number>();
+    for (const port of ports) avoided.set(port, monotonicMs + avoidPortMs);
+    avoidedPorts.set(machine, avoided);
+  };
+  const absentSinceMs = new Map<string, number>();
+  for (const [id, { record }] of tables.nodes) {
+    const lost = (record.conditions ?? []).find(({ type }) => type === 'node_lost');
+    if (lost && !tables.liveness.has(id)) absentSinceMs.set(id, at(lost.since));
+    avoid(id, routePortsTaken(record));
+  }
+  const readyAt = new Map(
+    events.filter(({ record }) => record.reason === 'ready').map(({ record }) => [`${record.service}/${record.id}`, record.last_at]),
+  );
+  const readySinceMs = new Map<string, number>();
+  for (const [service, row] of tables.instances) {
+    for (const [id, { key, record }] of row) {
+      // Without the event, the instance counts as ready since its registration, or else since its heartbeat.
+      if (record.state === 'ready')
+        readySinceMs.set(key, at(readyAt.get(`${service}/${id}`) ?? record.registered_at ?? record.last_heartbeat));
+      avoid(record.node_id, portsTaken(record));
+    }
+  }
+  // A new leader does not count nodes as lost yet.
+  const waitMs = 2000 * timingsOf(tables.meta?.record).lease_s;
+  const noted = term === undefined ? [] : lossesNoted(tables, events, term).map((text) => at(text) - waitMs);
+  return { ...emptyMemory(), leaderSinceMs: Math.min(monotonicMs, ...noted), absentSinceMs, readySinceMs, avoidedPorts };
+}
+
+/** When the leading controller marked nodes as lost: on the nodes, and in the statuses of services. */
+function lossesNoted(tables: ClusterTables, events: readonly Entry<Event>[], term: number): string[] {
+  const times: string[] = [];
+  for (const [id, { modRevision, record }] of tables.nodes) {
+    const lost = (record.conditions ?? []).find(({ type }) => type === 'node_lost' || type === 'mass_loss');
+    if (!lost || modRevision <= term || tables.liveness.has(id)) continue;
+    // The condition or the event may be from an earlier loss: the later one counts.
+    const lostAt = lastEvent(events, 'node', id, 'lost')?.last_at ?? lost.since;
+    times.push((parseTimestamp(lostAt) ?? 0) > (parseTimestamp(lost.since) ?? 0) ? lostAt : lost.since);
+  }
+  for (const { modRevision, record } of tables.statuses.values())
+    if (modRevision > term) times.push(...record.blocked.filter(({ reason }) => reason === 'node_lost').map(({ since }) => since));
+  return times;
+}

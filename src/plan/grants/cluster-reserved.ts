@@ -1,0 +1,14 @@
+// What the grants of a cluster reserve.
+import { sameJson } from '#model/json.ts';
+import { type Reserved, reservedBy } from './reserved.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+
+const previous = new WeakMap<ClusterTables['grants'], Reserved>();
+
+/** Returns the same object as long as the result is the same, so that caches can compare it. */
+export function reservedIn({ grants }: ClusterTables): Reserved {
+  const [before, reserved] = [previous.get(grants), reservedBy([...grants.values()].map(({ record }) => record))];
+  if (before && sameJson(before, reserved)) return before;
+  previous.set(grants, reserved);
+  return reserved;
+}

@@ -1,0 +1,137 @@
+// Says in plain words what host access permits. Pure.
+// Guarantees: the result is one line without control characters. An access that is not known to be limited is not called limited: the words
+// inform an operator, and enforce nothing.
+import type { OthersSecret } from '#plan/apps/services/grant-changes.ts';
+import { parseAccess } from './host-access.ts';
+
+const fullControl = 'full control of the machine';
+
+/** Each path, what is below it and the directories above it lead to root, even if read-only: sockets, keys and devices. */
+const controlling = [
+  '/run',
+  '/var/run',
+  '/etc/shadow',
+  '/etc/ssh',
+  '/etc/photoncloud',
+  '/proc',
+  '/dev',
+  '/root',
+  '/var/lib/docker',
+  '/var/lib/containerd',
+  '/var/lib/containers',
+  '/var/lib/etcd',
+];
+const ownData = /^\/var\/lib\/(photoncloud|chainfire)/;
+
+/** Root executes or trusts their files. */
+const executed = [
+  '/etc',
+  '/usr',
+  '/bin',
+  '/sbin',
+  '/lib',
+  '/lib32',
+  '/lib64',
+  '/boot',
+  '/sys',
+  '/opt',
+  '/home',
+  '/var/spool',
+  '/var/lib/dpkg',
+];
+
+/** Drivers that give no way to the machine's memory or disks. */
+const limitedDevices = /^\/dev\/(dri|snd|video\d|tty(USB|ACM)\d|serial|net\/tun$|fuse$|nvidia|kfd$|apex_\d|null$|zero$|u?random$)/;
+
+const limitedCapabilities: Readonly<Record<string, string>> = {
+  NET_ADMIN: 'changes interfaces, routes and the packet filter of its network',
+  NET_BROADCAST: 'sends broadcasts',
+  IPC_LOCK: 'locks any amount of memory',
+  SYS_NICE: 'raises its priority above other programs',
+  SYS_RESOURCE: 'exceeds limits and quotas',
+  SYS_TIME: "sets the machine's clock",
+  SYS_PTRACE: `controls every process that it sees; with the machine's processes, ${fullControl}`,
+  SYSLOG: "reads the kernel's log",
+};
+
+function overlaps(path: string, other: string): boolean {
+  return path === '/' || `${path}/`.startsWith(`${other}/`) || `${other}/`.startsWith(`${path}/`);
+}
+
+function describePath(path: string, isWritable: boolean): [string, string] {
+  const readOnly = isWritable ? '' : ', even read-only';
+  const subject = path.endsWith('/docker.sock') ? `the Docker socket ${path}` : path;
+  if (path.endsWith('.sock') || ownData.test(path) || controlling.some((one) => overlaps(path, one)))
+    return [`${subject}${readOnly}`, fullControl];
+  if (!isWritable) return [`${path}, read-only`, 'reads every file there, and uses every socket there'];
+  if (executed.some((one) => overlaps(path, one))) return [`${path}, writable`, fullControl];
+  return [`${path}, writable`, 'reads, changes and deletes every file there, and uses every socket there'];
+}
+
+function describeUser(user: string): string {
+  if (user.split(':').some((part) => /^(0+|root|docker|disk|shadow|sudo|wheel|lxd)$/.test(part))) return fullControl;
+  return 'uses all files and processes of this user and group';
+}
+
+function partsOf(access: string): [string, string] {
+  const { kind, value } = parseAccess(access);
+  switch (kind) {
+    case 'read':
+    case 'write':
+      return describePath(value, kind === 'write');
+    case 'volume':
+      return [`the Docker volume ${value}, which the cluster did not create`, 'uses its data, or the directory to which it is bound'];
+    case 'data':
+      return [`the cluster's volume ${value}`, 'an app with access to the machine trusts it, and so every app that has used it before'];
+    case 'name':
+      return [`the name ${value}`, 'answers the calls of an app with access to the machine, in place of a host outside of the cluster'];
+    case 'namespaces':
+      return [
+        `the network or the processes of ${value}`,
+        'all apps there act as that service, and may use the files and the access of the others',
+      ];
+    case 'device':
+      return [`the device ${value}`, limitedDevices.test(value) ? 'uses it and its driver directly' : `may give ${fullControl}`];
+    case 'gpu':
+      return [`the GPU ${value}`, 'uses it and its driver directly'];
+    case 'capability':
+      return [`the capability ${value}`, limitedCapabilities[value] ?? `may give ${fullControl}`];
+    case 'user':
+      return [`the machine's user ${value}`, describeUser(value)];
+    case 'unit':
+      return [`the machine's unit ${value}`, 'starts and stops it, reads its journal, and lets it call as this service'];
+    case 'loopback':
+      return [
+        `port ${value} on the machine's loopback address`,
+        "the app gets the machine's calls to it; or pulls of its image, its callers and routes reach the program that listens there",
+      ];
+    case 'network':
+      return ["the machine's network", 'reaches every loopback port, reads and forges local traffic, and calls as other services'];
+    case 'pid':
+      return ["the machine's processes", 'sees and ends them all, and reads the files and keys of other services'];
+    case 'ipc':
+      return ["the machine's shared memory", `reads and changes /dev/shm and the memory that programs share; may give ${fullControl}`];
+    case 'metadata':
+      return ["the cloud's metadata service", `reads the machine's cloud credentials and user data; may give ${fullControl}`];
+    case 'unconfined':
+      if (value === 'mounts') return ['mounts that the agent may be unable to check', `with an old runc, may give ${fullControl}`];
+      return [`a container without ${value}`, `the kernel restricts it less; may give ${fullControl}`];
+    default:
+      return ['a privileged container', fullControl];
+  }
+}
+
+/** `the Docker socket /run/docker.sock: full control of the machine` for `write:/run/docker.sock`. */
+export function describeHostAccess(access: string): string {
+  return escapeInvisible(partsOf(access).join(': '));
+}
+
+/** A secret decides what an app does, like its command. */
+export function describeSecret({ created_by: person = 'an unknown person', is_new: isNew, name, version }: OthersSecret): string {
+  return escapeInvisible(`The secret ${name} ${isNew ? 'changes to' : 'has'} version ${version}, which ${person} has set.`);
+}
+
+/** Escapes characters with which a text could hide or reorder what an operator confirms. */
+export function escapeInvisible(text: string): string {
+  return text.replaceAll(/[\p{C}\p{Zl}\p{Zp}]/gu, (one) => `\\u${(one.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`);
+}

@@ -1,0 +1,93 @@
+// What a workload uses of its machine beyond its confinement, and what that permits. Pure.
+// Guarantees: each access has one spelling, `KIND` or `KIND:VALUE`, which grants, policies and messages share. Paths are compared as text:
+// only the agent can resolve links.
+import { isLoopback } from '#model/address.ts';
+import { dockerCapabilities, type PortsSpec } from '#model/defaults.ts';
+import { abilitiesOf } from '#model/drivers.ts';
+import type { Run, Service } from '#model/generated.ts';
+import { normalizePath } from '#model/path.ts';
+import { type MachinePort, machinePortsOf } from '#model/publish.ts';
+import type { Stream } from '#model/routes.ts';
+import { registryHostOf } from '#plan/images/reference.ts';
+import { loopbackPortOf } from '#plan/images/registry-addresses.ts';
+
+/** Files that every workload may mount read-only. */
+export const harmlessFiles: readonly string[] = [
+  '/etc/localtime',
+  '/etc/timezone',
+  '/etc/ssl/certs/ca-certificates.crt',
+  '/etc/pki/tls/certs/ca-bundle.crt',
+];
+
+/** The host access that a run spec needs, sorted; empty if it is confined. */
+export function hostAccessOf(run: Run): string[] {
+  const { devices = [], env_file: envFile, gpus = [], network, pid, privileged, sandbox, user } = run;
+  const volumes = (run.volumes ?? []).flatMap(({ external, read_only: isReadOnly, source }) => {
+    if (!source.startsWith('/')) return external ? [`volume:${source}`] : [];
+    if (!isReadOnly) return [`write:${normalizePath(source)}`];
+    return harmlessFiles.includes(source) ? [] : [`read:${normalizePath(source)}`];
+  });
+  const registryPort = run.image === undefined ? undefined : loopbackPortOf(registryHostOf(run.image));
+  const access = [
+    ...volumes,
+    ...(envFile === undefined ? [] : [`read:${normalizePath(envFile)}`]),
+    ...devices.map(({ source }) => `device:${normalizePath(source)}`),
+    ...gpus.map((gpu) => `gpu:${gpu}`),
+    ...(sandbox?.cap_add ?? []).filter((name) => !dockerCapabilities.includes(name)).map((name) => `capability:${name}`),
+    ...(user !== undefined && abilitiesOf(run).usesMachineUsers ? [`user:${user}`] : []),
+    ...(run.unit === undefined ? [] : [`unit:${run.unit}`]),
+    ...(registryPort === undefined ? [] : [`loopback:${registryPort}`]),
+    ...machinePortsOf(run).flatMap(portAccessOf),
+    ...(privileged ? ['privileged'] : []),
+    ...(network === 'host' ? ['network'] : []),
+    ...(pid === 'host' ? ['pid'] : []),
+    ...(run.ipc === 'host' ? ['ipc'] : []),
+    ...(run.cloud_metadata ? ['metadata'] : []),
+    ...(sandbox?.unconfined ?? []).map((profile) => `unconfined:${profile}`),
+  ];
+  return [...new Set(access)].sort();
+}
+
+/** The machine sends its own lookups to port 53, also while its DNS server is stopped. */
+function portAccessOf({ addr, port }: Pick<MachinePort, 'addr' | 'port'>): string[] {
+  return isLoopback(addr) || port === 53 ? [`loopback:${port}`] : [];
+}
+
+/** The host access of a TCP or UDP route: that of a port which is published on all addresses. */
+export function streamAccessOf({ listen }: Pick<Stream, 'listen'>): string[] {
+  return portAccessOf({ addr: '0.0.0.0', port: listen });
+}
+
+/** The same for all routes of a service. */
+export function routeAccessOf({ routes = [] }: Pick<Service, 'routes'>): string[] {
+  return [...new Set(routes.flatMap(({ listen }) => (listen === undefined ? [] : streamAccessOf({ listen }))))];
+}
+
+/**
+ * The host access of an instance that is registered at a port of an address. Extra ports count at any address: a deployer can add them,
+ * and a sidecar on that machine passes its firewall.
+ */
+export function loopbackAccessOf(address: string, port: number, extra: readonly number[]): string[] {
+  return [...new Set([...(isLoopback(address) ? [port] : []), ...extra].map((one) => `loopback:${one}`))].sort();
+}
+
+/** The ports of an existing unit. It does not get them from the agent, so any other program may listen there. */
+export function unitAccessOf({ extra_ports: extra = [], run }: PortsSpec): string[] {
+  return run?.unit === undefined ? [] : [run, ...extra].flatMap(({ host_port: port }) => (port === undefined ? [] : [`loopback:${port}`]));
+}
+
+/** The part of `needed` that `granted` lacks. The right to write a path includes the right to read it, but not the paths below it. */
+export function accessBeyond(granted: readonly string[], needed: readonly string[]): string[] {
+  return needed.filter((one) => !granted.includes(one) && !granted.includes(one.replace(/^read:/, 'write:')));
+}
+
+/** The kind of an access, and its value; that is empty for `privileged`, `network`, `pid`, `ipc` and `metadata`. */
+export function parseAccess(access: string): { kind: string; value: string } {
+  const [kind = '', ...rest] = access.split(':');
+  return { kind, value: rest.join(':') };
+}
+
+/** Whether a path is a directory or below it. Both are normalized. */
+export function isWithin(path: string, directory: string): boolean {
+  return path === directory || path.startsWith(directory === '/' ? '/' : `${directory}/`);
+}

@@ -1,0 +1,109 @@
+// What the configuration of a node's agent allows the cluster to run there. Pure: the controller evaluates it before it places an instance,
+// and the agent before each start.
+// Guarantees: a field of the policy does not compile without its rule. Paths are compared without `.`, `..` and repeated slashes; only the
+// agent can resolve symbolic links.
+import { claimedPortsOf, type PortsSpec } from '#model/defaults.ts';
+import { abilitiesOf } from '#model/drivers.ts';
+import type { Assignment, NodePolicy, Run } from '#model/generated.ts';
+import { isImageId, registryHostOf } from '#plan/images/reference.ts';
+import { hostAccessOf, isWithin, loopbackAccessOf, parseAccess, streamAccessOf, unitAccessOf } from './host-access.ts';
+import { normalizePath } from '#model/path.ts';
+import type { Stream } from '#model/routes.ts';
+import { isIndirect } from './reserved.ts';
+
+/** The rule that refuses an instance, and what it refuses. */
+export interface PolicyRefusal {
+  rule: keyof NodePolicy;
+  value: string;
+}
+
+/** The part of an assignment that a policy may refuse. */
+export type PolicyRequest = Pick<Assignment, 'run' | 'image_digest'> & PortsSpec;
+
+/** Returns the first value that it refuses. */
+type Rule<Allowed> = (allowed: Allowed, run: Run, request: PolicyRequest) => string | undefined;
+type Rules = { readonly [R in keyof NodePolicy]-?: Rule<Required<NodePolicy>[R]> };
+
+const lowestOpenPort = 1024;
+const pathKinds = ['read', 'write', 'device'];
+
+const pushed = ({ image = '' }: Run): string | undefined => (isImageId(image) ? 'a pushed image' : undefined);
+
+/** The rule by which a node takes no pushed images: they have neither a registry nor a signature. */
+export function ruleAgainstPushes(policy: NodePolicy): 'registries' | 'signed_by' | undefined {
+  return (['registries', 'signed_by'] as const).find((rule) => policy[rule] !== undefined);
+}
+
+const rules: Rules = {
+  host_access: (ceiling, run, request) => beyondCeiling(ceiling, [...hostAccessOf(run), ...unitAccessOf(request)]),
+  strict: (isRequired, run) =>
+    isRequired && abilitiesOf(run).isContainer && !run.sandbox?.strict ? 'a container without sandbox.strict' : undefined,
+  registries: (allowed, run, { image_digest: digest }) =>
+    abilitiesOf(run).hasImage ? (pushed(run) ?? registriesOf(run.image, digest).find((host) => !allowed.includes(host))) : undefined,
+  // Only the agent can check signatures, once it has the image.
+  signed_by: (_keys, run) => pushed(run),
+  // It decides the way of calls.
+  local_calls: () => undefined,
+  // It decides what the agent saves.
+  keep_secrets: () => undefined,
+  // These limit people, not instances.
+  logs: () => undefined,
+  tunnel: () => undefined,
+  usage: () => undefined,
+  debug: () => undefined,
+  exec: () => undefined,
+  volumes: () => undefined,
+  reboot: () => undefined,
+  low_ports: (isAllowed, _run, request) => {
+    const low = isAllowed ? undefined : claimedPortsOf(request).find((port) => port < lowestOpenPort);
+    return low === undefined ? undefined : `port ${low}`;
+  },
+};
+
+const checks = Object.entries(rules) as [keyof NodePolicy, Rule<unknown>][];
+
+/** Why a node refuses an instance; undefined if it may run there. */
+export function policyRefusal(policy: NodePolicy, request: PolicyRequest): PolicyRefusal | undefined {
+  const { run } = request;
+  if (!run) return undefined;
+  for (const [rule, check] of checks) {
+    const value = policy[rule] === undefined ? undefined : check(policy[rule], run, request);
+    if (value !== undefined) return { rule, value };
+  }
+  return undefined;
+}
+
+/** Why a node refuses an assignment, also that of an instance that is registered at loopback; undefined if it may run there. */
+export function assignmentRefusal(policy: NodePolicy, assignment: Assignment): PolicyRefusal | undefined {
+  if (assignment.managed) return policyRefusal(policy, assignment);
+  const { app, extra_ports: extra = [], host_access: granted = [] } = assignment;
+  const ports = extra.map((one) => one.app_port);
+  // The ceiling also holds for the port that the registration grants.
+  const access = [...(app ? loopbackAccessOf(app.addr, app.port, ports) : []), ...granted];
+  const value = policy.host_access && beyondCeiling(policy.host_access, access);
+  return value === undefined ? undefined : { rule: 'host_access', value };
+}
+
+/** Why a node refuses a TCP or UDP route; undefined if it may listen there. */
+export function streamRefusal(policy: NodePolicy, stream: Stream): PolicyRefusal | undefined {
+  const value = policy.host_access && beyondCeiling(policy.host_access, streamAccessOf(stream));
+  if (value !== undefined) return { rule: 'host_access', value };
+  return policy.low_ports === false && stream.listen < lowestOpenPort ? { rule: 'low_ports', value: `port ${stream.listen}` } : undefined;
+}
+
+/** The first of `needed` that no entry of `policy.host_access` covers. */
+export function beyondCeiling(ceiling: readonly string[], needed: readonly string[]): string | undefined {
+  return needed.find((access) => !isIndirect(access) && !ceiling.some((entry) => covers(entry, access)));
+}
+
+function covers(entry: string, access: string): boolean {
+  const [allowed, needed] = [parseAccess(entry), parseAccess(access)];
+  if (allowed.kind !== needed.kind && !(allowed.kind === 'write' && needed.kind === 'read')) return false;
+  if (allowed.value === '') return true;
+  return pathKinds.includes(allowed.kind) ? isWithin(needed.value, normalizePath(allowed.value)) : allowed.value === needed.value;
+}
+
+/** A digest without a repository is the id of an image that the node already has. */
+function registriesOf(image: string | undefined, digest: string | undefined): string[] {
+  return [image, digest?.includes('@') ? digest : undefined].flatMap((one) => (one === undefined ? [] : [registryHostOf(one)]));
+}

@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { neededImages } from './needed-images.ts';
+
+test('the cluster needs the images of its services and of the revisions that it keeps for a rollback', () => {
+  const cluster = new ModelCluster();
+  cluster.addNode('a');
+  cluster.registry = (image) => (image === 'local:1' ? { problem: 'unknown' } : { digest: `${image.split(':')[0]}@sha256:${image}` });
+  for (const version of [1, 2]) {
+    cluster.put('service', serviceOf('web', { run: { image: `app:${version}` } }));
+    cluster.settle();
+  }
+  cluster.put('service', serviceOf('local', { run: { image: 'local:1' } }));
+  cluster.settle();
+  const needed = ['app@sha256:app:1', 'app:2', 'app@sha256:app:2', 'local:1'].map((image) => `docker.io/library/${image}`);
+  assert.deepEqual([...(neededImages(cluster.tables) ?? [])].sort(), needed.sort());
+});
+
+test('a record that could name an image and is unreadable makes the answer unknown', () => {
+  const cluster = new ModelCluster();
+  cluster.put('service', serviceOf('web'));
+  const { invalid } = cluster.tables;
+  const broken = { key: 'x', ids: {}, modRevision: 1, createRevision: 1, problems: [] };
+  invalid.set('x', { ...broken, kind: 'policy' });
+  assert.equal(neededImages(cluster.tables)?.size, 1);
+  invalid.set('x', { ...broken, kind: 'revision' });
+  assert.equal(neededImages(cluster.tables), undefined);
+});

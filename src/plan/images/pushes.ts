@@ -1,0 +1,45 @@
+// Decides whether a node takes an image that a person sends. Pure.
+import { bytesText } from '#model/bytes.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { DiskSpace } from '#plan/explain/usage/usage.ts';
+
+/** As many as the node's record can list. */
+export const mostPushedImages = 256;
+/** Docker runs no image with more. */
+const mostLayers = 127;
+const largestConfig = 4 * 1024 ** 2;
+const largestImage = 32 * 1024 ** 3;
+const keptFree = 1024 ** 3;
+
+/** The input of `pushProblem`. */
+export interface PushFacts {
+  /** Of the configuration, and then of each layer. */
+  sizes: readonly number[];
+  /** Sizes of the images that are arriving now. */
+  arriving: readonly number[];
+  /** How many pushed images the node has. */
+  present: number;
+  /** The disk with the images; undefined if it is unknown. */
+  disk: DiskSpace | undefined;
+}
+
+export function sumOf(sizes: readonly number[]): number {
+  return sizes.reduce((sum, size) => sum + size, 0);
+}
+
+/** Why the node refuses an image: `policy_refused` if it always would, `conflict` if it has no room now. */
+export function pushProblem({ arriving, disk, present, sizes }: PushFacts): PhotonError | undefined {
+  const [config = 0, ...layers] = sizes;
+  const bytes = sumOf(sizes);
+  if (config > largestConfig || layers.length > mostLayers || bytes > largestImage) {
+    const limits = `${bytesText(largestImage)}, ${mostLayers} layers and a configuration of ${bytesText(largestConfig)}`;
+    return new PhotonError('policy_refused', `the image is too large: the limits are ${limits}. Use a registry`);
+  }
+  if (present + arriving.length >= mostPushedImages)
+    return new PhotonError('conflict', `this node has ${mostPushedImages} pushed images. Wait until it has removed unused ones`);
+  // The engine keeps the archive until it has unpacked the layers.
+  const needed = 2 * (bytes + sumOf(arriving)) + keptFree;
+  if (!disk || needed <= disk.free_bytes) return undefined;
+  const free = `${disk.path} has ${bytesText(disk.free_bytes)} free`;
+  return new PhotonError('conflict', `the image needs ${bytesText(needed)} while it is loaded, and ${free}. Free space there`);
+}

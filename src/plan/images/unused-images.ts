@@ -1,0 +1,105 @@
+// Decides which images a node removes. Pure.
+// Guarantees: only images that this agent has pulled and can pull again, or that a person has pushed. A pulled image that another program
+// has used or tagged is not removed any more; of a pushed one, only the agent's tag is. No image is removed while this node needs it.
+import type { Assignment } from '#model/generated.ts';
+import { timestamp } from '#model/time.ts';
+import type { Steps } from '#plan/apps/instances/local-instances.ts';
+import type { NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import { fullReference, repositoryOf } from './reference.ts';
+import type { DiskSpace } from '#plan/explain/usage/usage.ts';
+import { mostPushedImages } from './pushes.ts';
+import type { PulledImage, StoredImage, UnusedImage } from '#plan/core/node/images-view.ts';
+
+/** When a node removes images, from the agent's configuration. */
+export interface ImageSettings {
+  remove: boolean;
+  /** Hours since the last use after which an image goes. */
+  keep_h: number;
+  /** The same while the disk is fuller than `disk_percent`. */
+  keep_at_least_h: number;
+  disk_percent: number;
+}
+
+const hourMs = 3_600_000;
+
+/** What the agent remembers from now on: images that are gone, or that another program uses or has tagged, are no longer its own. */
+export function stillPulled(pulled: readonly PulledImage[], stored: readonly StoredImage[], nowMs: number): PulledImage[] {
+  const byId = new Map(stored.map((image) => [image.id, image]));
+  return pulled.flatMap((image) => {
+    const found = byId.get(image.id);
+    if (!found || found.usedBy === 'others' || !(found.isPushed || isOwn(found, image))) return [];
+    // A time in the future comes from a wrong clock.
+    return [{ ...image, usedAtMs: found.usedBy === 'cluster' ? nowMs : Math.min(image.usedAtMs, nowMs) }];
+  });
+}
+
+/** Whether each name of the image comes from a pull of this agent: a tag is pulled together with its digest. */
+function isOwn({ names }: StoredImage, pulled: PulledImage): boolean {
+  const own = new Set(pulled.names.map(fullReference));
+  const repositories = new Set(pulled.names.map(repositoryOf));
+  const isPulled = (name: string): boolean => own.has(fullReference(name)) || (name.includes('@') && repositories.has(repositoryOf(name)));
+  return names.some((name) => name.includes('@')) && names.every(isPulled);
+}
+
+/** The input of `unusedImages`. */
+export interface ImageFacts {
+  pulled: readonly PulledImage[];
+  stored: readonly StoredImage[];
+  /** Names and ids of images that services and kept revisions of the cluster need. */
+  needed: ReadonlySet<string>;
+  /** The disk with the images; undefined if it is unknown. */
+  disk: DiskSpace | undefined;
+  settings: ImageSettings;
+  nowMs: number;
+}
+
+/** The images to remove, those with the oldest use first. */
+export function unusedImages({ pulled, stored, needed, disk, settings, nowMs }: ImageFacts): UnusedImage[] {
+  const isFull = disk !== undefined && usedPercent(disk) > settings.disk_percent;
+  // Frequent builds must not use up the room for pushes.
+  const isCrowded = stored.filter(({ isPushed }) => isPushed).length > mostPushedImages / 2;
+  const keepMs = ({ isPushed }: StoredImage): number =>
+    hourMs * (isFull || (isPushed && isCrowded) ? settings.keep_at_least_h : Math.max(settings.keep_h, settings.keep_at_least_h));
+  const usedAtMs = new Map(stillPulled(pulled, stored, nowMs).map((image) => [image.id, image.usedAtMs]));
+  return stored
+    .flatMap((image) => {
+      const usedAt = usedAtMs.get(image.id);
+      return usedAt === undefined ? [] : [{ ...image, usedAtMs: usedAt }];
+    })
+    .filter(
+      (image) =>
+        image.usedBy === 'none' && nowMs - image.usedAtMs >= keepMs(image) && ![image.id, ...image.names].some((name) => needed.has(name)),
+    )
+    .sort((a, b) => a.usedAtMs - b.usedAtMs || (a.id < b.id ? -1 : 1));
+}
+
+/** Like `df`: without the space that only root can use. */
+export function usedPercent({ free_bytes: free, used_bytes: used }: DiskSpace): number {
+  return (100 * used) / Math.max(1, free + used);
+}
+
+const almostFullPercent = 90;
+
+/** Whether the disk is so full that unused images go early. */
+export function isAlmostFull(disk: DiskSpace): boolean {
+  return usedPercent(disk) >= almostFullPercent;
+}
+
+/** Removes the image that was found last. `others`: the other actions of this plan, because starts and stops of instances go first. */
+export function planImages(snapshot: NodeSnapshot, others: readonly NodeAction[]): Steps {
+  const { assignments, busy, leaving, trustLevel, unusedImage: image } = snapshot;
+  const isWorking = [...busy].some((key) => key.startsWith('instance/')) || others.some((action) => 'instance' in action);
+  if (!image || trustLevel !== 'trusted' || isWorking || isAssigned(image, [...assignments, ...leaving]))
+    return { actions: [], blocked: [] };
+  const { id, names, sizeBytes, usedAtMs } = image;
+  const reason = `no container has used it since ${timestamp(usedAtMs)}`;
+  return { actions: [{ kind: 'remove_image', key: 'images', image: id, names: [...names], sizeBytes, reason }], blocked: [] };
+}
+
+function isAssigned({ id, names }: UnusedImage, assignments: readonly Assignment[]): boolean {
+  const own = new Set([id, ...names.map(fullReference)]);
+  return assignments.some(({ image_digest: digest, run }) => {
+    const image = digest ?? run?.image;
+    return image !== undefined && own.has(fullReference(image));
+  });
+}

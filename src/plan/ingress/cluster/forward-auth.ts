@@ -1,0 +1,38 @@
+// Decides whether ingress nodes ask the service in `forward_auth` of a route. Pure.
+// Guarantees: a route reaches only a service that its own service may call. While a policy or the cluster's record is invalid, the
+// published routes decide.
+import { calledName, type CalledPort } from '#model/address.ts';
+import { explain, type Explained } from '#model/reasons.ts';
+import type { RouteOptions } from '#model/route-options.ts';
+import { accessOf, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+
+type ForwardAuth = NonNullable<RouteOptions['forward_auth']>;
+
+/** The port of the service that is asked. */
+export function authPortOf({ port, service }: ForwardAuth): CalledPort {
+  return { service, ...(port !== undefined && { port }) };
+}
+
+/** What the published routes ask, each with the service of its route. */
+export function publishedAuth(tables: ClusterTables): { source: string; auth: ForwardAuth }[] {
+  return [...tables.ingress.values()].flatMap(({ record }) =>
+    record.routes.flatMap(({ auth_addr: addr, forward_auth: auth, service }) => (auth && addr ? [{ source: service, auth }] : [])),
+  );
+}
+
+/** Why a route of `source` may not ask this service; undefined if it may. */
+export function authRefusal(tables: ClusterTables, source: string, auth: ForwardAuth): Explained | undefined {
+  const { service: target } = auth;
+  const refusal = (problem: string): Explained => explain('auth_refused', { service: source, target, problem });
+  const meta = tables.meta?.record;
+  const broken = [...tables.invalid.values()].find(({ kind }) => kind === 'policy');
+  if (!meta || broken) {
+    const isPublished = publishedAuth(tables).some((one) => one.source === source && calledName(one.auth) === calledName(auth));
+    return isPublished ? undefined : refusal(`${broken?.key ?? 'the record of the cluster'} is invalid`);
+  }
+  if (source === target) return undefined;
+  const policies = [...tables.policies.values()].map(({ record }) => record);
+  const { allowed, rule } = accessOf({ environment: meta.environment, policies, meshAccess: meshAccessOf(meta), target }, source);
+  return allowed ? undefined : refusal(`${describeAccess(rule)} denies it`);
+}

@@ -1,0 +1,73 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Service } from '#model/generated.ts';
+import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+
+function serving(...routes: NonNullable<Service['routes']>): ModelCluster {
+  const cluster = new ModelCluster();
+  for (const id of ['n1', 'n2', 'n3']) cluster.addNode(id, { roles: ['ingress'] });
+  cluster.put('service', serviceOf('web', { routes }));
+  return cluster;
+}
+
+function httpsOf(cluster: ModelCluster) {
+  cluster.settle();
+  return cluster.tables.ingress.get('n1')?.record.https;
+}
+
+const hostsOf = (cluster: ModelCluster) => httpsOf(cluster)?.hosts.map(({ host, tls }) => `${host} ${tls}`);
+
+test('by default only the names that the ACME server can certify have HTTPS', () => {
+  const hosts = ['shop.com', '*.shop.com', 'shop.internal', '10.0.0.1', 'intranet', 'localhost'];
+  const cluster = serving(...hosts.map((host) => ({ host })), { host: 'plain.com', tls: 'off' });
+  assert.deepEqual(hostsOf(cluster), ['shop.com acme']);
+  cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), acme: { directory: 'https://ca.internal/dir' } });
+  assert.deepEqual(hostsOf(cluster), ['intranet acme', 'shop.com acme', 'shop.internal acme']);
+});
+
+test('a lost node stays a peer, and a node with an unverified address is none', () => {
+  const cluster = serving({ host: 'shop.com' });
+  cluster.put('node', { ...(cluster.node('n3') ?? assert.fail()), joined_from: '192.0.2.1' });
+  cluster.settle();
+  cluster.die('n2');
+  assert.deepEqual(httpsOf(cluster)?.peers, [cluster.node('n2')?.ip]);
+});
+
+test('a newer service cannot turn off HTTPS of a host, and its status says so', () => {
+  const cluster = serving({ host: 'shop.com' });
+  cluster.put('service', serviceOf('blog', { routes: [{ host: 'shop.com', path: '/blog', tls: 'off' }] }));
+  assert.deepEqual(hostsOf(cluster), ['shop.com acme']);
+  assert.equal(cluster.tables.statuses.get('blog')?.record.conditions[0]?.type, 'tls_conflict');
+});
+
+test('the host of a broken service keeps HTTPS', () => {
+  const cluster = serving({ host: 'shop.internal', tls: 'acme' });
+  cluster.settle();
+  cluster.put('service', { name: 'web' } as Service);
+  assert.deepEqual(hostsOf(cluster), ['shop.internal acme']);
+});
+
+test("a table has the current version of a route's secret, and only of the route's stack", () => {
+  const cluster = serving();
+  const putSecret = (scope: string, version: string): void => {
+    const versions = [{ version: version.repeat(16), created_at: '2026-12-01T00:00:00Z', created_by: 'anna' }];
+    cluster.put('secret', { scope, name: 'cert', versions }, scope, 'cert');
+  };
+  const versions = () => {
+    cluster.settle();
+    return cluster.tables.ingress.get('n1')?.record.secrets?.map(({ version }) => version[0]);
+  };
+  cluster.put('service', serviceOf('web', { routes: [{ host: 'shop.com', tls: 'secret', tls_secret: 'cert' }] }));
+  putSecret('other', '1');
+  assert.equal(versions(), undefined);
+  assert.equal(cluster.status('web')?.conditions[0]?.type, 'secret_missing');
+  putSecret('_', '2');
+  assert.deepEqual(versions(), ['2']);
+  cluster.putText(cluster.key('secret', '_', 'cert'), '{}');
+  assert.deepEqual(versions(), ['2']);
+  putSecret('_', '3');
+  cluster.put('service', { name: 'web' } as Service);
+  assert.deepEqual(versions(), ['3']);
+  cluster.put('service', serviceOf('web', { routes: [{ host: 'shop.com' }] }));
+  assert.equal(versions(), undefined);
+});

@@ -1,0 +1,68 @@
+// Decides which hosts have HTTPS, and where their certificates come from (ADR 19).
+// Guarantees: a host has one source on all nodes, that of its oldest service. The host of a broken service keeps its published source. The
+// result does not depend on the health of nodes, as each change reloads Caddy.
+import { isNumericHost } from '#model/address.ts';
+import type { ClusterMeta, IngressTable, Service } from '#model/generated.ts';
+import { sameJson } from '#model/json.ts';
+import { explain } from '#model/reasons.ts';
+import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { ReportedCondition } from '#plan/core/cluster/status.ts';
+import { internalCa, scopeOf } from '#model/secrets.ts';
+import { currentVersion } from './route-secrets.ts';
+
+type Https = NonNullable<IngressTable['https']>;
+type Claim = Pick<IngressTable['routes'][number], 'host' | 'path' | 'service'> & { createdRevision: number };
+type Route = NonNullable<Service['routes']>[number];
+
+/** Top-level domains that no public CA issues certificates for. */
+const privateDomains: ReadonlySet<string> = new Set('arpa corp example home internal invalid lan local onion test'.split(' '));
+
+/** The default of `tls`. A CA issues wildcard certificates only after a DNS challenge, and none for an address. */
+function defaultTls(host: string, acme: ClusterMeta['acme']): NonNullable<Route['tls']> {
+  const labels = host.split('.');
+  const last = labels.at(-1) ?? '';
+  if (host.startsWith('*') || isNumericHost(host) || last === 'localhost') return 'off';
+  return acme?.directory !== undefined || (labels.length > 1 && !privateDomains.has(last)) ? 'acme' : 'off';
+}
+
+/** The hosts with HTTPS. Adds a condition to `conflicts` for each service that asks for another source. */
+export function settleHttps(context: PlanContext, claims: readonly Claim[], conflicts: Map<string, ReportedCondition[]>): Https['hosts'] {
+  const { ingress, meta, services } = context.snapshot.tables;
+  const published = (host: string) =>
+    [...ingress.values()].flatMap(({ record }) => record.https?.hosts ?? []).find((one) => one.host === host);
+  const decided = new Map<string, { holder: string; source: Https['hosts'][number] | undefined }>();
+  for (const { host, path, service } of claims.toSorted((a, b) => a.createdRevision - b.createdRevision)) {
+    const entry = services.get(service);
+    const at = entry?.record.routes?.findIndex((route) => route.host === host && (route.path ?? '/') === path) ?? -1;
+    const route = entry?.record.routes?.[at];
+    const tls = route?.tls ?? defaultTls(host, meta?.record.acme);
+    const isKnown = route !== undefined && (meta !== undefined || route.tls !== undefined);
+    const secret = route?.tls_secret && { secret: { scope: scopeOf(entry?.record.stack), name: route.tls_secret } };
+    const source = isKnown ? (tls === 'off' ? undefined : { host, tls, ...secret }) : published(host);
+    const first = decided.get(host);
+    if (!first) decided.set(host, { holder: service, source });
+    else if (entry && route?.tls !== undefined && !sameJson(first.source, source)) {
+      const explained = explain('tls_conflict', { host, holder: first.holder, tls: first.source?.tls ?? 'off' });
+      const condition = { type: 'tls_conflict', ...explained, key: entry.key, path: `$.routes[${at}].tls` };
+      conflicts.set(service, [...(conflicts.get(service) ?? []), condition]);
+    }
+  }
+  return [...decided.values()].flatMap(({ source }) => source ?? []).sort((a, b) => (a.host < b.host ? -1 : 1));
+}
+
+/** The part `https` of a node's table. `serving`: the ids of all ingress nodes. */
+export function httpsOf(context: PlanContext, nodeId: string, hosts: Https['hosts'], serving: readonly string[]): Https | undefined {
+  const { ingress, meta, nodes } = context.snapshot.tables;
+  if (hosts.length === 0) return undefined;
+  const ca =
+    hosts.some(({ tls }) => tls === 'internal') && currentVersion(context, internalCa, ingress.get(nodeId)?.record.https?.internal_ca);
+  const always = { hosts, ...(ca && { internal_ca: ca }) };
+  if (!hosts.some(({ tls }) => tls === 'acme')) return { ...always, peers: [] };
+  const acme = meta ? meta.record.acme : ingress.get(nodeId)?.record.https?.acme;
+  const peers = serving.flatMap((id) => {
+    const peer = nodes.get(id)?.record;
+    // Caddy must not connect to an address that only the node itself has stated.
+    return peer && id !== nodeId && peer.joined_from === undefined ? [peer.ip] : [];
+  });
+  return { ...always, peers: peers.sort(), ...(acme && { acme }) };
+}

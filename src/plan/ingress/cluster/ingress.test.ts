@@ -1,0 +1,144 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { MTLSPolicy, Service } from '#model/generated.ts';
+import { maxRecordBytes } from '#model/validation/validate.ts';
+import { planCallTargets } from '#plan/network/sidecars/call-targets.ts';
+import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+
+function withIngress(): ModelCluster {
+  const cluster = new ModelCluster();
+  cluster.addNode('a', { roles: ['worker', 'ingress'] });
+  return cluster;
+}
+
+/** Writes a service of the stack that its name starts with. */
+function deploy(cluster: ModelCluster, name: string, routes: NonNullable<Service['routes']>): void {
+  const [stack = '', rest] = name.split('-');
+  cluster.put('service', serviceOf(name, { routes, ...(rest !== undefined && { stack }) }));
+  cluster.settle();
+}
+
+const routesOf = (cluster: ModelCluster) => cluster.tables.ingress.get('a')?.record.routes ?? [];
+const served = (cluster: ModelCluster): string[] => routesOf(cluster).map(({ host, path, service }) => `${host}${path} ${service}`);
+const reasonsOf = (cluster: ModelCluster, service: string) => cluster.status(service)?.conditions.map(({ reason }) => reason);
+
+for (const [owned, claimed] of [
+  ['shop.example', { host: 'shop.example' }],
+  ['shop.example', { host: 'shop.example', path: '/login' }],
+  ['shop.example', { host: '*.example' }],
+  ['*.example', { host: 'shop.example' }],
+] as const)
+  for (const rival of ['evil-web', 'plain'])
+    test(`the older service ${rival} gets no route for ${Object.values(claimed).join('')} while another stack has ${owned}`, () => {
+      const cluster = withIngress();
+      deploy(cluster, rival, []);
+      deploy(cluster, 'shop-web', [{ host: owned }]);
+      deploy(cluster, rival, [claimed, { host: 'a.b.example' }]);
+      // Now the owner has the later write.
+      deploy(cluster, 'shop-web', [{ host: owned, sticky: true }]);
+      assert.deepEqual(served(cluster), [`a.b.example/ ${rival}`, `${owned}/ shop-web`]);
+      assert.deepEqual(reasonsOf(cluster, rival), ['host_taken']);
+      deploy(cluster, 'shop-web', []);
+      assert.deepEqual([routesOf(cluster).map(({ service }) => service), reasonsOf(cluster, rival)], [[rival, rival], []]);
+    });
+
+test('a stack keeps its host name without an ingress node, with an invalid record, and when another service takes the route', () => {
+  const cluster = new ModelCluster();
+  cluster.addNode('b');
+  const routes = [{ host: 'shop.example' }];
+  deploy(cluster, 'shop-web', routes);
+  deploy(cluster, 'evil-web', routes);
+  cluster.putText(cluster.key('service', 'shop-web'), 'not JSON');
+  cluster.settle();
+  cluster.delete(cluster.key('service', 'shop-web'));
+  deploy(cluster, 'shop-next', routes);
+  cluster.addNode('a', { roles: ['ingress'] });
+  cluster.settle();
+  assert.deepEqual(served(cluster), ['shop.example/ shop-next']);
+});
+
+test('a service that joins a stack keeps its host name', () => {
+  const cluster = withIngress();
+  const routes = [{ host: 'shop.example' }];
+  cluster.put('service', serviceOf('shop-web', { routes }));
+  deploy(cluster, 'evil-web', routes);
+  deploy(cluster, 'shop-web', routes);
+  assert.deepEqual(served(cluster), ['shop.example/ shop-web']);
+});
+
+test('forward_auth gets a port only while the service may call its target, and invalid records remove no protection', () => {
+  const cluster = withIngress();
+  const meta = cluster.tables.meta?.record ?? assert.fail();
+  const proxies = { trusted_proxies: ['10.0.0.0/8'] };
+  cluster.put('cluster', { ...meta, mesh_access: 'deny', ingress: proxies });
+  deploy(cluster, 'web', [{ host: 'x.example', allow: ['10.0.0.0/8'], forward_auth: { service: 'login' } }]);
+  deploy(cluster, 'login', []);
+  const admitsIngress = (): boolean | undefined => {
+    for (const action of planCallTargets(cluster.tables)) cluster.apply(action);
+    assert.deepEqual(planCallTargets(cluster.tables), []);
+    return cluster.tables.targets.get('login')?.record.spec?.has_routes;
+  };
+  assert.equal(admitsIngress(), undefined);
+  const called = () => cluster.assignments('ingress')[0]?.mesh.upstreams?.map(({ service }) => service);
+  assert.deepEqual([routesOf(cluster)[0]?.auth_addr, called(), reasonsOf(cluster, 'web')], [undefined, ['web'], ['auth_refused']]);
+
+  const policy: MTLSPolicy = { policy_id: 'p', environment: 'test', source_service: 'web', target_service: 'login', access: 'allow' };
+  cluster.put('policy', policy, 'p');
+  cluster.settle();
+  assert.deepEqual([called(), reasonsOf(cluster, 'web')], [['login', 'web'], []]);
+  const table = cluster.tables.ingress.get('a')?.record;
+  assert.ok(table?.routes[0]?.auth_addr);
+  assert.deepEqual([table.proxies, admitsIngress()], [proxies, true]);
+
+  for (const key of [cluster.key('service', 'web'), cluster.key('policy', 'p'), cluster.key('cluster')]) {
+    const text = cluster.store.get(key)?.value ?? '';
+    cluster.putText(key, 'not JSON');
+    cluster.settle();
+    assert.deepEqual(cluster.tables.ingress.get('a')?.record, table, key);
+    cluster.putText(key, text);
+  }
+  cluster.put('policy', { ...policy, access: 'deny' }, 'p');
+  cluster.put('cluster', meta);
+  cluster.settle();
+  assert.deepEqual([routesOf(cluster)[0]?.auth_addr, cluster.tables.ingress.get('a')?.record.proxies], [undefined, undefined]);
+  assert.equal(admitsIngress(), undefined);
+});
+
+test('a route with basic_auth keeps the stack of its secret while its service is invalid', () => {
+  const cluster = withIngress();
+  deploy(cluster, 'shop-web', [{ host: 'x.example', basic_auth: 'users' }]);
+  cluster.putText(cluster.key('service', 'shop-web'), 'not JSON');
+  cluster.settle();
+  assert.partialDeepStrictEqual(routesOf(cluster), [{ basic_auth: 'users', stack: 'shop' }]);
+});
+
+test('a route is marked as gRPC by the protocol of its own port', () => {
+  const cluster = withIngress();
+  const routes = [{ host: 'a.example' }, { host: 'b.example', port: 81 }, { host: 'c.example', port: 82 }];
+  const extra = [{ port: 81, protocol: 'http' } as const, { port: 82, protocol: 'grpc' } as const];
+  cluster.put('service', serviceOf('api', { protocol: 'grpc', ports: { grpc: 80 }, extra_ports: extra, routes }));
+  cluster.settle();
+  assert.deepEqual(
+    routesOf(cluster).map(({ grpc }) => grpc),
+    [true, undefined, true],
+  );
+});
+
+test('routes that are too large for the table cost only their own stack, even if another stack is larger', () => {
+  const cluster = withIngress();
+  const deployLarge = (stack: string, count: number): void => {
+    for (let at = 10; at < 10 + count; at++) {
+      const routes = ['/a', '/b'].map((path) => ({ host: `${stack}${at}.example`, path, unavailable_page: 'a'.repeat(16_000) }));
+      cluster.put('service', serviceOf(`${stack}-${at}`, { stack, routes, replicas: 0 }));
+    }
+  };
+  deployLarge('blog', 25);
+  cluster.settle();
+  deployLarge('evil', 20);
+  cluster.settle();
+  deploy(cluster, 'shop-web', [{ host: 'shop.example' }]);
+  assert.ok(JSON.stringify(cluster.tables.ingress.get('a')?.record).length < maxRecordBytes);
+  const countOf = (stack: string): number => routesOf(cluster).filter(({ service }) => service.startsWith(stack)).length;
+  assert.deepEqual([countOf('evil'), countOf('blog'), countOf('shop')], [2 * 7, 2 * 25, 1]);
+  assert.deepEqual([reasonsOf(cluster, 'evil-10'), reasonsOf(cluster, 'evil-29')], [[], ['routes_too_large']]);
+});

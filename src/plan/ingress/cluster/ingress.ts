@@ -1,0 +1,389 @@
+// Routes: which service has which host and path, and what each ingress node serves.
+// Guarantees: a host name belongs to one stack. If two of its services claim the same path, the older one keeps it and the other one gets a
+// condition. The most specific route comes first.
+// A route and its local port are published in one transaction, and the port stays until no published table uses it. A
+// broken service keeps its published routes: an unreadable table is not replaced while it may have routes of an unreadable service.
+import { type CalledPort, calledName, parseCalledName } from '#model/address.ts';
+import { appAddrOf, extraPortsOf } from '#model/defaults.ts';
+import { sha256Hex } from '#model/digest.ts';
+import type { Entry } from '#model/entry.ts';
+import type { Assignment, IngressTable, Node, Service, ServiceStatus } from '#model/generated.ts';
+import { explain, type Explained } from '#model/reasons.ts';
+import { reservedService } from '#model/validation/rules.ts';
+import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
+import { meshOf } from '#plan/apps/services/assignments.ts';
+import { planAction, type PlanContext, remove } from '#plan/core/cluster/context.ts';
+import { dashboardHostOf, settleDashboard } from './dashboard.ts';
+import { settleSecrets } from './route-secrets.ts';
+import { servicesBeyondSpace } from './route-space.ts';
+import { httpsOf, settleHttps } from './https.ts';
+import { settleLocalNames } from './local-names.ts';
+import { sameJson } from '#model/json.ts';
+import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/route-options.ts';
+import { authPortOf, authRefusal } from './forward-auth.ts';
+import { type HostOwner, settleHosts, type Statuses } from './host-owners.ts';
+import { isHttpRoute, wildcardOf } from '#model/routes.ts';
+import type { NodeView } from '#plan/nodes/node-health.ts';
+import type { ReportedCondition } from '#plan/core/cluster/status.ts';
+import { planStreams, type StreamsOfNode, withStreams } from './streams.ts';
+
+export const ingressRole = 'ingress';
+
+/** A route that a service requests. */
+export interface Claim extends CalledPort {
+  host: string;
+  path: string;
+  createdRevision: number;
+  isGrpc: boolean;
+  options: RouteOptions;
+  stack: string | undefined;
+  /** The service of `forward_auth`, if the route may ask it. */
+  auth?: CalledPort;
+}
+
+/** A route that a service claims and another service has. */
+export interface RouteConflict {
+  claim: Claim;
+  holder: string;
+  /** Set if the host name belongs to another stack. */
+  owner?: HostOwner;
+  /** Index in `routes` of the service. */
+  at: number;
+  /** Of the service's record. */
+  key: string;
+}
+
+/** What the statuses of services need to know about routes. */
+export interface IngressPlan {
+  /** Conditions of services whose routes belong to other services. */
+  conflicts: ReadonlyMap<string, ReportedCondition[]>;
+  /** The host names that a valid service has. */
+  hostsOf(service: Service): NonNullable<ServiceStatus['hosts']>;
+  /** Whether an ingress node may still route requests to the service. */
+  isRouted(service: string): boolean;
+}
+
+/** Plans the table of routes of each ingress node, and returns the conflicts between services. */
+export function planIngress(context: PlanContext): IngressPlan {
+  const conflicts = new Map<string, ReportedCondition[]>();
+  const { claims, hostsOf } = settleClaims(context, conflicts);
+  const routed = new Set<string>();
+  const hosts = settleHttps(context, claims, conflicts);
+  const streamsOf = planStreams(context, conflicts);
+  const secrets = settleSecrets(context, new Set(claims.map(({ service }) => service)), conflicts);
+  const nodes = context.nodes.known.filter(({ entry }) => entry?.record.roles?.includes(ingressRole));
+  const serving = nodes.map(({ id }) => id);
+  const unreported = brokenWithoutRoutes(context);
+  const dashboards = settleDashboard(context.snapshot.tables, serving);
+  const localNames = settleLocalNames(context, nodes, claims);
+  for (const node of nodes) {
+    if (!node.entry || node.health !== 'alive') continue;
+    const dashboard = dashboards.get(node.id);
+    const https = httpsOf(context, node.id, dashboard ? [...hosts, { host: dashboard.host, tls: 'acme' }] : hosts, serving);
+    const served = { announces: localNames.get(node.id), claims, dashboard, https, secrets, streamsOf };
+    for (const called of publish(context, node, node.entry.record, served, unreported)) routed.add(parseCalledName(called).service);
+  }
+  withdraw(context, new Set(serving));
+  return { conflicts, hostsOf, isRouted: (service) => routed.has(service) };
+}
+
+/** Gives each path to the oldest service of the host's stack that claims it. `published`: claims of services with unreadable records. */
+export function settleRoutes(
+  services: readonly Entry<Service>[],
+  statuses: Statuses,
+  published: readonly Claim[] = [],
+): Pick<IngressPlan, 'hostsOf'> & { claims: Claim[]; conflicts: RouteConflict[] } {
+  const rivalOf = settleHosts(services, statuses);
+  const claims = new Map<string, Claim>();
+  const conflicts: RouteConflict[] = [];
+  const all: { claim: Claim; at: number; key: string }[] = [];
+  for (const entry of services) {
+    for (const [at, route] of (entry.record.routes ?? []).entries()) {
+      if (!isHttpRoute(route)) continue;
+      const { host, path = '/', port } = route;
+      const called = { service: entry.record.name, ...(port !== undefined && { port }) };
+      const { protocol } = extraPortsOf(entry.record).find((one) => one.port === port) ?? entry.record;
+      const claim = {
+        host,
+        path,
+        ...called,
+        createdRevision: entry.createRevision,
+        isGrpc: protocol === 'grpc',
+        options: routeOptionsOf(route),
+        stack: entry.record.stack,
+      };
+      const owner = rivalOf(host, entry.record.stack);
+      if (owner) conflicts.push({ claim, holder: owner.service, owner, at, key: entry.key });
+      else all.push({ claim, at, key: entry.key });
+    }
+  }
+  for (const claim of published) all.push({ claim, at: 0, key: '' });
+  all.sort(
+    (a, b) =>
+      a.claim.createdRevision - b.claim.createdRevision ||
+      (a.claim.service < b.claim.service ? -1 : a.claim.service > b.claim.service ? 1 : a.at - b.at),
+  );
+  for (const { claim, at, key } of all) {
+    const name = `${claim.host} ${claim.path}`;
+    const holder = claims.get(name);
+    if (!holder) claims.set(name, claim);
+    else if (key !== '' && holder.service !== claim.service) conflicts.push({ claim, holder: holder.service, at, key });
+  }
+  const hostsOf: IngressPlan['hostsOf'] = ({ routes = [], stack }) => ({
+    ...(stack !== undefined && { stack }),
+    names: [...new Set(routes.flatMap(({ host }) => host ?? []))].filter((host) => !rivalOf(host, stack)),
+  });
+  return { claims: [...claims.values()], conflicts, hostsOf };
+}
+
+/** The sentence for two services that claim one route. */
+export function describeConflict(conflict: RouteConflict): string {
+  return explainConflict(conflict).message;
+}
+
+function explainConflict({ claim: { host, path, service }, holder, owner }: RouteConflict): Explained {
+  if (owner) return explain('host_taken', { host, service, holder, owned: owner.host, stack: owner.stack });
+  return explain('route_conflict', { host, path, service, holder });
+}
+
+/** The service of each host and path, in the order of the table. */
+function settleClaims(context: PlanContext, reported: Map<string, ReportedCondition[]>): ReturnType<typeof settleRoutes> {
+  const { tables } = context.snapshot;
+  const settled = settleRoutes([...tables.services.values()], tables.statuses, publishedOfBroken(context));
+  const report = (service: string, condition: ReportedCondition): void =>
+    void reported.set(service, [...(reported.get(service) ?? []), condition]);
+  for (const conflict of settled.conflicts) {
+    const { at, claim, key } = conflict;
+    report(claim.service, { type: 'route_conflict', ...explainConflict(conflict), key, path: `$.routes[${at}]` });
+  }
+  const dashboard = dashboardHostOf(tables);
+  // On the other nodes, a wildcard would get the dashboard's requests with their sessions.
+  const isReserved = ({ host }: Claim): boolean => dashboard !== undefined && [dashboard, wildcardOf(dashboard)].includes(host);
+  for (const { host, service } of settled.claims.filter(isReserved)) {
+    const explained = explain('host_reserved', { host, service, dashboard: dashboard ?? '' });
+    report(service, { type: 'route_conflict', ...explained, key: context.key('service', service) });
+  }
+  const allowed = settled.claims.filter((claim) => !isReserved(claim));
+  const beyond = servicesBeyondSpace(tables, allowed);
+  for (const [service, explained] of beyond)
+    report(service, { type: 'route_conflict', ...explained, key: context.key('service', service) });
+  settled.claims = allowed.filter(({ service }) => !beyond.has(service));
+  for (const claim of settled.claims.sort(bySpecificity)) {
+    const {
+      options: { forward_auth: auth },
+      service,
+    } = claim;
+    const refusal = auth && authRefusal(tables, service, auth);
+    if (auth && !refusal) claim.auth = authPortOf(auth);
+    if (refusal && !reported.get(service)?.some(({ message }) => message === refusal.message))
+      report(service, { type: 'auth_refused', ...refusal, key: context.key('service', service) });
+  }
+  return settled;
+}
+
+function publishedOfBroken(context: PlanContext): Claim[] {
+  if (context.invalid.services.size === 0) return [];
+  const found = new Map<string, Claim>();
+  for (const { record } of context.snapshot.tables.ingress.values()) {
+    for (const route of record.routes) {
+      const { host, path, port, service, created_revision } = route;
+      if (!context.invalid.services.has(service)) continue;
+      const name = `${host} ${path}`;
+      const other = found.get(name);
+      // The table of an unreachable node may be old: the service that was created later had the route last.
+      if (other && (other.createdRevision - created_revision || compare(other.service, service)) >= 0) continue;
+      found.set(name, {
+        host,
+        path,
+        service,
+        ...(port !== undefined && { port }),
+        createdRevision: created_revision,
+        isGrpc: route.grpc === true,
+        options: routeOptionsOf(route),
+        stack: route.stack,
+      });
+    }
+  }
+  return [...found.values()];
+}
+
+/** Broken services without routes in any readable table: an unreadable table may have their routes. */
+function brokenWithoutRoutes(context: PlanContext): readonly string[] {
+  if (context.invalid.services.size === 0 || context.invalid.ingress.size === 0) return [];
+  const reported = new Set(
+    [...context.snapshot.tables.ingress.values()].flatMap(({ record }) => record.routes.map((route) => route.service)),
+  );
+  return [...context.invalid.services.keys()].filter((service) => !reported.has(service));
+}
+
+/** Exact hosts before wildcards, longer paths first; then by name. */
+function bySpecificity(a: Claim, b: Claim): number {
+  const wild = Number(a.host.startsWith('*')) - Number(b.host.startsWith('*'));
+  return wild || b.path.length - a.path.length || compare(a.host, b.host) || compare(a.path, b.path);
+}
+
+function compare(a: string, b: string): number {
+  return a < b ? -1 : a > b ? 1 : 0;
+}
+
+/** How long the local port and the target of a removed route stay while the agent has not applied the new table. */
+const patienceMs = 10_000;
+
+/** Whether the node's Caddy may still serve an old table. */
+function isBehind(context: PlanContext, node: NodeView): boolean {
+  const { memory, monotonicMs, nowMs } = context.snapshot;
+  const sinceMs = memory.ingressBehindSinceMs.get(node.id);
+  if (sinceMs === undefined || monotonicMs - sinceMs >= patienceMs) return false;
+  const retryAt = nowMs + patienceMs - (monotonicMs - sinceMs);
+  context.blocked.push({
+    key: context.key('ingress', node.id),
+    ...explain('ingress_behind', { node: node.id }),
+    retryAt,
+  });
+  return true;
+}
+
+/** What an ingress node serves. */
+interface Served {
+  announces: IngressTable['announces'];
+  claims: readonly Claim[];
+  dashboard: IngressTable['dashboard'];
+  https: IngressTable['https'];
+  secrets: IngressTable['secrets'];
+  streamsOf: StreamsOfNode;
+}
+
+/**
+ * Updates the table and the mesh-only assignment of an ingress node in one transaction. Returns the services, with their extra ports, that
+ * the node may still route to.
+ */
+function publish(
+  context: PlanContext,
+  node: NodeView,
+  record: Node,
+  { announces, claims, dashboard, https, secrets, streamsOf }: Served,
+  unreported: readonly string[],
+): ReadonlySet<string> {
+  const { tables } = context.snapshot;
+  const table = tables.ingress.get(node.id);
+  const tableKey = context.key('ingress', node.id);
+  const id = `ingress-${sha256Hex(node.id).slice(0, 8)}`;
+  const assignmentKey = context.key('assignment', node.id, reservedService, id);
+  const before = tables.assignments.get(reservedService)?.get(assignmentKey);
+  const leading = new Set((table?.record.routes ?? []).map(calledName));
+  for (const { auth_addr: asked, forward_auth: auth } of table?.record.routes ?? []) if (auth && asked) leading.add(calledName(auth));
+  if (context.invalid.ingress.has(node.id)) {
+    // The agent still serves the last table that it could read.
+    for (const called of before?.record.mesh.upstreams ?? []) leading.add(calledName(called));
+    if (unreported.length > 0) {
+      const problem = `is invalid, and may have routes of services whose records are invalid too (${unreported.join(', ')})`;
+      context.blocked.push({ key: tableKey, ...explain('invalid_record', { key: tableKey, problem }) });
+      return leading;
+    }
+  }
+  if (isBehind(context, node)) for (const called of before?.record.mesh.upstreams ?? []) leading.add(calledName(called));
+  const called = [
+    ...new Set([...claims.map(calledName), ...claims.flatMap(({ auth }) => (auth ? [calledName(auth)] : [])), ...leading]),
+  ].sort();
+  const streams = streamsOf(node.id, before?.record);
+  // The assignment stays, even without routes: its deletion would release ports on which the sidecar still listens.
+  const assignment =
+    called.length + streams.length === 0 && !before ? undefined : withStreams(meshOnly(context, node, id, called, before), streams);
+  const addr = appAddrOf(record);
+  const binds = new Map(assignment?.mesh.upstreams?.map((upstream) => [calledName(upstream), upstream.bind]));
+  const addressOf = (target: CalledPort | undefined): string | undefined => {
+    const bind = target && binds.get(calledName(target));
+    return bind === undefined ? undefined : `${addr.includes(':') ? `[${addr}]` : addr}:${bind}`;
+  };
+  const routes = claims.flatMap((claim) => {
+    const upstream = addressOf(claim);
+    return upstream === undefined ? [] : [routeOf(tables.clusterId, claim, upstream, addressOf(claim.auth))];
+  });
+  const proxies = tables.meta ? tables.meta.record.ingress : table?.record.proxies;
+  if (routes.length < claims.length) context.blocked.push({ key: tableKey, ...explain('no_free_port', { node: node.id }) });
+  const writes: RecordWrite[] = [];
+  const derived = { announces, dashboard, https, proxies, routes, secrets };
+  if (!table || Object.entries(derived).some(([name, value]) => !sameJson(table.record[name as keyof typeof derived], value))) {
+    const next: IngressTable = {
+      ...Object.fromEntries(Object.entries(table?.record ?? {}).filter(([name]) => !(name in derived))),
+      ...(proxies && { proxies }),
+      // The replacement of an unreadable table needs a higher revision than the agent has applied.
+      revision: (table?.record.revision ?? record.ingress_revision ?? 0) + 1,
+      listen: table?.record.listen ?? [],
+      ...(announces && { announces }),
+      ...(dashboard && { dashboard }),
+      ...(https && { https }),
+      ...(secrets && { secrets }),
+      routes,
+    };
+    writes.push({ key: tableKey, record: next, expect: table?.modRevision ?? modRevisionOf(context, tableKey) });
+  }
+  if (assignment && !sameJson(assignment, before?.record))
+    writes.push({ key: assignmentKey, record: assignment, expect: before?.modRevision ?? modRevisionOf(context, assignmentKey) });
+  if (writes.length > 0) planAction(context, 'ingress_write', tableKey, 'its routes changed', writes);
+  return leading;
+}
+
+/** mod_revision of the unreadable record that the controller replaces; 0 if there is none. */
+function modRevisionOf(context: PlanContext, key: string): number {
+  return context.snapshot.tables.invalid.get(key)?.modRevision ?? 0;
+}
+
+function meshOnly(
+  context: PlanContext,
+  node: NodeView,
+  id: string,
+  called: readonly string[],
+  before: Entry<Assignment> | undefined,
+): Assignment | undefined {
+  const upstreams = called.map(parseCalledName);
+  const has = before?.record.mesh.upstreams ?? [];
+  const avoided = context.snapshot.memory.avoidedPorts.get(node.machine);
+  if (before && !avoided?.size && sameJson(has.map(calledName).sort(), called)) return before.record;
+  const use = context.fleet().use(node.id);
+  if (!use) return before?.record;
+  const from: Pick<Service, 'name' | 'upstreams'> = { name: reservedService, upstreams };
+  return {
+    ...before?.record,
+    instance_id: id,
+    service: reservedService,
+    node_id: node.id,
+    managed: false,
+    desired: 'running',
+    health: { type: 'none' },
+    mesh: meshOf(use, from, undefined, undefined),
+  };
+}
+
+function routeOf(clusterId: string, claim: Claim, upstream: string, auth: string | undefined): TableRoute {
+  const { host, isGrpc, options, path, port, service, stack, createdRevision } = claim;
+  return {
+    id: `pc-${sha256Hex(`${clusterId} ${host} ${path}`).slice(0, 16)}`,
+    host,
+    path,
+    service,
+    ...(port !== undefined && { port }),
+    ...(isGrpc && { grpc: true }),
+    upstream_addr: upstream,
+    created_revision: createdRevision,
+    ...options,
+    ...(options.basic_auth !== undefined && stack !== undefined && { stack }),
+    ...(auth !== undefined && { auth_addr: auth }),
+  };
+}
+
+/** Deletes the tables and mesh-only assignments of nodes that no longer serve routes, except for nodes with unreadable records. */
+function withdraw(context: PlanContext, serving: ReadonlySet<string>): void {
+  const { tables } = context.snapshot;
+  const idle = new Map<string, RecordWrite[]>();
+  const add = (nodeId: string, write: RecordWrite): void => {
+    if (serving.has(nodeId) || context.invalid.nodes.has(nodeId)) return;
+    idle.set(nodeId, [...(idle.get(nodeId) ?? []), write]);
+  };
+  for (const [nodeId, table] of tables.ingress) add(nodeId, remove(table));
+  for (const entry of tables.assignments.get(reservedService)?.values() ?? []) add(entry.record.node_id, remove(entry));
+  for (const nodeId of [...idle.keys()].sort()) {
+    const writes: ClusterAction['writes'] = (idle.get(nodeId) ?? []).sort((a, b) => compare(a.key, b.key));
+    planAction(context, 'ingress_delete', context.key('ingress', nodeId), `node ${nodeId} does not serve routes any more`, writes);
+  }
+}

@@ -1,0 +1,38 @@
+// Decides which versions of secrets the ingress nodes get for their routes.
+// Guarantees: an invalid record of a secret keeps the published version, and one of a service all published secrets.
+import type { IngressTable } from '#model/generated.ts';
+import { explain } from '#model/reasons.ts';
+import { type SecretId, secretKey, type SecretVersionId } from '#model/secrets.ts';
+import { routeSecretsOf } from '#plan/secrets/access.ts';
+import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { ReportedCondition } from '#plan/core/cluster/status.ts';
+
+/** Undefined if the secret does not exist. */
+export function currentVersion(context: PlanContext, id: SecretId, published: string | undefined): string | undefined {
+  const { invalid, secrets } = context.snapshot.tables;
+  return invalid.has(context.key('secret', id.scope, id.name)) ? published : secrets.get(secretKey(id))?.record.versions[0]?.version;
+}
+
+/** For the services with a published route; undefined if they have none. Adds a condition to `problems` for each missing secret. */
+export function settleSecrets(
+  context: PlanContext,
+  routed: ReadonlySet<string>,
+  problems: Map<string, ReportedCondition[]>,
+): IngressTable['secrets'] {
+  const { ingress, services } = context.snapshot.tables;
+  const published = new Map([...ingress.values()].flatMap(({ record }) => record.secrets ?? []).map((one) => [secretKey(one), one]));
+  const settled = new Map<string, SecretVersionId>();
+  for (const name of routed) {
+    const service = services.get(name)?.record;
+    for (const id of service ? routeSecretsOf(service) : published.values()) {
+      const version = currentVersion(context, id, published.get(secretKey(id))?.version);
+      if (version !== undefined) settled.set(secretKey(id), { ...id, version });
+      else if (service)
+        problems.set(name, [
+          ...(problems.get(name) ?? []),
+          { type: 'secret_missing', ...explain('secret_missing', { ...id, lacks: 'secret' }) },
+        ]);
+    }
+  }
+  return settled.size === 0 ? undefined : [...settled.values()].sort((a, b) => (secretKey(a) < secretKey(b) ? -1 : 1));
+}

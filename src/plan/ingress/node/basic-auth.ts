@@ -1,0 +1,67 @@
+// The accounts of routes with `basic_auth`, from their secrets. Pure.
+// Guarantees: Caddy loads all accounts that pass here, and none has a placeholder. No problem quotes the secret. Caddy keeps the accounts
+// that the agent has not fetched again since its own start.
+import { sha256Hex } from '#model/digest.ts';
+import type { IngressTable } from '#model/generated.ts';
+import { isObject } from '#model/json.ts';
+import { type Reason, reasonOf } from '#model/reasons.ts';
+import type { TableRoute } from '#model/route-options.ts';
+import { scopeOf, secretKey, secretTitle } from '#model/secrets.ts';
+import type { CaddySnapshot } from '#plan/core/node/snapshot.ts';
+
+export type AccountSource = Partial<Pick<CaddySnapshot, 'running' | 'secrets'>>;
+type Check = { handler: object } | { problem: string };
+
+/** Each step of the cost doubles the time for a password, which all routes of the node share. 14 is Caddy's own default. */
+const accountLine = /^([A-Za-z0-9._@+-]{1,64}):(\$2[aby]\$(?:0[4-9]|1[0-4])\$[./A-Za-z0-9]{53})$/;
+const mostAccounts = 100;
+
+function checkOf(id: string, text: string): Check {
+  const accounts = new Map<string, { username: string; password: string }>();
+  for (const [at, line] of text.split(/\r?\n/).entries()) {
+    if (line === '' || line.startsWith('#')) continue;
+    const [, username, password] = accountLine.exec(line) ?? [];
+    if (!username || !password) return { problem: `line ${at + 1} is not USER:HASH, with bcrypt and a cost of 14 at most` };
+    if (accounts.has(username)) return { problem: `line ${at + 1} repeats a user` };
+    if (accounts.size === mostAccounts) return { problem: `it has more than ${mostAccounts} users` };
+    accounts.set(username, { username, password });
+  }
+  if (accounts.size === 0) return { problem: 'it has no user' };
+  // Without the cache, each request would wait for bcrypt.
+  const provider = { accounts: [...accounts.values()], hash: { algorithm: 'bcrypt' }, hash_cache: {} };
+  return { handler: { '@id': id, handler: 'authentication', providers: { http_basic: provider } } };
+}
+
+/** The handlers for passwords in a configuration, by their ids. */
+function handlersIn(value: unknown, found = new Map<unknown, object>()): Map<unknown, object> {
+  if (isObject(value) && value['handler'] === 'authentication') found.set(value['@id'], value);
+  else if (isObject(value) || Array.isArray(value)) for (const part of Object.values(value)) handlersIn(part, found);
+  return found;
+}
+
+/** Returns Caddy's handler that checks the passwords of a route, or why there is none; undefined for a route without `basic_auth`. */
+export function passwordChecks(table: IngressTable, { running, secrets }: AccountSource): (route: TableRoute) => Check | undefined {
+  let loaded: ReadonlyMap<unknown, object> | undefined;
+  return ({ basic_auth: name, id: route, stack }) => {
+    if (name === undefined) return undefined;
+    const key = secretKey({ scope: scopeOf(stack), name });
+    const [id, text] = [`photoncloud-${route}-${sha256Hex(key).slice(0, 16)}`, secrets?.get(key)];
+    if (text !== undefined) return checkOf(id, text);
+    if (!table.secrets?.some((secret) => secretKey(secret) === key)) return { problem: 'it does not exist' };
+    const handler = (loaded ??= handlersIn(running?.known && running.value)).get(id);
+    return handler ? { handler } : { problem: 'no controller has sent it yet' };
+  };
+}
+
+/** Why the first route without usable accounts answers 503. One only, so that a deployer cannot displace the node's other conditions. */
+export function accountsProblem(caddy: CaddySnapshot): Reason | undefined {
+  if (!caddy.table || !caddy.running.known) return undefined;
+  const checkFor = passwordChecks(caddy.table, caddy);
+  for (const route of caddy.table.routes) {
+    const check = checkFor(route);
+    if (!check || 'handler' in check) continue;
+    const { basic_auth: name = '', host, path, stack } = route;
+    return reasonOf('accounts_unusable', { host, path, secret: secretTitle({ scope: scopeOf(stack), name }), problem: check.problem });
+  }
+  return undefined;
+}

@@ -1,0 +1,150 @@
+// The parts of Caddy's configuration that serve HTTPS (ADR 19). Pure.
+// Guarantees: neither a first nor a renewed ACME certificate changes the configuration, as a reload would cancel the other orders. A
+// challenge is passed on once, only for a host with `tls: acme`, and never reaches an app.
+import { sha256Hex } from '#model/digest.ts';
+import type { IngressTable } from '#model/generated.ts';
+import { installPorts } from '#model/installation.ts';
+import { answer, proxiedHttps } from './route-handlers.ts';
+import { hostPort } from '#plan/network/addresses/service-addresses.ts';
+import type { CaddyServer, CaddySnapshot } from '#plan/core/node/snapshot.ts';
+import { secretKey } from '#model/secrets.ts';
+import { certificateId, loadedHosts, type LoadedPem } from './route-secrets.ts';
+
+type Serving = Pick<CaddySnapshot, 'files'>;
+
+/** Of Caddy's listen addresses, the one for HTTPS. */
+export function secureAddress(listen: readonly string[]): string | undefined {
+  return listen.find((address) => address.endsWith(`:${installPorts.secureRoutes}`));
+}
+
+function orderedHosts({ https }: IngressTable): string[] {
+  return (https?.hosts ?? []).flatMap(({ host, tls }) => (tls === 'acme' ? [host] : []));
+}
+
+const isWildcard = (host: string): boolean => host.startsWith('*');
+
+const passedOn = 'Photoncloud-Challenge';
+const unknownChallenge = { handler: 'static_response', status_code: 404, body: 'no such challenge\n' };
+const nextHandler = [{ handle: [{ handler: 'vars' }] }];
+
+/** Answers with the peer's response if it knows the challenge. After any other response or an error, the next handler runs. */
+function askPeer(ip: string): object {
+  const proxy = {
+    handler: 'reverse_proxy',
+    upstreams: [{ dial: hostPort(ip, installPorts.routes) }],
+    // The CA waits only for seconds, and several peers may be down.
+    transport: { protocol: 'http', dial_timeout: '1s', response_header_timeout: '2s', keep_alive: { enabled: false } },
+    headers: {
+      request: { set: { [passedOn]: ['1'] }, delete: ['Authorization', 'Cookie'] },
+      response: { set: { 'Content-Type': ['text/plain'] }, delete: ['Set-Cookie'] },
+    },
+    handle_response: [{ match: { status_code: [200] }, status_code: 200 }, { routes: nextHandler }],
+  };
+  return { handler: 'subroute', routes: [{ handle: [proxy] }], errors: { routes: nextHandler } };
+}
+
+/** Caddy answers the challenges of its own orders before any route. */
+function challengeRoutes(table: IngressTable): object[] {
+  const refusal = { match: [{ header: { [passedOn]: [] } }], handle: [unknownChallenge], terminal: true };
+  const passing = (host: string[], peers: readonly string[]): object[] => {
+    const match = { protocol: 'http', method: ['GET'], host, path: ['/.well-known/acme-challenge/*'] };
+    return host.length === 0 ? [] : [{ match: [match], handle: [...peers.map(askPeer), unknownChallenge], terminal: true }];
+  };
+  const { dashboard, https } = table;
+  const ofServices = orderedHosts(table).filter((host) => host !== dashboard?.host);
+  // A peer that answers a challenge gets a certificate for its host.
+  return [refusal, ...passing(ofServices, https?.peers ?? []), ...(dashboard ? passing([dashboard.host], dashboard.peers) : [])];
+}
+
+export const toHttps = {
+  handler: 'static_response',
+  status_code: 308,
+  headers: { Location: ['https://{http.request.host}{http.request.uri}'] },
+};
+
+/** Matches the requests for these hosts. A wildcard would match hosts with routes of their own too; `not` has further exceptions. */
+function hostMatcher({ routes }: IngressTable, host: string[], not: object[] = []): object {
+  const exact = new Set(host.some(isWildcard) ? routes.map((route) => route.host).filter((one) => !isWildcard(one)) : []);
+  const others = [...exact.difference(new Set(host))];
+  const except = [...(others.length > 0 ? [{ host: others }] : []), ...not];
+  return { host, ...(except.length > 0 && { not: except }) };
+}
+
+/** A host with `tls: internal` or `secret` is never served in plaintext, and without its certificate a redirect would lead nowhere. */
+function pendingRoutes(table: IngressTable, { files }: Serving, pems: readonly LoadedPem[]): object[] {
+  const tags = new Set(pems.flatMap((pem) => pem.tags));
+  // An external Caddy may have certificates of its own.
+  const host = files ? loadedHosts(table).flatMap((one) => (tags.has(secretKey(certificateId(one))) ? [] : [one.host])) : [];
+  return host.length === 0 ? [] : [{ match: [hostMatcher(table, host)], handle: [answer(503, 'this host has no certificate yet')] }];
+}
+
+/** Replaces Caddy's own redirects, which would come after the catch-all route and would not wait for the first certificate. */
+function redirectRoutes(table: IngressTable, caddy: Serving, pems: readonly LoadedPem[]): object[] {
+  const host = (table.https?.hosts ?? []).map((one) => one.host);
+  if (host.length === 0) return [];
+  const [{ files }, ordered] = [caddy, orderedHosts(table)];
+  const stored = files && { file: { root: files.certificates, try_files: ['/*/{http.request.host}/{http.request.host}.crt'] } };
+  const isReady = stored && ordered.length > 0 && { match: [{ not: [{ host: ordered }] }, stored] };
+  // A load balancer that ends TLS would get the same redirect forever.
+  const match = { protocol: 'http', ...hostMatcher(table, host, proxiedHttps(table)) };
+  const routes = [...pendingRoutes(table, caddy, pems), { ...isReady, handle: [toHttps] }];
+  return [{ match: [match], handle: [{ handler: 'subroute', routes }] }];
+}
+
+/** Each host gets its own certificate, also if another one names it. Without any policy, port 443 would speak plain HTTP. */
+function connectionPolicies(table: IngressTable, { files }: Serving): object[] {
+  const loaded = files ? loadedHosts(table) : [];
+  const { exact = [], wildcards = [] } = Object.groupBy(loaded, ({ host }) => (isWildcard(host) ? 'wildcards' : 'exact'));
+  const policyOf = (one: (typeof loaded)[number]) => ({
+    match: { sni: [one.host] },
+    certificate_selection: { any_tag: [secretKey(certificateId(one))] },
+  });
+  const ordered = wildcards.length > 0 ? orderedHosts(table) : [];
+  return [...exact.map(policyOf), ...(ordered.length > 0 ? [{ match: { sni: ordered } }] : []), ...wildcards.map(policyOf), {}];
+}
+
+/** The fields of the server that depend on HTTPS. Its `routes` come before those of services. */
+export function httpsServer(
+  table: IngressTable,
+  caddy: Serving,
+  listen: readonly string[],
+  pems: readonly LoadedPem[],
+): Omit<CaddyServer, 'listen'> {
+  if (!secureAddress(listen)) return { automatic_https: { disable: true }, routes: table.https ? challengeRoutes(table) : [] };
+  const others = new Set(table.routes.map(({ host }) => host)).difference(new Set(orderedHosts(table)));
+  return {
+    automatic_https: { disable_redirects: true, ignore_loaded_certificates: true, skip: [...others].sort() },
+    // HTTP/3 would take a UDP port that no firewall rule of `install` opens.
+    protocols: ['h1', 'h2'],
+    tls_connection_policies: connectionPolicies(table, caddy),
+    routes: [...challengeRoutes(table), ...redirectRoutes(table, caddy, pems)],
+  };
+}
+
+/** The app `tls` of a managed Caddy; undefined if it needs none. */
+export function desiredTls(table: IngressTable, caddy: Serving, listen: readonly string[], pems: readonly LoadedPem[]): object | undefined {
+  const { files } = caddy;
+  if (!files || !secureAddress(listen) || !table.https) return undefined;
+  const { directory: ca, email, roots_pem: roots } = table.https?.acme ?? {};
+  const issuer = {
+    module: 'acme',
+    ...(ca && { ca }),
+    ...(email && { email }),
+    // The id makes Caddy read the file again after a change.
+    ...(roots && { '@id': `photoncloud-roots-${sha256Hex(roots).slice(0, 16)}`, trusted_roots_pem_files: [files.acmeRoots] }),
+    // Only HTTP challenges can be passed on.
+    challenges: { 'tls-alpn': { disabled: true } },
+  };
+  const subjects = orderedHosts(table);
+  // Otherwise Caddy connects to an address in a deployer's certificate.
+  const offline = { disable_ocsp_stapling: true };
+  return {
+    ...offline,
+    ...(pems.length > 0 && { certificates: { load_pem: pems } }),
+    automation: {
+      policies: [...(subjects.length > 0 ? [{ subjects, issuers: [issuer], ...offline }] : []), offline],
+      // Certificates of a private CA may live for less than Caddy's ten minutes between two checks.
+      ...(ca && { renew_interval: '5s' }),
+    },
+  };
+}

@@ -1,0 +1,229 @@
+// Maps the options of routes to Caddy's handlers, for Caddy 2.6 and newer. Pure.
+// Guarantees: Caddy expands no placeholder in a text of a deployer, an app or a client. An app gets only paths below the prefix of its route,
+// and none that it may understand as that of a protected route. A route whose checks cannot run answers 503.
+import type { CaddyFeature, IngressTable } from '#model/generated.ts';
+import { protectedBelow, type RouteOptions, routeErrorHeader, stickyHeader, type TableRoute } from '#model/route-options.ts';
+import { type AccountSource, passwordChecks } from './basic-auth.ts';
+import type { CaddyServer, CaddySnapshot } from '#plan/core/node/snapshot.ts';
+
+type Caddy = Pick<CaddySnapshot, 'features'> & AccountSource;
+
+/** What all routes of a node share. */
+interface Door {
+  table: IngressTable;
+  /** Undefined if there are no trusted proxies. */
+  trusted: string[] | undefined;
+  has: (feature: CaddyFeature) => boolean;
+}
+
+function doorOf(table: IngressTable, { features = [] }: Caddy): Door {
+  return { table, trusted: table.proxies?.trusted_proxies.map(asNetwork), has: (feature) => features.includes(feature) };
+}
+
+const asNetwork = (range: string): string => (range.includes('/') ? range : `${range}/${range.includes(':') ? 128 : 32}`);
+
+/** The text for a field in which Caddy expands placeholders. Caddy 2.6 removes escapes only from a text with `{`: the first is empty. */
+const literal = (text: string): string => (/[{}]/.test(text) ? `{http.vars.none}${text.replace(/[{}]/g, '\\$&')}` : text);
+
+export const answer = (status: number, sentence: string): object => ({
+  handler: 'static_response',
+  status_code: status,
+  body: `${sentence}\n`,
+});
+
+/** Runs the handlers if one of the matcher sets matches. */
+const when = (match: object[], ...handle: object[]): object => ({ handler: 'subroute', routes: [{ match, handle }] });
+
+/** The settings of Caddy's server for the load balancers in front of it. */
+export function proxySettings(table: IngressTable, caddy: Caddy): Partial<CaddyServer> {
+  const { has, trusted } = doorOf(table, caddy);
+  if (!trusted) return {};
+  const wrappers = [{ wrapper: 'proxy_protocol', allow: trusted, timeout: '5s' }, { wrapper: 'tls' }];
+  return {
+    // Without the strict mode, Caddy believes the first address in X-Forwarded-For, which the client can send.
+    ...(has('trusted_proxies_strict') && { trusted_proxies: { source: 'static', ranges: trusted }, trusted_proxies_strict: 1 }),
+    ...(table.proxies?.proxy_protocol && has('proxy_protocol') && { listener_wrappers: wrappers }),
+  };
+}
+
+/** Matcher sets for requests that a trusted proxy received over HTTPS. */
+export function proxiedHttps({ proxies }: IngressTable): object[] {
+  return proxies ? [{ remote_ip: { ranges: proxies.trusted_proxies }, header: { 'X-Forwarded-Proto': ['https'] } }] : [];
+}
+
+/** Returns the handlers of each route of the table. `taken`: addresses where another process listens instead of the sidecar. */
+export function routeHandlers(table: IngressTable, caddy: Caddy, taken: readonly string[]): (route: TableRoute) => object[] {
+  const door = doorOf(table, caddy);
+  const checkFor = passwordChecks(table, caddy);
+  const byService = Map.groupBy(table.routes, ({ service }) => service);
+  return (route) => {
+    const { allow, auth_addr: authAddr, forward_auth: auth, max_body_bytes: limit, path, redirect } = route;
+    const guards = pathGuards(route, protectedBelow(route, byService.get(route.service) ?? []));
+    const first = [...guards, ...responseHeaders(route, door), ...(allow ? addressGuard(allow, door) : [])];
+    if ([route.upstream_addr, authAddr].some((address) => address !== undefined && taken.includes(address)))
+      return [...first, answer(503, 'the port of this route is in use by another process')];
+    if (auth && authAddr === undefined) return [...first, answer(503, 'this route cannot ask its service for authentication')];
+    const passwords = checkFor(route);
+    if (passwords && 'problem' in passwords) return [...first, answer(503, 'this route cannot check passwords')];
+    const prefix = route.strip_prefix ? path.replace(/\/$/, '') : '';
+    return [
+      ...first,
+      ...(passwords ? [passwords.handler] : []),
+      ...(auth && authAddr !== undefined ? forwardAuth(auth, authAddr, door) : []),
+      ...(limit === undefined ? [] : bodyLimit(limit)),
+      ...(prefix === '' ? [] : [{ handler: 'rewrite', strip_path_prefix: prefix }]),
+      redirect ? redirection(redirect) : proxyToApp(route, prefix, door),
+    ];
+  };
+}
+
+const slash = String.raw`(/|\\|%(25)*(2f|5c))`;
+const dot = String.raw`[\x00-\x20]*(\.|%(25)*2e)`;
+/** A segment that some server reads as `..`: also `..;`, with backslashes, or encoded twice. For a path that was decoded once. */
+const parentSegment = `${slash}${dot}${dot}([^a-z0-9]|$)`;
+/** What some server reads as the end of a segment. */
+const separator = `(${slash}(${dot})?|;[^/]*)`;
+const quoted = (path: string): string => path.replace(/[.+]/g, '\\$&');
+
+/** A wildcard also gets the requests that match no route of their own host. */
+function pathGuards({ host, path }: TableRoute, inner: readonly TableRoute[]): object[] {
+  const pathsAt = (name: string): string[] => inner.flatMap((other) => (other.host === name ? [other.path] : []));
+  const others = [...new Set(inner.map((other) => other.host))].filter((name) => name !== host);
+  return [
+    ...pathGuard(path, pathsAt(host), '{photoncloud.path}'),
+    // The first `map` with a destination decides its value.
+    ...others.map((name) => when([{ host: [name] }], ...pathGuard(path, pathsAt(name), '{photoncloud.path_at_host}'))),
+  ];
+}
+
+/**
+ * Refuses requests that an app may understand as outside of the prefix, or as below one of the `inner` ones. Caddy matches the decoded and
+ * cleaned path, but sends the original one: `/admin/../public` matches `/public`.
+ */
+function pathGuard(path: string, inner: readonly string[], verdict: string): object[] {
+  if (path === '/' && inner.length === 0) return [];
+  const spellings = inner.map((other) => quoted(other.replace(/\/$/, '')).replaceAll('/', `${separator}+`));
+  const mappings = [
+    { input_regexp: `(?is)^[^ ]* .*${parentSegment}`, outputs: ['outside'] },
+    ...spellings.map((spelling) => ({ input_regexp: String.raw`(?is) ${spelling}(${separator}|[\x00-\x20]|$)`, outputs: ['outside'] })),
+    { input_regexp: `(?i)^${quoted(path)}${path.endsWith('/') ? '' : '[/? ]'}`, outputs: ['inside'] },
+  ];
+  return [
+    // The matcher `vars_regexp` would expand placeholders that a client sends.
+    { handler: 'map', source: '{http.request.uri} {http.request.uri.path}', destinations: [verdict], mappings },
+    when([{ not: [{ vars: { [verdict]: ['inside'] } }] }], answer(400, 'the path may lead outside of its route')),
+  ];
+}
+
+function addressGuard(ranges: string[], { has, trusted }: Door): object[] {
+  const refusal = answer(403, 'this address may not use the route');
+  if (!trusted) return [when([{ not: [{ remote_ip: { ranges } }] }], refusal)];
+  if (has('trusted_proxies_strict')) return [when([{ not: [{ client_ip: { ranges } }] }], refusal)];
+  // An older Caddy compares the first address in the header, so only the one that the proxy added stays. If that is another proxy, the
+  // client is unknown.
+  const name = 'X-Forwarded-For';
+  const proxied = { remote_ip: { ranges: trusted }, header: { [name]: [] } };
+  const onlyLast = { set: { [name]: [`{http.request.header.${name}}`] }, replace: { [name]: [{ search_regexp: '^.*, *' }] } };
+  const forwarded = (among: string[]): object => ({ remote_ip: { ranges: among, forwarded: true } });
+  return [
+    when([{ not: [proxied, { remote_ip: { ranges } }] }], refusal),
+    when([proxied], { handler: 'headers', request: onlyLast }, when([{ not: [forwarded(ranges)] }, forwarded(trusted)], refusal)),
+  ];
+}
+
+/** With a stated length, the app does not see the request at all. */
+function bodyLimit(bytes: number): object[] {
+  const length = '{http.request.header.Content-Length}';
+  return [
+    when([{ expression: `${length} != "" && int(${length}) > ${bytes}` }], answer(413, `the body has more than ${bytes} bytes`)),
+    { handler: 'request_body', max_size: bytes },
+  ];
+}
+
+/** Caddy's operations for headers by name, of which an empty one is removed. */
+function headerOperations(headers: Readonly<Record<string, string>>): object {
+  const entries = Object.entries(headers);
+  return {
+    set: Object.fromEntries(entries.flatMap(([name, value]) => (value === '' ? [] : [[name, [literal(value)]]]))),
+    delete: entries.flatMap(([name, value]) => (value === '' ? [name] : [])),
+  };
+}
+
+function responseHeaders({ hsts, response_headers: headers }: RouteOptions, { table }: Door): object[] {
+  const setting = (values: Record<string, string>): object => ({
+    handler: 'headers',
+    response: { ...headerOperations(values), deferred: true },
+  });
+  const own = headers ? [setting(headers)] : [];
+  if (!hsts) return own;
+  const value = `max-age=${hsts.max_age_s}${hsts.include_subdomains ? '; includeSubDomains' : ''}${hsts.preload ? '; preload' : ''}`;
+  return [...own, when([{ protocol: 'https' }, ...proxiedHttps(table)], setting({ 'Strict-Transport-Security': value }))];
+}
+
+function redirection({ keep_path: keepsPath = true, permanent, to }: NonNullable<RouteOptions['redirect']>): object {
+  const location = keepsPath ? `${to.replace(/\/$/, '')}{http.request.uri}` : to;
+  return { handler: 'static_response', status_code: permanent ? 308 : 307, headers: { Location: [location] } };
+}
+
+function proxyTo(address: string, { trusted }: Door): object {
+  return { handler: 'reverse_proxy', upstreams: [{ dial: address }], ...(trusted && { trusted_proxies: trusted }) };
+}
+
+/** Go's spelling of a header, which Caddy's placeholders need. */
+const canonical = (name: string): string => name.toLowerCase().replace(/(^|-)[a-z]/g, (start) => start.toUpperCase());
+
+function forwardAuth(
+  { copy_headers: names = [], path = '/' }: NonNullable<RouteOptions['forward_auth']>,
+  address: string,
+  door: Door,
+): object[] {
+  const copies = names.map(canonical).flatMap((name, at) => {
+    const [source, isSet] = [`{http.reverse_proxy.header.${name}}`, `{photoncloud.copied.${at}}`];
+    return [
+      { handler: 'map', source, destinations: [isSet], mappings: [{ input_regexp: '.', outputs: ['yes'] }] },
+      when([{ vars: { [isSet]: ['yes'] } }], { handler: 'headers', request: { set: { [name]: [source] } } }),
+    ];
+  });
+  // Some apps read `_` as `-`, and a header that Connection names would not reach the app.
+  const forged = { delete: [...names, '*_*'], replace: { Connection: [{ search_regexp: '(?i)^.*?(upgrade|$).*$', replace: '$1' }] } };
+  const asked = { 'X-Forwarded-Method': ['{http.request.method}'], 'X-Forwarded-Uri': ['{http.request.uri}'] };
+  const question = {
+    ...proxyTo(address, door),
+    // Without `?`, the service would get the query of the client.
+    rewrite: { method: 'GET', uri: path.includes('?') ? path : `${path}?` },
+    headers: { request: { set: asked, delete: ['Connection', 'Upgrade', stickyHeader] } },
+    // Only a route with a handler continues to the app.
+    handle_response: [{ match: { status_code: [2] }, routes: [{ handle: [{ handler: 'vars' }, ...copies] }] }],
+  };
+  return [...(names.length > 0 ? [{ handler: 'headers', request: forged }] : []), question];
+}
+
+/** The sidecar's codes for a service without a usable instance. */
+const noInstance = ['no_endpoint', 'connect_failed', 'app_unreachable'];
+
+/** Each change of any route replaces a proxy's handler, which closes its websockets after this time. */
+export const streamSettings = (hasDelay: boolean): object => (hasDelay ? { stream_close_delay: '3650d' } : {});
+
+function proxyToApp(route: TableRoute, prefix: string, door: Door): object {
+  const { request_headers: own = {}, sticky, unavailable_page: page } = route;
+  const named = Object.fromEntries(Object.entries(own).map(([name, value]) => [canonical(name), value]));
+  const headers = { ...(prefix !== '' && { 'X-Forwarded-Prefix': prefix }), ...named, [stickyHeader]: sticky ? 'cookie' : '' };
+  return {
+    ...proxyTo(route.upstream_addr, door),
+    ...(route.grpc && { transport: { protocol: 'http', versions: ['h2c', '2'] } }),
+    headers: { request: headerOperations(headers) },
+    ...streamSettings(door.has('stream_close_delay')),
+    ...(page !== undefined && {
+      handle_response: [{ match: { headers: { [routeErrorHeader]: noInstance } }, routes: [{ handle: [pageOf(page)] }] }],
+    }),
+  };
+}
+
+function pageOf(page: string): object {
+  const headers = {
+    'Content-Type': ['text/html; charset=utf-8'],
+    'Cache-Control': ['no-store'],
+    [routeErrorHeader]: [`{http.reverse_proxy.header.${routeErrorHeader}}`],
+  };
+  return { handler: 'static_response', status_code: 503, headers, body: literal(page) };
+}

@@ -1,0 +1,139 @@
+// The secrets and certificates that the routes of this node need from a controller (ADR 19). Pure.
+// Guarantees: the previous version stays in use until its successor has arrived and has passed its check. A certificate that clients do not
+// trust never replaces the one of a host with `tls: acme`.
+import type { IngressTable } from '#model/generated.ts';
+import { clusterScope, type SecretId, secretKey, secretTitle, type SecretVersionId } from '#model/secrets.ts';
+import type { CaddySnapshot, NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
+
+export type SecuredHost = NonNullable<IngressTable['https']>['hosts'][number];
+
+/** A checked certificate, as the agent caches it. */
+export interface RouteCertificate {
+  /** With its chain, in PEM. */
+  certificate: string;
+  key: string;
+  names: string[];
+  /** Its chain leads to a root of the machine or of the ACME server. */
+  isTrusted: boolean;
+}
+
+/** Of 90 days. */
+const renewBeforeMs = 30 * 86_400_000;
+
+/** The id under which the agent caches the certificate of a host. No service can name it. */
+export function certificateId({ host, secret }: SecuredHost): SecretId {
+  return { scope: secret?.scope ?? clusterScope, name: `tls:${secret?.name ?? host}` };
+}
+
+/** The version of a cached certificate from the internal CA. */
+export function internalVersion(notAfterMs: number, ca = ''): string {
+  return `${notAfterMs}-${ca}`;
+}
+
+/** The hosts whose certificates the agent gives to Caddy. */
+export function loadedHosts({ https }: IngressTable): SecuredHost[] {
+  return (https?.hosts ?? []).filter(({ tls }) => tls !== 'acme');
+}
+
+type Cached = Pick<NodeSnapshot, 'nowMs'> & {
+  caddy: Pick<CaddySnapshot, 'mode' | 'table'>;
+  secrets: Pick<NodeSnapshot['secrets'], 'cached'>;
+};
+
+interface Need {
+  id: SecretId;
+  isCurrent(version: string): boolean;
+  action: NodeAction;
+}
+
+const actionKey = (id: SecretId): string => `route-secret/${secretKey(id)}`;
+
+function needsOf({ caddy: { mode, table }, nowMs }: Cached): Need[] {
+  if (!table || mode === 'off') return [];
+  const hosts = loadedHosts(table);
+  const { acme, internal_ca: ca } = table.https ?? {};
+  const about = (id: SecretId) => ({ key: actionKey(id), id, reason: 'a route needs it' });
+  const fetched = (table.secrets ?? []).flatMap((secret): Need[] => {
+    const user = hosts.find((one) => one.secret && secretKey(one.secret) === secretKey(secret));
+    if (user && mode !== 'managed') return [];
+    const id = user ? certificateId(user) : { scope: secret.scope, name: secret.name };
+    const action: NodeAction = { ...about(id), kind: 'fetch_route_secret', secret, ...(user && { rootsPem: acme?.roots_pem ?? '' }) };
+    return [{ id, action, isCurrent: (version) => version === secret.version }];
+  });
+  const issued = hosts.flatMap((one): Need[] => {
+    if (one.tls !== 'internal' || mode !== 'managed') return [];
+    const id = certificateId(one);
+    const isCurrent = (version: string): boolean => {
+      const notAfterMs = Number.parseInt(version);
+      return notAfterMs - nowMs > renewBeforeMs && version === internalVersion(notAfterMs, ca);
+    };
+    return [
+      { id, isCurrent, action: { ...about(id), kind: 'issue_route_certificate', host: one.host, ca, validUntilMs: nowMs + renewBeforeMs } },
+    ];
+  });
+  return [...fetched, ...issued];
+}
+
+/** Each need with its cached version: the current one, or else the last that has arrived. */
+function withCached(snapshot: Cached): (Need & { cached: SecretVersionId | undefined })[] {
+  const needs = needsOf(snapshot);
+  const all = needs.length === 0 ? undefined : Map.groupBy(snapshot.secrets.cached, secretKey);
+  return needs.map((need) => {
+    const versions = all?.get(secretKey(need.id)) ?? [];
+    return { ...need, cached: versions.find(({ version }) => need.isCurrent(version)) ?? versions.at(-1) };
+  });
+}
+
+/** The cached versions that routes use. */
+export function usedRouteSecrets(snapshot: Cached): SecretVersionId[] {
+  return withCached(snapshot).flatMap(({ cached }) => cached ?? []);
+}
+
+/** Fetches the missing versions, and renews internal certificates. */
+export function planRouteSecrets(snapshot: NodeSnapshot): NodeAction[] {
+  return withCached(snapshot).flatMap((need) => (need.cached && need.isCurrent(need.cached.version) ? [] : [need.action]));
+}
+
+/** Caddy would serve the certificate for this host too, as it chooses by name. */
+function displacedBy({ isTrusted, names }: RouteCertificate, { https }: IngressTable): string | undefined {
+  return isTrusted ? undefined : https?.hosts.find(({ host, tls }) => tls === 'acme' && names.includes(host))?.host;
+}
+
+function cachedCertificate({ secrets }: Pick<CaddySnapshot, 'secrets'>, host: SecuredHost): RouteCertificate | undefined {
+  const text = secrets?.get(secretKey(certificateId(host)));
+  return text === undefined ? undefined : (JSON.parse(text) as RouteCertificate);
+}
+
+/** An entry of Caddy's `load_pem`. */
+export interface LoadedPem extends Pick<RouteCertificate, 'certificate' | 'key'> {
+  tags: string[];
+}
+
+/** `running`: what Caddy has now. It keeps a certificate that the agent has not fetched again since its own start. */
+export function loadedPems(table: IngressTable, caddy: Pick<CaddySnapshot, 'secrets'>, running: readonly LoadedPem[]): LoadedPem[] {
+  // Caddy 2.6 ignores the tags of a second entry with the same certificate.
+  const pems = new Map<string, LoadedPem>();
+  for (const host of loadedHosts(table)) {
+    const tag = secretKey(certificateId(host));
+    const cached = cachedCertificate(caddy, host);
+    const found = cached ?? running.find(({ tags }) => tags.includes(tag));
+    if (!found || (cached && displacedBy(cached, table))) continue;
+    const { certificate, key } = found;
+    pems.set(certificate, { certificate, key, tags: [...new Set(pems.get(certificate)?.tags).add(tag)] });
+  }
+  return [...pems.values()];
+}
+
+/** Why a host with `tls: internal` or `secret` lacks its current certificate. */
+export function certificateProblem({ caddy, waits }: NodeSnapshot, host: SecuredHost): string | undefined {
+  if (caddy.mode !== 'managed') return `tls ${host.tls} needs a managed Caddy`;
+  const [failed, cached] = [waits.get(actionKey(certificateId(host))), cachedCertificate(caddy, host)];
+  if (!host.secret) return failed?.message;
+  const title = secretTitle(host.secret);
+  if (failed) return `${title}: ${failed.message}`;
+  if (!cached || !caddy.table) return undefined;
+  const displaced = displacedBy(cached, caddy.table);
+  if (displaced) return `${title} is not from a trusted CA, and also names ${displaced}, which has tls acme`;
+  const isNamed = [host.host, host.host.replace(/^[^.]+/, '*')].some((name) => cached.names.includes(name));
+  return isNamed ? undefined : `${title} is for other names`;
+}

@@ -1,0 +1,100 @@
+// The TCP and UDP routes of an ingress node: which of them its sidecar may open, and which it has opened. Pure.
+// Guarantees: a route gets no port that `run.publish` would not get on this node.
+import { stringify } from 'smol-toml';
+import { isIp, isUnspecified } from '#model/address.ts';
+import { sha256Hex } from '#model/digest.ts';
+import type { StreamRoute } from '#model/generated.ts';
+import { type Reason, reasonOf } from '#model/reasons.ts';
+import { streamName } from '#model/routes.ts';
+import { reservedService } from '#model/validation/rules.ts';
+import { accessBeyond, streamAccessOf } from '#plan/grants/host-access.ts';
+import { streamRefusal } from '#plan/grants/node-policy.ts';
+import { instanceName, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
+
+interface Obstacle {
+  cause: string;
+  problem: string;
+}
+
+/** A deployer can close any number of routes, and must not push other conditions out of the report. */
+const mostReasons = 8;
+
+function routesOf({ assignments, broken, leaving }: NodeSnapshot): StreamRoute[] {
+  const unreadable = leaving.filter((one) => broken.has(instanceName(one)));
+  return [...assignments, ...unreadable].flatMap(({ mesh, service }) => (service === reservedService ? (mesh.streams ?? []) : []));
+}
+
+function obstacleOf({ grants, ownPorts, policy }: NodeSnapshot, route: StreamRoute): Obstacle | undefined {
+  const refused = streamRefusal(policy, route);
+  if (refused) return { cause: 'policy', problem: `the policy of the node refuses ${refused.value} (policy.${refused.rule})` };
+  const owner = ownPorts?.get(route.listen);
+  if (owner !== undefined) return { cause: 'cluster', problem: `the port belongs to a program of the cluster: ${owner}` };
+  // The grant may have ended while no controller runs.
+  const granted = grants.find(({ service }) => service === route.service)?.access ?? [];
+  return accessBeyond(granted, streamAccessOf(route)).length > 0 ? { cause: 'grant', problem: 'its service has no grant' } : undefined;
+}
+
+/** The addresses of Caddy's settings; empty for all addresses. A host name counts as loopback: the sidecar resolves none. */
+function addressesOf({ caddy }: NodeSnapshot): string[] {
+  const hosts = caddy.listen.map((one) => one.slice(0, one.lastIndexOf(':')).replace(/^([a-z0-9]+\/)?\[?|\]$/g, ''));
+  if (hosts.some((host) => host === '' || (isIp(host) && isUnspecified(host)))) return [];
+  return [...new Set(hosts.map((host) => (isIp(host) ? host : '127.0.0.1')))];
+}
+
+function tableOf(snapshot: NodeSnapshot, { listen, port, protocol, service }: StreamRoute): object {
+  return { listen, protocol, service, ...(port !== undefined && { port }), addresses: addressesOf(snapshot) };
+}
+
+/** The routes that this node may open. */
+function allowedStreams(snapshot: NodeSnapshot): StreamRoute[] {
+  return routesOf(snapshot).filter((route) => !obstacleOf(snapshot, route));
+}
+
+/** The `[[stream]]` tables in the sidecar's configuration of a service. */
+export function streamTables(snapshot: NodeSnapshot, service: string): object[] {
+  return service === reservedService ? allowedStreams(snapshot).map((route) => tableOf(snapshot, route)) : [];
+}
+
+/** What the sidecar has answered about its present file; undefined while it has not. */
+function answered({ mesh }: NodeSnapshot): { file: string; closed: Readonly<Record<string, string>> } | undefined {
+  const [file, served] = [mesh.files.get(reservedService), mesh.served.get(reservedService)];
+  return file !== undefined && served?.configDigest === sha256Hex(file) ? { file, closed: served.closedStreams ?? {} } : undefined;
+}
+
+/** The service at each port where the sidecar listens. While the sidecar loads a change, the `previous` result holds. */
+export function servedStreams(snapshot: NodeSnapshot, previous: Readonly<Record<string, string>> = {}): Record<string, string> | undefined {
+  const routes = routesOf(snapshot);
+  const answer = routes.length > 0 ? answered(snapshot) : undefined;
+  const isServed = (route: StreamRoute): boolean =>
+    answer
+      ? answer.closed[streamName(route)] === undefined && answer.file.includes(stringify({ stream: [tableOf(snapshot, route)] }).trim())
+      : snapshot.mesh.served.has(reservedService) && previous[streamName(route)] === route.service;
+  const served = routes
+    .filter((route) => !obstacleOf(snapshot, route) && isServed(route))
+    .map((route) => [streamName(route), route.service] as const);
+  return served.length > 0 ? Object.fromEntries(served) : undefined;
+}
+
+/** The routes of `servedStreams`. `wasServed`: the previous result. */
+export function listeningStreams(snapshot: NodeSnapshot, wasServed: (route: StreamRoute) => boolean): StreamRoute[] {
+  const routes = allowedStreams(snapshot);
+  const served = servedStreams(snapshot, Object.fromEntries(routes.filter(wasServed).map((route) => [streamName(route), route.service])));
+  return routes.filter((route) => served?.[streamName(route)] !== undefined);
+}
+
+/** Why routes are closed on this node. */
+export function closedStreams(snapshot: NodeSnapshot): Reason[] {
+  const closed = snapshot.mesh.served.get(reservedService)?.closedStreams ?? {};
+  const reasons = routesOf(snapshot).flatMap((route) => {
+    const { listen, protocol, service } = route;
+    const obstacle = obstacleOf(snapshot, route) ?? obstacleFor(closed[streamName(route)]);
+    return obstacle ? [reasonOf('route_closed', { listen, protocol, service, node: snapshot.nodeId, ...obstacle })] : [];
+  });
+  return reasons.slice(0, mostReasons);
+}
+
+function obstacleFor(code: string | undefined): Obstacle | undefined {
+  if (code === undefined || code === 'pending') return undefined;
+  if (code === 'EADDRINUSE') return { cause: 'program', problem: 'the port is in use by another process' };
+  return { cause: 'sidecar', problem: `the sidecar could not listen (${code})` };
+}

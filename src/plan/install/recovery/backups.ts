@@ -1,0 +1,102 @@
+// Decides when a controller writes a backup, which ones it keeps, and what the operator must know about them. Pure.
+// Guarantees: only files with names of this module are removed, and never the newest one.
+import { targetSecret } from '#model/backups.ts';
+import { sha256Hex } from '#model/digest.ts';
+import type { Controller } from '#model/generated.ts';
+import { type Reason, reasonOf } from '#model/reasons.ts';
+import { secretKey } from '#model/secrets.ts';
+import { parseTimestamp, timestamp } from '#model/time.ts';
+import { isRemote } from '#plan/backups/repository.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+
+const dayMs = 86_400_000;
+/** A backup that is due may wait for the next check, or for a controller that restarts. */
+const oldMs = dayMs + 2 * 3_600_000;
+
+/** What a restore needs. If it changes, the next backup does not wait for its day. */
+export interface BackupBasis {
+  /** The public half of the recovery key. */
+  recipient: string;
+  caIds: readonly string[];
+  /** Of the master keys that the secrets need. */
+  keyIds: readonly string[];
+  nodeIds: readonly string[];
+  /** Fingerprints of revoked certificates. */
+  certificates: readonly string[];
+  /** From `restoredContent`. */
+  content: readonly string[];
+}
+
+export interface Backup {
+  name: string;
+  atMs: number;
+}
+
+const digestOf = ({ caIds, certificates, content, keyIds, nodeIds, recipient }: BackupBasis): string =>
+  sha256Hex([recipient, ...[caIds, keyIds, nodeIds, certificates, content].map((ids) => ids.toSorted().join())].join(' ')).slice(0, 8);
+
+/** Returns texts that change with the records from which a restore starts the services and finds their data, but not with their status. */
+export function restoredContent(tables: ClusterTables): string[] {
+  const { backups, backupTargets, grants, meta, nodes, peers, policies, quotas, revisions, secrets, services, volumes } = tables;
+  const whole = [backupTargets, grants, policies, quotas, secrets, services, ...revisions.values(), ...volumes.values()];
+  const saved = [...backups.values()].flatMap((row) => [...row.values()]);
+  return [
+    String(meta?.modRevision),
+    ...peers.keys(),
+    ...whole.flatMap((table) => [...table.values()].map(({ key, modRevision }) => `${key} ${modRevision}`)),
+    ...[...nodes.values()].map(({ key, record: { ip, labels, roles } }) => JSON.stringify([key, ip, labels, roles])),
+    ...saved.map(({ key, record }) => `${key} ${record.snapshots[0]?.id}`),
+  ];
+}
+
+/** The target for the backups of the cluster. `version` changes with its location and its keys. */
+export interface ClusterTarget {
+  name: string;
+  version: string;
+}
+
+/** Returns the target of the controller's settings, else the oldest one that is no directory: that would be lost with the machine. */
+export function clusterTargetOf({ backupTargets, secrets }: ClusterTables, configured?: string): ClusterTarget | undefined {
+  const remote = [...backupTargets.values()].map(({ record }) => record).filter(isRemote);
+  const name = configured ?? remote.sort((a, b) => (`${a.created_at} ${a.name}` < `${b.created_at} ${b.name}` ? -1 : 1))[0]?.name;
+  if (name === undefined) return undefined;
+  return { name, version: `${backupTargets.get(name)?.modRevision} ${secrets.get(secretKey(targetSecret(name)))?.modRevision}` };
+}
+
+/** The name of a backup's file. With a basis, it is that of a controller's own backup. */
+export function backupName(clusterId: string, nowMs: number, basis?: BackupBasis): string {
+  return `${clusterId}-${timestamp(nowMs).slice(0, 19).replaceAll(':', '')}Z${basis ? `-${digestOf(basis)}` : ''}.age`;
+}
+
+/** The controller's own backups among these files, newest first. One from the future must not delay the next. */
+export function backupsIn(names: readonly string[], clusterId: string, nowMs: number): Backup[] {
+  const pattern = new RegExp(String.raw`^${clusterId}-([\d-]{10}T\d\d)(\d\d)(\d\d)Z-[0-9a-f]{8}\.age$`);
+  const found = names.flatMap((name) => {
+    const parts = pattern.exec(name)?.slice(1);
+    const atMs = parts && parseTimestamp(`${parts.join(':')}Z`);
+    return atMs === undefined || atMs > nowMs ? [] : [{ name, atMs }];
+  });
+  return found.sort((a, b) => b.atMs - a.atMs);
+}
+
+/** `backups`: from `backupsIn`. */
+export function isBackupDue([newest]: readonly Backup[], basis: BackupBasis, nowMs: number): boolean {
+  return !newest || nowMs - newest.atMs >= dayMs || !newest.name.endsWith(`-${digestOf(basis)}.age`);
+}
+
+/** All but the last backup of each of the last `keep` days that have one. So many changes on one day remove no older day. */
+export function surplusBackups(backups: readonly Backup[], keep: number): Backup[] {
+  const days = Map.groupBy(backups, ({ atMs }) => Math.floor(atMs / dayMs));
+  return [...days.values()].flatMap((ofDay, at) => ofDay.slice(at < keep ? 1 : 0));
+}
+
+/** The problems with the backups of these controllers. */
+export function backupProblems(controllers: readonly Controller[], nowMs: number): Reason[] {
+  const problems = controllers.flatMap(({ backup, controller_id: id, name: controller = id }): Reason[] => {
+    if (backup?.failed) return [reasonOf('backup_failed', { controller, step: backup.failed })];
+    const at = backup?.at;
+    return at !== undefined && nowMs - (parseTimestamp(at) ?? 0) > oldMs ? [reasonOf('backup_old', { controller, at })] : [];
+  });
+  const recipients = new Set(controllers.flatMap(({ backup }) => backup?.recipient ?? []));
+  return recipients.size > 1 ? [...problems, reasonOf('recovery_keys_differ')] : problems;
+}

@@ -1,0 +1,177 @@
+// The running attempt of a task: finds its state, then acts on it.
+// Guarantees: an attempt has ended if its agent reports `gone`, or if its node is failed and the store confirms that the node's agent is
+// still absent. One transaction records the end and deletes the instance, so that no end is lost or counted twice.
+import { jobOf } from '#model/defaults.ts';
+import type { Entry } from '#model/entry.ts';
+import type { Assignment } from '#model/generated.ts';
+import { type ReasonFields, reasonFields, reasonFieldsOf, reasonOf, reasonTextOf } from '#model/reasons.ts';
+import { parseTimestamp, timestamp } from '#model/time.ts';
+import { absent, remove } from '#plan/core/cluster/context.ts';
+import { neverHadAgent, type NodeView } from '#plan/nodes/node-health.ts';
+import { hashText } from '#plan/placement/node-usage.ts';
+import { deletionOf, endInstance } from '#plan/apps/services/ending.ts';
+import { hasReason, type InstanceView, isInstanceIdOf } from '#plan/apps/services/instances.ts';
+import { fateOf, restoreOrphan } from '#plan/apps/services/orphans.ts';
+import { passVersions, replaceTakenControl } from '#plan/apps/services/sync-assignments.ts';
+import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
+import { type BackoffRule, pauseMs } from '#plan/core/backoff.ts';
+import { type Step, type Task, waitFor, wake } from './step.ts';
+import { restoreTask } from './task.ts';
+
+/** The state of an attempt. */
+type Attempt =
+  /** One of its records is broken, or the state of its node is uncertain: nothing is decided. */
+  | { state: 'unknown' }
+  | { state: 'present'; view: InstanceView }
+  | { state: 'ended'; end: End }
+  /** An operator deleted its instance record. */
+  | { state: 'orphaned'; orphan: Entry<Assignment> }
+  /** An operator deleted its assignment, and perhaps its instance record: the agent may still run it. */
+  | { state: 'unassigned'; view: InstanceView | undefined };
+
+interface End {
+  exitCode?: number | undefined;
+  reason: ReasonFields;
+  /** The controller stopped it: it may not have finished its work. */
+  isStopped?: boolean;
+  /** The writes that delete its records. */
+  writes: RecordWrite[];
+  guards?: ClusterAction['guards'];
+}
+
+/** Adds to the step what the task's current attempt needs next. Does nothing while its state is unknown. */
+export function advanceAttempt(step: Step, task: Task): void {
+  if (task.instance_id !== undefined && task.node_id !== undefined) step.pass.owned.add(task.instance_id);
+  const attempt = classifyAttempt(step, task);
+  switch (attempt.state) {
+    case 'unknown':
+      return;
+    case 'present':
+      return checkStart(step, task, attempt.view);
+    case 'ended':
+      return noteEnd(step, task, attempt.end);
+    case 'orphaned':
+      return restoreOrphan(step.pass.context, attempt.orphan);
+    case 'unassigned':
+      return restoreTask(step, task, attempt.view);
+  }
+}
+
+// ---------------------------------------------------------------- state
+
+function classifyAttempt({ pass, run }: Step, { instance_id: id, node_id: nodeId }: Task): Attempt {
+  const { context, parts, views } = pass;
+  const deleted = (): Attempt => ({ state: 'ended', end: { reason: reasonFields(reasonOf('deleted_by_hand')), writes: [] } });
+  if (id === undefined || nodeId === undefined) return deleted();
+  if ((context.invalid.partsOf.get(run.service) ?? []).some(({ ids }) => ids['instance_id'] === id)) return { state: 'unknown' };
+  const node = context.nodes.get(nodeId);
+  const view = views.get(id);
+  if (view?.gone) {
+    const { exit_code: exitCode } = view.record;
+    return { state: 'ended', end: { exitCode, reason: reasonFieldsOf(view.record), isStopped: view.isEnding, writes: deletionOf(view) } };
+  }
+  const lost = (on: NodeView, writes: RecordWrite[]): Attempt => {
+    const reason = reasonFields(reasonOf('node_lost', { node: on.id }));
+    return { state: 'ended', end: { reason, writes, guards: absent(context, on) } };
+  };
+  if (view && runsNothing(view.node)) return lost(view.node, deletionOf(view));
+  if (view?.assignment) return { state: 'present', view };
+  const orphan = view ? undefined : parts.orphans.find(({ record }) => record.instance_id === id);
+  if (orphan) {
+    const fate = fateOf(context, orphan);
+    if (fate === 'delete') return lost(node, [remove(orphan)]);
+    return fate === 'restore' ? { state: 'orphaned', orphan } : { state: 'unknown' };
+  }
+  if (runsNothing(node)) return lost(node, []);
+  // A deployer can write any id into a run, and agents find processes and output by the id alone.
+  if (!view && !isInstanceIdOf(run.service, id)) return deleted();
+  return node.health === 'alive' ? { state: 'unassigned', view } : { state: 'unknown' };
+}
+
+function runsNothing(node: NodeView): boolean {
+  return node.health === 'failed' || neverHadAgent(node);
+}
+
+// ---------------------------------------------------------------- start
+
+/** A start that fails for this long counts as a failed attempt; one without its command fails at once. */
+const startPatienceMs = 60_000;
+const startFailures = [
+  'process_failed',
+  'engine_failed',
+  'port_taken',
+  'unit_broken',
+  'mount_missing',
+  'copy_missing',
+  'driver_off',
+  'policy_refused',
+  'grant_missing',
+  'invalid_record',
+];
+/** These may end at any moment, or begin after a long image pull: the time counts from their report. */
+const startWaits = ['engine_unreachable', 'sidecar_pending', 'certificate_pending', 'network_pending', 'secret_pending'];
+
+/** Passes on new versions of secrets, and ends an attempt that can't start. */
+function checkStart(step: Step, task: Task, view: InstanceView): void {
+  const { node, record } = view;
+  if (view.isEnding || (record.state === 'starting' && replaceTakenControl(step.pass.context, view))) return;
+  const { context, service, ungranted } = step.pass;
+  if (!ungranted && view.assignment && passVersions(context, service, view.assignment)) return;
+  const isAlive = node.health === 'alive';
+  const problem = isAlive ? reasonTextOf(record) : `node ${node.id} is unreachable; the task may still run until the node counts as failed`;
+  if (problem !== undefined && (record.state === 'starting' || !isAlive)) waitFor(step, task, problem);
+  const sinceMs = record.state === 'starting' && isAlive ? failingSinceMs(view) : undefined;
+  if (sinceMs === undefined) return;
+  const isMissing = hasReason(record, 'process_failed') && record.reason_details?.['command'] !== undefined;
+  if (!isMissing && context.snapshot.nowMs - sinceMs < startPatienceMs)
+    return wake(step, sinceMs + startPatienceMs, `attempt ${task.attempts} of task ${task.index} fails if it has not started`);
+  Object.assign(task, reasonFieldsOf(record));
+  endInstance(context, view, isMissing ? 'its command does not exist' : `it did not start within ${startPatienceMs / 1000} s`);
+}
+
+function failingSinceMs({ record }: InstanceView): number | undefined {
+  const waits = startWaits.some((code) => hasReason(record, code));
+  if (!waits && !startFailures.some((code) => hasReason(record, code))) return undefined;
+  // An engine that does not answer may have started the container.
+  if (hasReason(record, 'engine_unreachable') && record.container_id !== undefined) return undefined;
+  return parseTimestamp((waits ? record.last_heartbeat : undefined) ?? record.registered_at ?? '') ?? 0;
+}
+
+// ---------------------------------------------------------------- end
+
+/** Prevents immediate retries of a task that fails at once. */
+const retryBackoff: BackoffRule = { firstMs: 2000, capMs: 300_000, factor: 2, forgetAfterMs: Number.POSITIVE_INFINITY };
+
+function noteEnd(step: Step, task: Task, end: End): void {
+  if (step.left-- <= 0) return;
+  const { exitCode, guards = [], isStopped = false, writes } = end;
+  step.writes.push(...writes);
+  for (const guard of guards) if (!step.guards.some(({ key }) => key === guard.key)) step.guards.push(guard);
+  const reason = whyEnded(end, reasonFieldsOf(task));
+  for (const field of ['exit_code', 'reason', 'reason_code', 'reason_details'] as const) delete task[field];
+  if (exitCode !== undefined) task.exit_code = exitCode;
+  // A stopped app may exit with 0 before its work is done.
+  if (exitCode === 0 && !isStopped) task.state = 'succeeded';
+  else {
+    Object.assign(task, reason);
+    retry(step, task);
+  }
+}
+
+function whyEnded({ exitCode, isStopped, reason }: End, noted: ReasonFields): ReasonFields {
+  if (reason.reason !== undefined) return reason;
+  if (noted.reason !== undefined) return noted;
+  return reasonFields(isStopped ? reasonOf('task_stopped') : reasonOf('exited', { exit_code: exitCode }));
+}
+
+/** Makes a failed task pending again if it has retries left and its run continues. */
+function retry({ pass, run }: Step, task: Task): void {
+  const { retries } = jobOf(pass.service);
+  if (run.ending !== undefined) task.state = 'stopped';
+  else if (task.attempts > retries) task.state = 'failed';
+  else {
+    task.state = 'pending';
+    const chance = hashText(`${run.run_id}/${task.index}/${task.attempts}`) / 2 ** 32;
+    task.retry_at = timestamp(pass.context.snapshot.nowMs + pauseMs(retryBackoff, task.attempts, chance));
+  }
+}

@@ -1,0 +1,188 @@
+// One run of a job: starts its tasks, retries failed ones, and ends when all tasks have ended.
+// Guarantees: each pass over a run is one transaction. The reason for an early end is recorded before any task stops, so that a clock
+// change can't reverse the decision. An ended run never changes.
+import { jobOf } from '#model/defaults.ts';
+import { revisionOf } from '#model/digest.ts';
+import type { Entry } from '#model/entry.ts';
+import type { JobRun } from '#model/generated.ts';
+import { type Explained, explain, reasonTextOf } from '#model/reasons.ts';
+import { parseTimestamp, timestamp } from '#model/time.ts';
+import { planAction, replace } from '#plan/core/cluster/context.ts';
+import { specOf } from '#plan/apps/services/assignments.ts';
+import { dependencyWait } from '#plan/apps/services/dependencies.ts';
+import { imageOfRevision, loginWait } from '#plan/apps/rollouts/revision-image.ts';
+import { endInstance } from '#plan/apps/services/ending.ts';
+import { secretWait } from '#plan/apps/services/secrets.ts';
+import { sameJson } from '#model/json.ts';
+import { advanceAttempt } from './attempt.ts';
+import { beginStep, type JobPass, type Step, type Task, wake } from './step.ts';
+import { startTasks } from './task.ts';
+
+type Ending = NonNullable<JobRun['ending']>;
+
+/** Whether a run has reached a final state. */
+export function hasEnded({ state }: JobRun): boolean {
+  return state === 'succeeded' || state === 'failed' || state === 'stopped';
+}
+
+/** Advances an active run as far as possible now. */
+export function advanceRun(pass: JobPass, entry: Entry<JobRun>): void {
+  const step = beginStep(pass, entry);
+  const { run } = step;
+  const deadline = run.deadline ?? deadlineOf(step);
+  if (deadline !== undefined) run.deadline = deadline;
+  const ending = run.ending ?? whyEnding(step);
+  if (ending !== undefined) run.ending = ending;
+  else if (run.revision === undefined || step.tasks.length === 0) begin(step);
+  for (const task of step.tasks) if (task.state === 'running') advanceAttempt(step, task);
+  noteFailure(step);
+  if (run.ending === undefined) startTasks(step);
+  // Tasks stop only after the reason is in the store.
+  else if (entry.record.ending !== undefined) stopTasks(step, run.ending);
+  conclude(step);
+  write(step);
+}
+
+// ---------------------------------------------------------------- start
+
+/** The deadline counts from the first pass, so that it also ends a waiting run. */
+function deadlineOf({ pass, run }: Step): string | undefined {
+  const { deadline_s: deadlineS } = jobOf(pass.service);
+  return run.revision === undefined && deadlineS !== undefined ? timestamp(pass.context.snapshot.nowMs + 1000 * deadlineS) : undefined;
+}
+
+/** Records the revision and the tasks of the run as soon as the run may start. */
+function begin(step: Step): void {
+  const { pass, run } = step;
+  const { context, service } = pass;
+  const wait = pass.ungranted ?? secretWait(context, service) ?? waitsForRun(step) ?? dependencyWait(context, service);
+  if (wait) step.waits.push(wait);
+  const revision = revisionOf(service);
+  const spec = specOf(service);
+  if (wait || revision === undefined || !spec) return;
+  const image = imageOfRevision(context, service, revision);
+  if (!image) {
+    const login = loginWait(context, service, revision);
+    if (login) step.waits.push(login);
+    else context.blocked.push({ key: step.entry.key, ...explain('image_pending', { image: spec.run.image ?? '' }) });
+    return;
+  }
+  const recorded = context.snapshot.tables.revisions.get(service.name);
+  const key = context.key('revision', service.name, revision);
+  if (!recorded?.has(revision) && !context.snapshot.tables.invalid.has(key)) {
+    const number = 1 + Math.max(0, ...[...(recorded?.values() ?? [])].map(({ record }) => record.number ?? 0));
+    const created_at = timestamp(context.snapshot.nowMs);
+    step.writes.push({ key, record: { service: service.name, revision, number, created_at, ...image, spec }, expect: 0 });
+  }
+  run.revision = revision;
+  step.tasks = Array.from({ length: jobOf(service).parallelism }, (_, index): Task => ({ index, state: 'pending', attempts: 0 }));
+}
+
+function waitsForRun({ entry, pass }: Step): Explained | undefined {
+  const replaced = pass.active.find((other) => other.record.ending === 'replaced' && other !== entry);
+  return replaced && explain('job_waits', { problem: `waits for the end of run ${replaced.record.run_id}, which it replaces` });
+}
+
+// ---------------------------------------------------------------- end
+
+function whyEnding({ entry, pass, run }: Step): Ending | undefined {
+  const { nowMs, tables } = pass.context.snapshot;
+  if (run.desired === 'stopped') return 'stopped';
+  // The run belongs to a deleted job of the same name.
+  if (entry.createRevision < (tables.services.get(run.service)?.createRevision ?? 0)) return 'job_deleted';
+  const deadlineMs = run.deadline === undefined ? undefined : parseTimestamp(run.deadline);
+  return deadlineMs !== undefined && nowMs >= deadlineMs ? 'deadline' : undefined;
+}
+
+function noteFailure({ run, tasks }: Step): void {
+  const failed = tasks.find(({ state }) => state === 'failed');
+  if (!failed || run.ending !== undefined) return;
+  run.ending = 'task_failed';
+  if (failed.exit_code !== undefined) run.exit_code = failed.exit_code;
+}
+
+function stopTasks({ pass, run, tasks }: Step, ending: Ending): void {
+  for (const task of tasks) {
+    const view = task.state === 'running' ? pass.views.get(task.instance_id ?? '') : undefined;
+    // For a task on a failed node, the transaction that deletes its records also records its end.
+    if (view && !view.failedWithNode) endInstance(pass.context, view, `run ${run.run_id} ends: ${endings[ending]}`);
+  }
+}
+
+const endings: Readonly<Record<Ending, string>> = {
+  stopped: 'stopped by the operator',
+  deadline: 'it did not end before its deadline',
+  task_failed: 'a task failed',
+  replaced: 'the next run replaces it',
+  job_deleted: 'its job was deleted, or became a service',
+};
+
+const stops: ReadonlySet<JobRun['ending']> = new Set(['stopped', 'replaced', 'job_deleted']);
+
+/** Derives the state and the message of the run from its tasks. */
+function conclude(step: Step): void {
+  const { pass, run, tasks } = step;
+  const isSuccess = tasks.length > 0 && tasks.every(({ state }) => state === 'succeeded');
+  const running = tasks.filter(({ state }) => state === 'running').length;
+  if (run.ending !== undefined) stopPending(tasks);
+  const message = isSuccess ? '' : messageOf(step, running);
+  if (message === '') delete run.message;
+  else run.message = message;
+  if (isSuccess || (run.ending !== undefined && running === 0)) {
+    run.ended_at = timestamp(pass.context.snapshot.nowMs);
+    if (isSuccess) Object.assign(run, { state: 'succeeded', exit_code: 0 });
+    else run.state = stops.has(run.ending) ? 'stopped' : 'failed';
+  } else run.state = run.started_at === undefined ? 'pending' : 'running';
+  if (tasks.length > 0) run.tasks = tasks;
+}
+
+function stopPending(tasks: readonly Task[]): void {
+  for (const task of tasks) {
+    if (task.state !== 'pending') continue;
+    task.state = 'stopped';
+    delete task.retry_at;
+  }
+}
+
+function messageOf({ run, tasks, waits }: Step, running: number): string {
+  if (run.ending === undefined) {
+    const [wait] = waits;
+    return wait ? `${wait.task === undefined ? '' : `task ${wait.task}: `}${wait.message}`.slice(0, 1000) : '';
+  }
+  // The message names the run that replaces this one.
+  if (run.ending === 'replaced' && run.message !== undefined) return run.message;
+  const failed = tasks.find(({ state }) => state === 'failed');
+  const why = failed ? `task ${failed.index} failed: ${reasonTextOf(failed) ?? 'the reason is unknown'}` : endings[run.ending];
+  return (running > 0 ? `${why}; waits for ${running} ${running === 1 ? 'task' : 'tasks'} to stop` : why).slice(0, 1000);
+}
+
+// ---------------------------------------------------------------- transaction
+
+function write(step: Step): void {
+  const { entry, guards, pass, run, waits, writes } = step;
+  const deadlineMs = run.deadline === undefined ? undefined : parseTimestamp(run.deadline);
+  if (deadlineMs !== undefined && run.ending === undefined && !hasEnded(run)) wake(step, deadlineMs, 'its deadline passes');
+  const [wait] = waits;
+  if (wait) {
+    const { task: _task, ...reason } = wait;
+    pass.context.blocked.push({ key: entry.key, ...reason });
+  }
+  const isChanged = !sameJson(run, entry.record);
+  if (!isChanged && writes.length === 0) return;
+  planAction(
+    pass.context,
+    'job_advance',
+    entry.key,
+    whyWritten(entry.record, run),
+    [...(isChanged ? [replace(entry, run)] : []), ...writes],
+    guards,
+  );
+}
+
+function whyWritten(before: JobRun, { ending, started_at: startedAt, state }: JobRun): string {
+  if (state === 'stopped') return 'it has been stopped';
+  if (state === 'succeeded' || state === 'failed') return `it has ${state}`;
+  if (ending !== undefined) return `it ends: ${endings[ending]}`;
+  if (startedAt === undefined) return 'it waits to start';
+  return before.started_at === undefined ? 'its tasks start' : 'its tasks continue';
+}

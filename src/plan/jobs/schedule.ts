@@ -1,0 +1,129 @@
+// Decides when the runs of a job start by schedule.
+// Guarantees: each time of a schedule starts at most one run, even if controllers fail: the run's id is derived from the time, and
+// `next_run_at` of the status changes only after the run is created. Of several missed times, only the latest starts a run, if it is recent
+// enough. Times before the last edit or resumption of the schedule do not count. A clock that is set back starts no run twice.
+import { scheduleOf } from '#model/defaults.ts';
+import type { Entry } from '#model/entry.ts';
+import type { JobRun, Service } from '#model/generated.ts';
+import { explain } from '#model/reasons.ts';
+import { parseTimestamp, timestamp } from '#model/time.ts';
+import type { RecordWrite } from '#plan/core/cluster/actions.ts';
+import { planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
+import type { Schedule, Schedules } from '#plan/core/cluster/snapshot.ts';
+import type { ServiceReport } from '#plan/core/cluster/status.ts';
+
+/** If a clock is set back by more than this, the repeated times count again. */
+const mostSetBackMs = 2 * 3_600_000;
+/** Minimum time window for a start, as a run never starts exactly on time. */
+const leastWindowMs = 10_000;
+
+/** `{job}-{YYYYMMDD}-{HHMM}` in UTC: unique for each time of a schedule, even if daylight saving time repeats an hour. */
+export function scheduledRunId(service: string, atMs: number): string {
+  const tail = `-${timestamp(atMs).replaceAll(/[-:]/g, '').replace('T', '-').slice(0, 13)}`;
+  return `${service.slice(0, 63 - tail.length).replace(/-+$/, '')}${tail}`;
+}
+
+/** The latest time of the schedule in (fromMs, toMs]. Searches back in growing steps, so that it needs few calls. */
+function latestWithin(schedules: Schedules, schedule: Schedule, fromMs: number, toMs: number): number | undefined {
+  for (let stepMs = 60_000; ; stepMs *= 8) {
+    const startMs = Math.max(fromMs, toMs - stepMs);
+    let found: number | undefined;
+    for (let at = schedules.nextRun(schedule, startMs); at !== undefined && at <= toMs; at = schedules.nextRun(schedule, at)) found = at;
+    if (found !== undefined || startMs <= fromMs) return found;
+  }
+}
+
+/** Creates the due run, and reports the time of the next one. */
+export function planSchedule(context: PlanContext, entry: Entry<Service>, active: readonly Entry<JobRun>[], report: ServiceReport): void {
+  const schedule = scheduleOf(entry.record);
+  if (!schedule || schedule.paused) return;
+  const { nowMs, schedules, tables } = context.snapshot;
+  const problem = schedules.problem(schedule);
+  if (problem) {
+    const reason = explain('invalid_schedule', { path: problem.path, problem: problem.message });
+    report.conditions.push({ type: 'invalid_schedule', ...reason, key: entry.key, path: problem.path });
+    return;
+  }
+  const waits = (atMs: number): void => {
+    report.nextRunAt = timestamp(atMs);
+    if (atMs > nowMs) context.blocked.push({ key: entry.key, ...explain('schedule'), retryAt: atMs });
+  };
+  const { name } = entry.record;
+  const status = tables.statuses.get(name)?.record;
+  const due = status?.next_run_at === undefined ? undefined : dueTime(schedules, schedule, status.next_run_at, nowMs);
+  const runId = due && scheduledRunId(name, due.atMs);
+  const key = runId === undefined ? '' : context.key('job-run', name, runId);
+  if (due && runId !== undefined && !tables.jobRuns.get(name)?.has(runId) && !tables.invalid.has(key)) {
+    // The status keeps this time until the run is created.
+    waits(due.memoryMs);
+    begin(context, entry, { due: due.atMs, untilMs: due.untilMs, runId, key }, active, report);
+    return;
+  }
+  const next = schedules.nextRun(schedule, nowMs);
+  if (next === undefined) return;
+  const remembered = status?.observed_mod_revision === entry.modRevision ? status.next_run_at : undefined;
+  waits(afterBegun(schedules, schedule, { nowMs, next, remembered }) ?? next);
+}
+
+/** The recorded next time, if the clock was set back after the runs before it had started. */
+function afterBegun(
+  schedules: Schedules,
+  schedule: Schedule,
+  { nowMs, next, remembered }: { nowMs: number; next: number; remembered: string | undefined },
+): number | undefined {
+  const memoryMs = remembered === undefined ? undefined : parseTimestamp(remembered);
+  if (memoryMs === undefined || memoryMs <= next || schedules.nextRun(schedule, memoryMs - 1) !== memoryMs) return undefined;
+  const begunMs = latestWithin(schedules, schedule, nowMs, memoryMs - 1) ?? next;
+  return begunMs - nowMs <= mostSetBackMs ? memoryMs : undefined;
+}
+
+/** The latest due time since the recorded one; undefined if there is none, or if it is too old. */
+function dueTime(
+  schedules: Schedules,
+  schedule: NonNullable<ReturnType<typeof scheduleOf>>,
+  remembered: string,
+  nowMs: number,
+): { atMs: number; memoryMs: number; untilMs: number } | undefined {
+  const memoryMs = parseTimestamp(remembered);
+  // If the schedule has changed, the recorded time belongs to the old one.
+  if (memoryMs === undefined || memoryMs > nowMs || schedules.nextRun(schedule, memoryMs - 1) !== memoryMs) return undefined;
+  const windowMs = Math.max(leastWindowMs, 1000 * schedule.start_within_s);
+  const atMs = latestWithin(schedules, schedule, Math.max(memoryMs - 1, nowMs - windowMs - 1), nowMs);
+  return atMs === undefined ? undefined : { atMs, memoryMs, untilMs: atMs + windowMs };
+}
+
+interface Due {
+  due: number;
+  untilMs: number;
+  runId: string;
+  key: string;
+}
+
+function begin(context: PlanContext, entry: Entry<Service>, due: Due, active: readonly Entry<JobRun>[], report: ServiceReport): void {
+  const { nowMs } = context.snapshot;
+  const { name } = entry.record;
+  const concurrency = scheduleOf(entry.record)?.concurrency;
+  const [previous] = active;
+  if (previous && concurrency === 'forbid') {
+    const reason = explain('run_under_way', { run: previous.record.run_id, due: timestamp(due.due), until: timestamp(due.untilMs) });
+    report.blocked.push(reason);
+    context.blocked.push({ key: entry.key, ...reason, retryAt: Math.max(due.untilMs, nowMs) + 1 });
+    return;
+  }
+  const run: JobRun = {
+    service: name,
+    run_id: due.runId,
+    trigger: 'schedule',
+    scheduled_at: timestamp(due.due),
+    created_at: timestamp(nowMs),
+    state: 'pending',
+  };
+  const writes: RecordWrite[] = [{ key: due.key, record: run, expect: 0 }];
+  if (concurrency === 'replace') {
+    for (const one of active.slice(0, 100)) {
+      if (one.record.ending === undefined)
+        writes.push(replace(one, { ...one.record, ending: 'replaced', message: `${due.runId} replaces it` }));
+    }
+  }
+  planAction(context, 'job_schedule', due.key, `it is due at ${timestamp(due.due)}`, writes);
+}

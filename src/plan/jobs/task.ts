@@ -1,0 +1,216 @@
+// Starts the tasks of a run as instances, and writes their records.
+// Guarantees: the transaction that counts an attempt also creates its instance, so that two attempts of a task never run at once.
+import { resolveRun } from '#model/defaults.ts';
+import { revisionOf } from '#model/digest.ts';
+import type { Assignment, Run, Service, ServiceInstance } from '#model/generated.ts';
+import { explain, reasonFields, reasonOf, reasonTextOf } from '#model/reasons.ts';
+import { parseTimestamp, timestamp } from '#model/time.ts';
+import { replace } from '#plan/core/cluster/context.ts';
+import { isUnfit } from '#plan/nodes/faults.ts';
+import type { NodeUse } from '#plan/placement/node-usage.ts';
+import { requestOf } from '#plan/placement/request.ts';
+import { type Placement, Placer } from '#plan/placement/placer.ts';
+import { type Home, joinedHomeOf } from '#plan/placement/joins.ts';
+import { holdOn } from '#plan/volumes/holds.ts';
+import { sharedHomeOf, whyNoNodeForData } from '#plan/volumes/placement.ts';
+import { type InstanceSpec, managedAssignment, type OwnPorts, specOf, takePorts, withLocalPorts } from '#plan/apps/services/assignments.ts';
+import { dependencyWait } from '#plan/apps/services/dependencies.ts';
+import { startWait } from '#plan/apps/services/grants.ts';
+import { type InstanceView, newInstanceId } from '#plan/apps/services/instances.ts';
+import { imageOfRevision } from '#plan/apps/rollouts/revision-image.ts';
+import { sameJson } from '#model/json.ts';
+import { expectingCopies } from '#plan/volumes/copies.ts';
+import { type JobPass, type Step, type Task, waitFor, wake } from './step.ts';
+
+/** Starts due tasks as long as there is room. */
+export function startTasks(step: Step): void {
+  const { context, service } = step.pass;
+  const { revision } = step.run;
+  if (revision === undefined) return;
+  const pending = step.tasks.filter(({ state }) => state === 'pending');
+  const due = pending.filter(({ retry_at: at }) => (parseTimestamp(at ?? '') ?? 0) <= context.snapshot.nowMs);
+  for (const task of pending) if (!due.includes(task)) waitToRetry(step, task);
+  if (due.length === 0) return;
+  const from = specOfRun(step);
+  // A deployer can write the revision of a run too.
+  const wait = step.pass.ungranted ?? (from && startWait(context, from)) ?? dependencyWait(context, service);
+  if (wait) step.waits.push(wait);
+  else if (from) due.every((task) => startTask(step, task, from));
+  else if (context.snapshot.tables.invalid.has(context.key('revision', service.name, revision)))
+    step.waits.push(
+      explain('job_waits', {
+        problem: `the run started with revision ${revision}, whose record is invalid: fix the record, or stop the run`,
+      }),
+    );
+  else
+    for (const task of due) {
+      Object.assign(task, { state: 'failed', ...reasonFields(reasonOf('revision_lost', { revision })) });
+      delete task.retry_at;
+    }
+}
+
+function waitToRetry(step: Step, task: Task): void {
+  waitFor(step, task, `${reasonTextOf(task) ?? 'its attempt failed'}; the next attempt starts at ${task.retry_at}`);
+  wake(step, parseTimestamp(task.retry_at ?? '') ?? 0, `the next attempt of task ${task.index} starts`);
+}
+
+/** Returns false if there is no room for more. */
+function startTask(step: Step, task: Task, from: InstanceSpec): boolean {
+  const { pass, run } = step;
+  const { context, report, service } = pass;
+  if (step.left <= 0) return false;
+  const previous = task.attempts === 0 ? instanceOfDeletedRun(step, task) : undefined;
+  if (previous !== undefined) {
+    waitFor(step, task, `instance ${previous} of the deleted run with the same id has not ended yet`);
+    return false;
+  }
+  const start = { service, resources: from.spec.resources };
+  const overQuota = context.quotas.wait(start) ?? context.sizes.wait(from);
+  if (overQuota) {
+    step.waits.push(overQuota);
+    report.blocked.push({ slot: task.index, ...overQuota });
+    return false;
+  }
+  const subject = { service: service.name, slot: task.index, run: from.spec.run };
+  const home = joinedHomeOf(context, subject, sharedHomeOf(context, subject));
+  const homeless = whyNoNodeForData(home);
+  const found = homeless ? { ok: false as const, reason: homeless } : place(pass, task, from, home);
+  const hold = found.ok ? holdOn(context, { ...subject, node_id: found.use.view.id, job: true }) : undefined;
+  const placed = hold ? { ok: false as const, reason: hold.reason } : found;
+  if (!placed.ok) {
+    if (placed.reason) {
+      const reason = { ...placed.reason, details: { ...placed.reason.details, task: task.index } };
+      step.waits.push({ ...reason, task: task.index });
+      report.blocked.push({ slot: task.index, ...reason });
+    }
+    return false;
+  }
+  const { use } = placed;
+  const ports = takePorts(use, service, from.spec);
+  if (!ports) return false;
+  step.left--;
+  context.quotas.add(start);
+  context.sizes.add(from);
+  context.fleet().count(use.view.id, service.name, from.spec.resources, 1);
+  const attempts = task.attempts + 1;
+  const id = newInstanceId(context, service.name, task.index, `${run.run_id}/${attempts}`);
+  const instance = instanceOf(step, { ...task, attempts, instance_id: id }, use, ports);
+  const assignment = expectingCopies(context.snapshot.tables, assignmentOf(use, from, instance));
+  if (assignment.run?.volumes?.length) context.sharedVolumes().add(assignment);
+  step.writes.push(
+    { key: context.key('instance', service.name, id), record: withLocalPorts(instance, assignment), expect: 0 },
+    { key: context.key('assignment', use.view.id, service.name, id), record: assignment, expect: 0 },
+  );
+  for (const field of ['retry_at', 'reason', 'reason_code', 'reason_details', 'exit_code'] as const) delete task[field];
+  Object.assign(task, { state: 'running', attempts, instance_id: id, node_id: use.view.id });
+  pass.owned.add(id);
+  run.started_at ??= timestamp(context.snapshot.nowMs);
+  return true;
+}
+
+/** A deleted run may be created again, with the same id, while an instance of it still ends. */
+function instanceOfDeletedRun({ pass, run }: Step, { index }: Task): string | undefined {
+  const views = [...pass.views.values()];
+  return views.find(({ record }) => record.job?.run_id === run.run_id && record.job.index === index)?.record.instance_id;
+}
+
+/** `home`: where the data is that the task shares with a service, or the container that it joins. */
+function place(
+  { context, parts, placers, service }: JobPass,
+  { index }: Task,
+  { revision, spec }: InstanceSpec,
+  home: Home | undefined,
+): Placement {
+  const architectures = imageOfRevision(context, service, revision, parts.instances)?.image_architectures;
+  const request = requestOf(service, spec, {
+    slot: index,
+    claims: context.disks,
+    affinities: context.affinitiesOf(service),
+    architectures,
+  });
+  const placer = placers.get(revision) ?? new Placer(context.fleet(), request);
+  placers.set(revision, placer);
+  if (!home || !('node' in home)) return placer.place(request);
+  const placed = placer.place({ ...request, boundTo: home.node, isTied: !home.isOptional });
+  if (!home.isOptional) return placed;
+  return placed.ok && !isUnfit(placed.use.node) ? placed : placer.place(request);
+}
+
+// ---------------------------------------------------------------- spec
+
+/** The spec that was recorded when the run started. */
+function specOfRun({ pass, run }: Step): InstanceSpec | undefined {
+  const { context, parts, service } = pass;
+  const { revision = '' } = run;
+  const recorded = context.snapshot.tables.revisions.get(service.name)?.get(revision)?.record;
+  const spec = recorded?.spec ?? (revisionOf(service) === revision ? specOf(service) : undefined);
+  const image = imageOfRevision(context, service, revision, parts.instances);
+  return spec && { service, revision, spec, imageDigest: image?.image_digest };
+}
+
+function specNow(service: Service): InstanceSpec | undefined {
+  const [revision, spec] = [revisionOf(service), specOf(service)];
+  return revision !== undefined && spec ? { service, revision, spec, imageDigest: undefined } : undefined;
+}
+
+// ---------------------------------------------------------------- records
+
+/** Recreates the records of a task that an operator deleted, so that its agent stops it and reports its end. */
+export function restoreTask(step: Step, task: Task, view: InstanceView | undefined): void {
+  const { context, service } = step.pass;
+  // The instance only has to end: if the spec of its run is lost, the current one is sufficient.
+  const from = specOfRun(step) ?? specNow(service);
+  const use = context.fleet().use(task.node_id ?? '');
+  const ports = view?.record ?? (use && takePorts(use, service, { run: {} }));
+  if (!from || !use || !ports || step.left-- <= 0) return;
+  const reason = reasonFields(reasonOf('deleted_by_hand'));
+  const instance: ServiceInstance = { ...(view?.record ?? instanceOf(step, task, use, ports)), desired: 'draining', ...reason };
+  // A deployer can write a run that names any task. To end it, its agent needs no access to the machine.
+  const spec = startWait(context, from) ? { ...from.spec, run: endingRun(from.spec.run) } : from.spec;
+  // Its sidecar would open the ports of `upstreams` for an app that may never have run.
+  const { upstreams: _upstreams, ...ending } = service;
+  const assignment: Assignment = {
+    ...assignmentOf(use, { ...from, service: ending, spec }, instance),
+    desired: 'draining',
+  };
+  const record = withLocalPorts(instance, assignment);
+  const { instance_id: id } = instance;
+  if (!view) step.writes.push({ key: context.key('instance', service.name, id), record, expect: 0 });
+  else if (!sameJson(record, view.record)) step.writes.push(replace(view.entry, record));
+  else step.guards.push({ key: view.entry.key, modRevision: view.entry.modRevision });
+  step.writes.push({ key: context.key('assignment', use.view.id, service.name, id), record: assignment, expect: 0 });
+  Object.assign(task, reason);
+}
+
+function endingRun(run: Run): Run {
+  const { driver, stop_signal, stop_timeout_s } = resolveRun(run);
+  return { driver, stop_timeout_s, ...(stop_signal && { stop_signal }) };
+}
+
+function instanceOf({ pass, run }: Step, task: Task, use: NodeUse, ports: OwnPorts): ServiceInstance {
+  const version = pass.service.metadata?.['version'];
+  return {
+    instance_id: task.instance_id ?? '',
+    service: run.service,
+    node_id: use.view.id,
+    ip: use.node.ip,
+    ...ports,
+    state: 'starting',
+    ...(version !== undefined && { version }),
+    registered_at: timestamp(pass.context.snapshot.nowMs),
+    slot: task.index,
+    ...(run.revision !== undefined && { revision: run.revision }),
+    desired: 'running',
+    job: { run_id: run.run_id, index: task.index, attempt: Math.max(1, task.attempts) },
+  };
+}
+
+/** A task has no health probe, and open connections do not delay its end. */
+function assignmentOf(use: NodeUse, from: InstanceSpec, instance: ServiceInstance): Assignment {
+  return {
+    ...managedAssignment(use, from, instance),
+    health: { type: 'none' },
+    drain_s: 0,
+    ...(instance.job && { job: instance.job }),
+  };
+}

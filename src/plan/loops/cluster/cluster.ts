@@ -1,0 +1,178 @@
+// Plans everything that the controller does: turns the records of a cluster into the actions that change them.
+// Guarantees: pure; the order of the records does not matter; each action is safe on its own, even if others fail; nothing is deleted,
+// stopped or moved in doubt; unchanged records are not written. If the planner fails for a service, that service stays as it is, its status
+// reports the fault, and the other services are planned.
+// The caller must: pass a snapshot of one revision, no older than the caller's own last write.
+import { dependenciesOf } from '#model/defaults.ts';
+import type { Entry } from '#model/entry.ts';
+import type { Service } from '#model/generated.ts';
+import { explain } from '#model/reasons.ts';
+import { reservedService } from '#model/validation/rules.ts';
+import { type ClusterAction, clusterActionKinds } from '#plan/core/cluster/actions.ts';
+import { planAuthorities } from '#plan/certificates/ca-rotation.ts';
+import { createContext, planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
+import { cycleConditions } from '#plan/apps/services/dependencies.ts';
+import { admitRequest, endUngranted } from '#plan/apps/services/grants.ts';
+import { planRunSpecs } from '#plan/apps/services/run-specs.ts';
+import { sizeWait } from '#plan/apps/services/sizes.ts';
+import { type IngressPlan, planIngress } from '#plan/ingress/cluster/ingress.ts';
+import { hasRuns, planPreviousJob, planJob } from '#plan/jobs/jobs.ts';
+import { planManaged } from '#plan/apps/replicas/reconcile.ts';
+import { isUnfit } from '#plan/nodes/faults.ts';
+import { planNodes } from './node-status.ts';
+import { forgetPeers } from '#plan/network/wireguard/peers.ts';
+import { placementConditions } from '#plan/placement/conditions.ts';
+import { ownAffinities } from '#plan/placement/rules.ts';
+import type { Plan } from '#plan/core/plan.ts';
+import type { PlanCache } from './plan-cache.ts';
+import { advanceRebalance } from '#plan/moves/rebalance/advance.ts';
+import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
+import { reportStatus, type ServiceReport, sharedConditions, unknownFieldConditions } from '#plan/core/cluster/status.ts';
+import { decideRegistrations } from '#plan/apps/services/registrations.ts';
+import { planBroken, planRemoved, planUngranted, planUnmanaged, withdrawUngranted } from '#plan/apps/services/unmanaged.ts';
+import { hasHeldInstance } from '#plan/volumes/holds.ts';
+import { planMoves } from '#plan/moves/moves.ts';
+import { planBackups } from '#plan/backups/plan.ts';
+import { forgetVolumes } from '#plan/volumes/placement.ts';
+
+/** A plan, and what the controller must remember for the next one. */
+export interface ClusterPlan extends Plan<ClusterAction> {
+  massLoss: boolean;
+  /** Nodes that lost their agents. */
+  lostCount: number;
+  /** Images whose digests the next plans need. */
+  images: Readonly<PlanContext['images']>;
+  probes: Readonly<PlanContext['probes']>;
+  prunes: Readonly<PlanContext['prunes']>;
+}
+
+/** `cache`: from previous plans of the same tables. It saves time and does not change the plan. */
+export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): ClusterPlan {
+  const context = createContext(snapshot, cache);
+  const { meta } = snapshot.tables;
+  if (!meta && !context.invalid.meta) {
+    const blocked = [{ key: context.key('cluster'), ...explain('no_meta') }];
+    return { actions: [], blocked, massLoss: false, lostCount: 0, images: context.images, probes: context.probes, prunes: context.prunes };
+  }
+  if (meta && meta.record.uid === undefined) {
+    planAction(context, 'cluster_uid', meta.key, 'its record has no uid', [replace(meta, { ...meta.record, uid: snapshot.newUid })]);
+  }
+  planAuthorities(context);
+  planMoves(context);
+  advanceRebalance(context);
+  planNodes(context);
+  forgetPeers(context);
+  const ingress = planIngress(context);
+  for (const name of serviceNames(context)) {
+    const [actionsBefore, blockedBefore] = [context.actions.length, context.blocked.length];
+    try {
+      planService(context, ingress, name);
+    } catch (thrown) {
+      context.actions.length = actionsBefore;
+      context.blocked.length = blockedBefore;
+      reportFault(context, name, thrown);
+    }
+  }
+  planBackups(context);
+  forgetVolumes(context);
+  planRunSpecs(context);
+  context.actions.sort((a, b) => rank[a.kind] - rank[b.kind]);
+  const { actions, blocked, images, nodes, probes, prunes } = context;
+  return { actions, blocked, massLoss: nodes.massLoss, lostCount: nodes.lostCount, images, probes, prunes };
+}
+
+const rank = Object.fromEntries(Object.keys(clusterActionKinds).map((kind, at) => [kind, at])) as Record<ClusterAction['kind'], number>;
+
+function serviceNames(context: PlanContext): string[] {
+  const { tables } = context.snapshot;
+  const names = new Set<string>(tables.services.keys());
+  for (const table of [
+    tables.statuses,
+    tables.instances,
+    tables.assignments,
+    tables.revisions,
+    tables.jobRuns,
+    context.invalid.services,
+    context.invalid.partsOf,
+  ]) {
+    for (const name of table.keys()) names.add(name);
+  }
+  names.delete(reservedService);
+  return [...names].sort();
+}
+
+function planService(context: PlanContext, ingress: IngressPlan, name: string): void {
+  const dependsOnOthers = ingress.conflicts.has(name) || context.unaddressed.has(name) || context.joinedWith(name).length > 0;
+  const isDirected = hasHeldInstance(context, name) || context.rebalancing.has(name);
+  if (!dependsOnOthers && !isDirected && context.cache?.isServiceSettled(context.snapshot.tables, name)) return;
+  const { actions, blocked } = context;
+  const before = actions.length + blocked.length;
+  // The next plan does the rest, so that no two actions write the same instance.
+  if (endUngranted(context, name) || decideRegistrations(context, name) || withdrawUngranted(context, name)) return;
+  const report = planOne(context, ingress, name);
+  const hasFindings = report === undefined || report.blocked.length > 0 || report.conditions.length > 0;
+  if (!hasFindings && actions.length + blocked.length === before && isSimple(context, name))
+    context.cache?.noteService(context.snapshot, name);
+}
+
+function reportFault(context: PlanContext, name: string, thrown: unknown): void {
+  const problem = `the controller could not plan this service, and leaves it unchanged: ${String(thrown)}; please report this bug`;
+  const fault = explain('internal', { problem });
+  context.blocked.push({ key: context.key('service', name), ...fault });
+  const before = context.snapshot.tables.statuses.get(name)?.record;
+  reportStatus(context, name, before?.observed_mod_revision ?? 0, {
+    revision: before?.revision,
+    desired: before?.desired ?? 0,
+    ready: before?.ready ?? 0,
+    updated: before?.updated ?? 0,
+    rollout: before?.rollout,
+    imageDigest: before?.image_digest,
+    blocked: [fault],
+    conditions: [],
+  });
+}
+
+/** Whether its plan depends only on its own records and its nodes. */
+function isSimple(context: PlanContext, name: string): boolean {
+  const service = context.snapshot.tables.services.get(name)?.record;
+  if (service?.run === undefined || service.kind === 'job' || dependenciesOf(service).length > 0 || hasRuns(context, name)) return false;
+  if (service.mode === 'global' || context.joinedWith(name).length > 0 || context.rebalancing.has(name)) return false;
+  if (ownAffinities(service).length > 0) return false;
+  // An instance on a node with a fault may move when another node changes.
+  const instances = [...(context.snapshot.tables.instances.get(name)?.values() ?? [])];
+  const nodes = instances.map(({ record }) => context.nodes.get(record.node_id));
+  // On a draining node, its status depends on moves.
+  return !nodes.some(({ entry, intent }) => isUnfit(entry?.record ?? {}) || intent === 'draining');
+}
+
+/** Undefined if its record is deleted. */
+function planOne(context: PlanContext, ingress: IngressPlan, name: string): ServiceReport | undefined {
+  const entry = context.snapshot.tables.services.get(name);
+  const broken = context.invalid.services.get(name);
+  let report: ServiceReport;
+  if (entry) report = planByKind(context, entry);
+  else if (broken) report = planBroken(context, name, broken);
+  else {
+    planRemoved(context, name, ingress.isRouted(name));
+    return undefined;
+  }
+  if (entry)
+    report.conditions.push(
+      ...unknownFieldConditions(entry),
+      ...cycleConditions(context, name),
+      ...placementConditions(context, entry.record),
+    );
+  if (entry) report.hosts = ingress.hostsOf(entry.record);
+  report.conditions.push(...(ingress.conflicts.get(name) ?? []), ...sharedConditions(context, name));
+  reportStatus(context, name, entry?.modRevision ?? broken?.modRevision ?? 0, report);
+  return report;
+}
+
+function planByKind(context: PlanContext, entry: Entry<Service>): ServiceReport {
+  const { kind, name, run } = entry.record;
+  if (kind === 'job') return planJob(context, entry);
+  if (hasRuns(context, name)) return planPreviousJob(context, entry);
+  if (!run) return planUnmanaged(context, entry);
+  const wait = sizeWait(context.snapshot.tables, entry.record) ?? admitRequest(context, entry);
+  return wait ? planUngranted(context, entry, wait) : planManaged(context, entry);
+}

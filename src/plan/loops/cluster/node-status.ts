@@ -1,0 +1,156 @@
+// Updates node records: the state, an intent that was set by hand, and the controller's conditions. Marks the instances of lost nodes.
+// Guarantees: changes only fields of the controller; an action that depends on a node's absence checks it again in its transaction.
+import type { Entry } from '#model/entry.ts';
+import type { Condition, Node, ServiceInstance } from '#model/generated.ts';
+import { awaitsDecision } from '#plan/apps/services/registrations.ts';
+import { explain, reasonFields, reasonOf } from '#model/reasons.ts';
+import { isInServiceRange, serviceRangeOf } from '#model/service-range.ts';
+import { parseTimestamp, timestamp } from '#model/time.ts';
+import { mergeConditions } from '#plan/core/conditions.ts';
+import { advanceReboot } from '#plan/reboots/record.ts';
+import { clockCondition } from '#plan/nodes/clock-skew.ts';
+import { absent, planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
+import { leftOnNodes } from '#plan/placement/drain.ts';
+import { suspended, suspensionOf } from '#plan/store/suspension.ts';
+import { sameJson } from '#model/json.ts';
+import { dataOn } from '#plan/volumes/placement.ts';
+import { isAbsent, lostAtMs, type NodeView } from '#plan/nodes/node-health.ts';
+import { keepSince, massLossCondition, type ReportedCondition, unknownFieldConditions } from '#plan/core/cluster/status.ts';
+
+/** Conditions that the controller writes; all others belong to the agent and stay. */
+export const controllerConditions: ReadonlySet<string> = new Set([
+  'mass_loss',
+  'node_lost',
+  'unknown_field',
+  'draining',
+  'clock_off',
+  'in_service_range',
+  suspended,
+]);
+
+/** Marks within this time belong to the same loss: a leader may have written the first one late. */
+const sameLossMs = 10_000;
+
+/** Adds the changes of node records to the plan. Skips nodes that the cache knows as settled. */
+export function planNodes(context: PlanContext): void {
+  const draining = new Set(context.nodes.known.filter((node) => node.intent === 'draining').map((node) => node.id));
+  const left = draining.size > 0 ? leftOnNodes(context.snapshot.tables, draining) : undefined;
+  for (const node of context.nodes.known) {
+    if (node.entry && !context.cache?.isNodeSettled(node.id)) {
+      const before = context.actions.length;
+      planNodeRecord(context, node, node.entry, left?.get(node.id)?.length ?? 0);
+      if (context.actions.length === before) context.cache?.noteNode(node);
+    }
+    if (node.changesAtMs !== undefined && node.health !== 'failed') waitFor(context, node, node.changesAtMs);
+  }
+  for (const broken of context.invalid.nodes.values()) {
+    context.blocked.push({ key: broken.key, ...explain('invalid_record', { key: broken.key }) });
+  }
+  if (context.nodes.known.some(isAbsent)) markLost(context);
+}
+
+function waitFor(context: PlanContext, node: NodeView, changesAtMs: number): void {
+  const { monotonicMs, nowMs } = context.snapshot;
+  context.blocked.push({
+    key: context.key('node', node.id),
+    ...explain(node.health === 'lost' ? 'node_lost' : 'node_doubt', { node: node.id }),
+    retryAt: nowMs + changesAtMs - monotonicMs,
+  });
+}
+
+function planNodeRecord(context: PlanContext, node: NodeView, entry: Entry<Node>, left: number): void {
+  const { record } = entry;
+  const state = stateOf(node, record);
+  const own = ownConditions(context, node, entry, left);
+  const before = record.conditions ?? [];
+  const existing = withoutEarlierLoss(context, node, before);
+  const mine = keepSince(existing, own, timestamp(context.snapshot.nowMs));
+  const conditions = mergeConditions(existing, mine, (type) => controllerConditions.has(type));
+  let next: Node = { ...record };
+  if (state !== undefined && state !== record.state) next.state = state;
+  if (node.intent === 'draining' && record.intent !== 'draining') next.intent = 'draining';
+  if (!sameJson(conditions, before)) next.conditions = conditions;
+  next = advanceReboot(next, reportedBoot(context, node.id));
+  if (sameJson(next, record)) return;
+  const lost = node.health === 'failed' ? absent(context, node) : [];
+  planAction(context, 'node_update', entry.key, whyUpdated(node, record, next), [replace(entry, next)], lost);
+}
+
+/** The boot of the node's agent, once it has reported in this session: until then its instances have the states of the previous boot. */
+function reportedBoot({ snapshot: { tables } }: PlanContext, id: string): string | undefined {
+  const session = tables.liveness.get(id);
+  return session && (tables.reports.get(id)?.node?.modRevision ?? 0) > session.modRevision ? session.record.boot_id : undefined;
+}
+
+/**
+ * Removes the mark of an earlier loss than the one that this leader saw: the node returned while there was no leader, or the clock was set.
+ * The next leader would count from the wrong time.
+ */
+function withoutEarlierLoss(context: PlanContext, node: NodeView, conditions: readonly Condition[]): readonly Condition[] {
+  const seenMs = lostAtMs(node, context.snapshot);
+  if (seenMs === undefined) return conditions;
+  return conditions.filter(({ type, since }) => type !== 'node_lost' || Math.abs((parseTimestamp(since) ?? 0) - seenMs) <= sameLossMs);
+}
+
+function stateOf(node: NodeView, record: Node): Node['state'] {
+  if (node.health === 'alive') return node.intent === 'draining' ? 'draining' : 'active';
+  if (node.health === 'failed') return 'failed';
+  // Changes together with the condition: a `draining` state without it would count as set by hand.
+  return record.state === 'draining' && node.intent !== 'draining' ? 'active' : record.state;
+}
+
+function whyUpdated(node: NodeView, before: Node, after: Node): string {
+  if (before.reboot !== after.reboot) return after.reboot ? 'it has returned from its reboot' : 'its reboot was cancelled';
+  if (before.state === after.state)
+    return before.intent === after.intent ? 'its conditions changed' : 'its state was set to draining by hand';
+  if (after.state === 'failed') return 'its agent did not return within the grace period';
+  if (node.intent === 'draining') return 'its intent is draining';
+  return before.state === 'draining' ? 'its drain was cancelled' : 'its agent is alive';
+}
+
+function ownConditions(context: PlanContext, node: NodeView, entry: Entry<Node>, left: number): ReportedCondition[] {
+  const conditions = unknownFieldConditions(entry).slice(0, 16);
+  const massLoss = massLossCondition(context);
+  if (massLoss && node.health === 'doubt' && node.livenessRevision === 0) conditions.push(massLoss);
+  if (isAbsent(node)) {
+    const seenMs = lostAtMs(node, context.snapshot);
+    const lost = explain('liveness_absent', { node: node.id });
+    conditions.push({ type: 'node_lost', ...lost, ...(seenMs !== undefined && { since: timestamp(seenMs) }) });
+  }
+  const suspension = suspensionOf(entry.record);
+  if (suspension) conditions.push(suspension);
+  const clock = clockCondition(entry.record, context.snapshot.memory.clockOffMs.get(node.id));
+  if (clock) conditions.push(clock);
+  const range = serviceRangeOf(context.snapshot.tables.meta?.record);
+  if (isInServiceRange(range, entry.record.ip))
+    conditions.push({ type: 'in_service_range', ...explain('in_service_range', { address: entry.record.ip }) });
+  if (node.intent === 'draining') {
+    const isDone = left === 0 && !context.moves.underWay.some(({ from }) => from === node.id);
+    const volumes = isDone ? dataOn(context.snapshot.tables, node.id) : [];
+    conditions.push({ type: 'draining', ...(isDone ? explain('done', { volumes }) : explain('in_progress', { left })) });
+  }
+  return conditions;
+}
+
+/** Marks the instances of lost nodes `unhealthy`, so that callers prefer others. Draining and completed ones keep their state. */
+function markLost(context: PlanContext): void {
+  for (const entry of onLostNodes(context)) {
+    const { record } = entry;
+    const node = context.nodes.get(record.node_id);
+    const marked = record.state === 'unhealthy' && record.reason_code === 'node_lost';
+    if (marked || ['completed', 'draining', 'gone'].includes(record.state) || node.livenessRevision !== 0) continue;
+    const assigned = context.snapshot.tables.assignments.get(record.service);
+    const assignment = assigned?.get(context.key('assignment', record.node_id, record.service, record.instance_id));
+    if (!assignment || awaitsDecision(record, assignment.record)) continue;
+    const next: ServiceInstance = { ...record, state: 'unhealthy', ...reasonFields(reasonOf('node_lost', { node: node.id })) };
+    planAction(context, 'instances_lost', entry.key, `node ${node.id} is ${node.health}`, [replace(entry, next)], absent(context, node));
+  }
+}
+
+/** Sorted by key. */
+function onLostNodes({ nodes, snapshot }: PlanContext): Entry<ServiceInstance>[] {
+  const found: Entry<ServiceInstance>[] = [];
+  for (const row of snapshot.tables.instances.values())
+    for (const entry of row.values()) if (isAbsent(nodes.get(entry.record.node_id))) found.push(entry);
+  return found.sort((a, b) => (a.key < b.key ? -1 : 1));
+}

@@ -1,0 +1,94 @@
+// The node planner: derives all actions of an agent from one snapshot. Pure.
+// Guarantees: the same snapshot gives the same plan, regardless of the order of its parts. Nothing unknown is deleted or stopped. After a
+// plan is applied, the next plan is empty. Actions in backoff, or whose key is busy, are left out.
+import { explainReason, reasonOfFailure } from '#model/reasons.ts';
+import { type LocalInstance, localInstancesOf, type Steps } from '#plan/apps/instances/local-instances.ts';
+import { planImages } from '#plan/images/unused-images.ts';
+import { inBootOrder } from '#plan/apps/instances/boot.ts';
+import { planSecretRemovals, withSecrets } from '#plan/apps/instances/secrets.ts';
+import { planShutdown } from '#plan/apps/instances/shutdown.ts';
+import { planCaddy, routesDueInMs } from '#plan/ingress/node/caddy.ts';
+import { identityProblem, planIdentity } from '#plan/certificates/node-certificate.ts';
+import { dueInMs, planInstance } from '#plan/apps/instances/instance.ts';
+import { planMesh, planNetworks, planSidecars } from '#plan/network/sidecars/sidecars.ts';
+import { outageDueInMs } from '#plan/apps/instances/outage.ts';
+import { mainPortDueInMs, settlesInMs } from '#plan/apps/health/settling.ts';
+import { replaceAtMs } from '#plan/certificates/replacement.ts';
+import { type NodePlan, type NodeSnapshot, waitName } from '#plan/core/node/snapshot.ts';
+import { planPacketFilter } from '#plan/network/firewall/packet-filter.ts';
+import { planResolvConf } from '#plan/network/names/resolv-conf.ts';
+import { planTrust } from '#plan/certificates/trust-bundle.ts';
+
+/** All actions that the agent can take now, and what is blocked. `work`: `localInstancesOf(snapshot)`, if the caller has it. */
+export function planNode(snapshot: NodeSnapshot, work: readonly LocalInstance[] = localInstancesOf(snapshot)): NodePlan {
+  const shutdown = snapshot.isShuttingDown ? planShutdown(snapshot, work) : undefined;
+  const parts: Steps[] = [
+    planTrust(snapshot),
+    planIdentity(snapshot),
+    planPacketFilter(snapshot),
+    planResolvConf(snapshot),
+    planNetworks(snapshot, work),
+    planMesh(snapshot, work),
+    shutdown?.sidecars ?? planSidecars(snapshot),
+    ...work.map((one) => withSecrets(snapshot, one, inBootOrder(snapshot, work, one, planInstance(snapshot, one)))),
+    planSecretRemovals(snapshot, work),
+    shutdown?.caddy ?? planCaddy(snapshot),
+  ];
+  parts.push(
+    planImages(
+      snapshot,
+      parts.flatMap((part) => part.actions),
+    ),
+  );
+  const plan: NodePlan = { actions: [], blocked: parts.flatMap((part) => part.blocked) };
+  const waiting = new Set<string>();
+  for (const action of parts.flatMap((part) => part.actions)) {
+    const wait = snapshot.waits.get(waitName(action));
+    if (snapshot.busy.has(action.key)) continue;
+    if (!wait || wait.remainingMs <= 0) plan.actions.push(action);
+    else if (!waiting.has(action.key)) {
+      waiting.add(action.key);
+      plan.blocked.push({ key: action.key, ...explainReason(reasonOfFailure(wait)), retryAt: snapshot.nowMs + wait.remainingMs });
+    }
+  }
+  return plan;
+}
+
+/** Milliseconds until the node needs another plan; undefined if time alone changes nothing. */
+export function planAgainInMs(snapshot: NodeSnapshot, work: readonly LocalInstance[]): number | undefined {
+  const due = work
+    .flatMap((one) => [dueInMs(one, snapshot.monotonicMs), outageDueInMs(snapshot, one.assignment), settlesInMs(one, snapshot.nowMs)])
+    .concat(work.map((one) => mainPortDueInMs(one, snapshot.nowMs) || undefined))
+    .concat(routesDueInMs(snapshot))
+    .filter((ms) => ms !== undefined);
+  for (const wait of snapshot.waits.values()) if (wait.remainingMs > 0) due.push(wait.remainingMs);
+  const processes = snapshot.mesh.processes.known ? [...snapshot.mesh.processes.value.values()] : [];
+  if (snapshot.caddy.process.known) processes.push(snapshot.caddy.process.value);
+  for (const { retryAtMs } of processes)
+    if (retryAtMs !== undefined && retryAtMs > snapshot.monotonicMs) due.push(retryAtMs - snapshot.monotonicMs);
+  for (const sinceMs of [snapshot.mesh.pendingSinceMs, snapshot.caddy.pendingSinceMs]) {
+    if (sinceMs !== undefined) due.push(askAgainInMs(snapshot.monotonicMs - sinceMs));
+  }
+  for (const certificate of [snapshot.identity?.certificate, ...snapshot.mesh.certificates.values()]) {
+    const leftMs = ((certificate && replaceAtMs(certificate)) ?? 0) - snapshot.monotonicMs;
+    const renewInMs = (certificate?.renewAt ?? 0) - snapshot.nowMs;
+    due.push(...[leftMs, renewInMs].filter((ms) => ms > 0 && ms < soonMs));
+  }
+  if (snapshot.identity && identityProblem(snapshot.nodeId, snapshot.identity)) due.push(joinedAgainMs);
+  if (snapshot.isShuttingDown || (snapshot.isFromLastBoot && snapshot.trustLevel === 'waiting')) due.push(rebootAgainMs);
+  return due.length === 0 ? undefined : Math.min(...due);
+}
+
+/** Later changes are noticed by the agent's regular passes, and timers can't run for months. */
+const soonMs = 60_000;
+
+/** How often a node checks whether a wait of its shutdown or its boot is over. */
+const rebootAgainMs = 1000;
+
+/** How often a node without a valid certificate checks for a new one. */
+const joinedAgainMs = 5000;
+
+/** A new process does not report when it is ready: the agent asks often at first, then less. */
+function askAgainInMs(waitedMs: number): number {
+  return Math.min(5000, Math.max(50, waitedMs / 8));
+}

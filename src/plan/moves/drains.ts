@@ -1,0 +1,70 @@
+// Starts the moves of a draining node. Pure.
+// Guarantees: a drain never repeats a move that an operator has cancelled, and stops a service at most three times without success.
+import type { Move } from '#model/generated.ts';
+import { type Explained, explain } from '#model/reasons.ts';
+import { parseTimestamp } from '#model/time.ts';
+import { planAction, type PlanContext } from '#plan/core/cluster/context.ts';
+import type { NodeView } from '#plan/nodes/node-health.ts';
+import { type BackoffRule, pauseMs } from '#plan/core/backoff.ts';
+import { type Group, groupsOn, obstacleOf } from './group.ts';
+import { concerns, explainMove, hasEnded, movesOf, newMove, slotName } from '#plan/volumes/move-record.ts';
+import { bestTarget, reserve, targetCheck } from './target.ts';
+
+/** More would only share the same disk and link, and leave more to do again after a fault. */
+const mostAtOnce = 2;
+const mostFailures = 3;
+const retryBackoff: BackoffRule = { firstMs: 60_000, capMs: 6 * 3_600_000, factor: 2, forgetAfterMs: Infinity };
+const mostNamed = 5;
+
+/** Adds the new moves to the plan, and to `underWay`. Notes for each slot why its data stays. */
+export function drainData(context: PlanContext, node: NodeView, underWay: Move[]): void {
+  const { tables } = context.snapshot;
+  const moves = movesOf(tables).flatMap(({ record }) => ((record.from === node.id && !record.restore) || !hasEnded(record) ? record : []));
+  for (const group of groupsOn(tables, node.id)) {
+    const own = moves.filter((move) => group.slots.some((slot) => concerns(move, slot)));
+    if (own.some((move) => !hasEnded(move))) continue;
+    const reason = startMove(context, group, own, underWay);
+    if (reason) for (const slot of group.slots) context.moves.waits.set(slotName(slot), reason);
+  }
+}
+
+/** Returns why no move starts. `ended`: the previous moves of the group from this node. */
+function startMove(context: PlanContext, group: Group, ended: readonly Move[], underWay: Move[]): Explained | undefined {
+  const { nonce, nowMs, tables } = context.snapshot;
+  const {
+    node,
+    slots: [slot = { service: '', slot: 0 }],
+  } = group;
+  const volume = slotName(slot);
+  const options = tables.nodes.get(node)?.record.move_options;
+  const obstacle = obstacleOf(tables, group, options?.with_paths);
+  if (obstacle) return explain('move_refused', { volume, ...obstacle });
+  const failed = ended.filter(({ phase }) => phase === 'failed');
+  const final = ended.find(({ desired, phase }) => desired === 'cancelled' && phase !== 'done');
+  const last = final ?? failed.at(-1);
+  if (last && (final || failed.filter(({ stopped_at: at }) => at !== undefined).length >= mostFailures)) return explainMove(tables, last);
+  if (underWay.filter(({ from }) => from === node).length >= mostAtOnce) return explain('move_queued', { volume });
+  const check = targetCheck(context, group, underWay);
+  const lacks = new Map(context.nodes.known.flatMap(({ id }) => (id === node ? [] : [[id, check(id)]])));
+  const fitting = [...lacks].flatMap(([id, lack]) => (lack === undefined ? id : []));
+  const untried = fitting.filter((id) => !failed.some(({ to }) => to === id));
+  const retryAt = (parseTimestamp(last?.ended_at ?? '') ?? 0) + pauseMs(retryBackoff, failed.length, 1);
+  if (last && nowMs < retryAt && (untried.length === 0 || failed.length >= mostFailures)) {
+    context.blocked.push({ key: context.key('move', last.service, last.move_id), ...explainMove(tables, last), retryAt });
+    return explainMove(tables, last);
+  }
+  const to = bestTarget(context, group, untried.length > 0 ? untried : fitting);
+  if (to === undefined) {
+    const problem = `no node can take it: ${[...lacks.values()].slice(0, mostNamed).join('; ') || 'the cluster has no other'}`;
+    return explain('move_refused', { volume, problem, advice: 'make room on a node, or add one' });
+  }
+  const request = { ...slot, from: node, to, trigger: 'drain', ...(options && { options }) } as const;
+  const move = newMove({ ...request, slots: [...group.slots], volumes: [...group.volumes] }, nonce, nowMs);
+  const key = context.key('move', move.service, move.move_id);
+  planAction(context, 'move_start', key, `node ${node} is draining; the data of ${volume} moves to ${to}`, [
+    { key, record: move, expect: 0 },
+  ]);
+  reserve(context, group, to);
+  underWay.push(move);
+  return undefined;
+}

@@ -1,0 +1,148 @@
+// What moves together with the data of a slot: its volumes, all that shares one of them on its node, and what joins these. Pure.
+// Guarantees: the group is closed: nothing outside it uses one of its volumes on that node.
+import { isMachineFile, runOfSlot, serviceKindOf, shareableVolumes } from '#model/defaults.ts';
+import type { Entry } from '#model/entry.ts';
+import type { Assignment, Service, Volume } from '#model/generated.ts';
+import { normalizePath } from '#model/path.ts';
+import { joinGroupsOf } from '#plan/placement/join-groups.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { type DataUsers, overlaps, type SlotId } from '#plan/volumes/holds.ts';
+import { slotName } from '#plan/volumes/move-record.ts';
+
+export interface Group extends DataUsers {
+  node: string;
+  /** The volume records that a move switches. */
+  records: Entry<Volume>[];
+  /** The instances of its slots, without tasks. */
+  assignments: Assignment[];
+  /** The jobs that mount one of its volumes. */
+  jobs: Service[];
+}
+
+/** A slot on the node, or a job. */
+interface Member {
+  service: string;
+  mounts: string[];
+  slot?: SlotId;
+  record?: Entry<Volume> | undefined;
+  assignments: Assignment[];
+  job?: Service;
+}
+
+function membersOn(tables: ClusterTables, node: string): Member[] {
+  const slots = new Map<string, Member>();
+  const memberOf = (slot: SlotId): Member => {
+    const member = slots.get(slotName(slot)) ?? { service: slot.service, slot, mounts: [], assignments: [] };
+    slots.set(slotName(slot), member);
+    return member;
+  };
+  for (const entry of [...tables.volumes.values()].flatMap((row) => [...row.values()])) {
+    const { node_id: id, service, slot } = entry.record;
+    if (id !== node) continue;
+    const member = memberOf({ service, slot: Number(slot) });
+    member.record = entry;
+    member.mounts.push(...dataOf(member), ...shareableVolumes(runOfSlot(tables.services.get(service)?.record.run, Number(slot))));
+  }
+  for (const { record } of [...tables.assignments.values()].flatMap((row) => [...row.values()])) {
+    const { job, node_id: id, run, service, slot } = record;
+    if (id !== node || job || slot === undefined) continue;
+    memberOf({ service, slot }).assignments.push(record);
+    memberOf({ service, slot }).mounts.push(...shareableVolumes(runOfSlot(run, slot)));
+  }
+  const jobs = [...tables.services.values()].flatMap(({ record: job }): Member[] =>
+    serviceKindOf(job) === 'job' ? [{ service: job.name, job, mounts: shareableVolumes(job.run), assignments: [] }] : [],
+  );
+  const nameOf = ({ service, slot }: Member): string => (slot ? slotName(slot) : service);
+  return [...slots.values(), ...jobs].sort((a, b) => (nameOf(a) < nameOf(b) ? -1 : 1));
+}
+
+function dataOf({ record }: Member): string[] {
+  return (record?.record.sources ?? []).filter((source) => !source.startsWith('/') || !isMachineFile(source));
+}
+
+/** All groups with data on a node. */
+export function groupsOn(tables: ClusterTables, node: string): Group[] {
+  const members = membersOn(tables, node);
+  const joined = joinGroupsOf(tables);
+  const uses = (one: Member, owner: Member): boolean => dataOf(owner).some((data) => one.mounts.some((source) => overlaps(source, data)));
+  const joins = (one: Member, other: Member): boolean => joined.get(one.service)?.some(({ name }) => name === other.service) ?? false;
+  const left = new Set(members);
+  return members.flatMap((first) => {
+    if (!first.record || !left.delete(first)) return [];
+    const group = [first];
+    for (const one of group)
+      for (const other of left) if ((uses(one, other) || uses(other, one) || joins(one, other)) && left.delete(other)) group.push(other);
+    return {
+      node,
+      slots: group.flatMap(({ slot }) => slot ?? []),
+      volumes: outermost(group.flatMap(dataOf)),
+      records: group.flatMap(({ record }) => record ?? []),
+      assignments: group.flatMap(({ assignments }) => assignments),
+      jobs: group.flatMap(({ job }) => job ?? []),
+    };
+  });
+}
+
+/** Each volume once, without directories that are inside another one. */
+function outermost(sources: readonly string[]): string[] {
+  const all = [...new Set(sources.map((source) => (source.startsWith('/') ? normalizePath(source) : source)))].sort();
+  return all.filter((source) => !all.some((other) => other.length < source.length && overlaps(source, other)));
+}
+
+/** Undefined unless a record says that the slot has data on the node. */
+export function groupOf(tables: ClusterTables, { service, slot }: SlotId, node: string): Group | undefined {
+  const record = tables.volumes.get(service)?.get(String(slot));
+  return groupsOn(tables, node).find(({ records }) => record && records.includes(record));
+}
+
+/** Why data does not move, and what the operator can do. */
+export interface Obstacle {
+  problem: string;
+  advice: string;
+}
+
+/** Returns why a group can't leave its node, even by a restore. */
+export function whyTied(tables: ClusterTables, group: Group, withPaths: boolean): Obstacle | undefined {
+  const { assignments, records, slots, volumes } = group;
+  const names = new Set(slots.map(({ service }) => service));
+  const services = [...names].flatMap((name) => tables.services.get(name)?.record ?? []);
+  const broken = [...tables.invalid.values()].filter(
+    ({ ids, kind, text = '' }) =>
+      ['service', 'volume', 'move'].includes(kind) &&
+      (names.has(ids['service'] ?? ids['name'] ?? '') || volumes.some((source) => text.includes(JSON.stringify(source)))),
+  );
+  if (broken.length > 0) return { problem: `${broken.map(({ key }) => key).sort()[0]} is invalid`, advice: 'fix the record' };
+  const global = services.find(({ mode }) => mode === 'global');
+  if (global)
+    return { problem: `the global service ${global.name} uses it, which has data of its own on each node`, advice: 'leave it there' };
+  const pinned = assignments.find(({ instance_id: id, service }) => tables.instances.get(service)?.get(id)?.record.pinned);
+  if (pinned) {
+    const name = `${pinned.service}/${pinned.instance_id}`;
+    return { problem: `${name} uses it, and was placed by hand`, advice: `delete the instance: photoncloud-ctl delete instance ${name}` };
+  }
+  const external = [...services, ...assignments].flatMap(({ run }) => (run?.volumes ?? []).filter((one) => one.external));
+  const foreign = [
+    ...records.flatMap(({ record }) => record.sources.filter((source) => source.startsWith('/'))),
+    ...volumes.filter((name) => external.some(({ source }) => source === name)),
+  ];
+  if (foreign.length > 0 && !withPaths)
+    return { problem: `${foreign[0]} belongs to the machine`, advice: 'to move it too, run the command again with --with-paths' };
+  if (records.length > mostVolumes || volumes.length > mostVolumes)
+    return { problem: `more than ${mostVolumes} volumes or slots would move together`, advice: 'share fewer volumes' };
+  return undefined;
+}
+
+/** Returns why its node can't send a group, whatever the target. */
+export function obstacleOf(tables: ClusterTables, group: Group, withPaths = false): Obstacle | undefined {
+  const [{ node }, tie] = [group, whyTied(tables, group, withPaths)];
+  if (tie) return tie;
+  if (tables.nodes.has(node) && tables.nodes.get(node)?.record.api_port === undefined)
+    return {
+      problem: `the agent of node ${node} has no API, through which it would send the data`,
+      advice: 'set agent_api.enabled in its configuration',
+    };
+  return undefined;
+}
+
+/** One transaction switches all records. */
+const mostVolumes = 100;

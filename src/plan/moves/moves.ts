@@ -1,0 +1,87 @@
+// Plans all moves of a cluster: advances them, starts those of drains, and cleans up after them. Pure.
+// Guarantees: an order is deleted only after its agent has committed or aborted it, however long its node is lost. An outdated copy is
+// deleted only at the time that an operator has set, and not while the node with the current copy is lost or lacks it.
+import type { Entry } from '#model/entry.ts';
+import type { Move, VolumeOrder } from '#model/generated.ts';
+import { statusOfStep } from '#model/orders.ts';
+import { parseTimestamp, timestamp } from '#model/time.ts';
+import { planAction, type PlanContext, remove, replace } from '#plan/core/cluster/context.ts';
+import { missingCopies } from '#plan/volumes/copies.ts';
+import { advanceMove } from './advance.ts';
+import { drainData } from './drains.ts';
+import { explainMove, hasEnded, isBeforeSwitch, movesOf, ownerOf, usesOldCopy } from '#plan/volumes/move-record.ts';
+import { recoverData } from './recover.ts';
+import { advanceRestore } from './restore.ts';
+import { advanceClone, advanceRevert } from './revert.ts';
+
+const keptMs = 86_400_000;
+
+/** Must run before nodes, services and jobs are planned: it reserves room, and fills `context.moves`. */
+export function planMoves(context: PlanContext): void {
+  const { orders } = context.snapshot.tables;
+  const underWay: Move[] = [];
+  for (const entry of movesOf(context.snapshot.tables)) {
+    if (hasEnded(entry.record)) cleanUp(context, entry);
+    else {
+      const { copy_as: name, restore } = entry.record;
+      const other = usesOldCopy(entry.record) ? advanceRevert : name === undefined ? undefined : advanceClone;
+      const next = advanceMove(context, entry, underWay, restore ? (step) => advanceRestore(step, restore) : other);
+      context.moves.underWay.push(entry.record);
+      // In the plan of its switch, no record says yet that its target has the volumes.
+      if (isBeforeSwitch(entry.record) && !hasEnded(next)) underWay.push(next);
+    }
+  }
+  const advanced = underWay.length;
+  for (const node of context.nodes.known)
+    if (node.intent === 'draining' && node.health === 'alive' && !node.entry?.record.leave_data) drainData(context, node, underWay);
+    else if (node.health === 'failed') recoverData(context, node, underWay);
+  context.moves.underWay.push(...underWay.slice(advanced));
+  const owned = [...orders.values()].flatMap((row) => [...row.values()].filter(({ record }) => record.owner.startsWith('move/')));
+  for (const entry of owned.sort((a, b) => (a.key < b.key ? -1 : 1))) closeOrder(context, entry);
+}
+
+function closeOrder(context: PlanContext, entry: Entry<VolumeOrder>): void {
+  const { invalid, moves } = context.snapshot.tables;
+  const { owner, step } = entry.record;
+  const [, service, id] = owner.split('/');
+  const key = context.key('move', service || '-', id || '-');
+  const move = moves.get(key)?.record;
+  if (step === 'commit' || step === 'abort' || step === 'delete' || step === 'mark') {
+    const state = statusOfStep(entry.record)?.state;
+    if (state === 'done' || (state === 'failed' && step === 'delete'))
+      planAction(context, 'order_close', entry.key, 'it has ended', [remove(entry)]);
+  } else if (move ? hasEnded(move) : !invalid.has(key))
+    planAction(context, 'order_close', entry.key, 'its move is over', [replace(entry, { ...entry.record, step: 'abort' })]);
+}
+
+/** Has the outdated copy deleted if its time has come, and later deletes the record. */
+function cleanUp(context: PlanContext, entry: Entry<Move>): void {
+  const { nowMs, tables } = context.snapshot;
+  const { key, record: move } = entry;
+  const { from, move_id: id, options: { delete_after_s: afterS } = {}, service, slot, volumes = [] } = move;
+  const endedMs = parseTimestamp(move.ended_at ?? '') ?? 0;
+  if (move.phase === 'done' && from !== undefined && afterS !== undefined && move.expired_at === undefined) {
+    const home = tables.volumes.get(service)?.get(String(slot))?.record.node_id ?? move.to;
+    const retryAt = endedMs + 1000 * afterS;
+    if (nowMs < retryAt) return void context.blocked.push({ key, ...explainMove(tables, move), retryAt });
+    if (context.nodes.get(home).health !== 'alive' || [from, move.to].some((node) => tables.orders.get(node)?.has(id))) return;
+    if ([...(tables.instances.get(service)?.values() ?? [])].some(({ record }) => missingCopies(record).length > 0)) return;
+    const order: VolumeOrder = {
+      node_id: from,
+      order_id: `${id}-old`,
+      owner: ownerOf(move),
+      task: 'outdate',
+      step: 'delete',
+      marked_by: id,
+      volumes: volumes.map((source) => ({ source, service })),
+    };
+    return planAction(context, 'move_advance', key, `the time of the outdated copy on node ${from} is over`, [
+      replace(entry, { ...move, expired_at: timestamp(nowMs) }),
+      { key: context.key('volume-order', from, order.order_id), record: order, expect: 0 },
+    ]);
+  }
+  // A drain or a recovery remembers by it what not to try again.
+  const source = context.nodes.get(from ?? '');
+  const isNeeded = move.phase !== 'done' && (source.intent === 'draining' || (move.desired === 'cancelled' && source.state === 'failed'));
+  if (!isNeeded && nowMs >= endedMs + keptMs) planAction(context, 'move_forget', key, 'it ended a day ago', [remove(entry)]);
+}

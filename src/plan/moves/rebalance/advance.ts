@@ -1,0 +1,165 @@
+// Carries out the steps of a rebalance: marks an instance for replacement as a drain does, or starts a move of data. Pure.
+// Guarantees: all progress is in the record. A service has one step under way, which begins only if all its instances are ready, no mass
+// loss holds, and the target still suits it. A step without data ends within twice the deadline of a rollout, and the drain of its instance.
+import { replicasOf, updateOf } from '#model/defaults.ts';
+import { driverOfRun } from '#model/drivers.ts';
+import type { Rebalance } from '#model/generated.ts';
+import { sameJson } from '#model/json.ts';
+import { parseTimestamp, timestamp } from '#model/time.ts';
+import { planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
+import { isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
+import { type InstanceView, partsOf } from '#plan/apps/services/instances.ts';
+import type { RecordWrite } from '#plan/core/cluster/actions.ts';
+import { groupOf } from '#plan/moves/group.ts';
+import { hasEnded, isBeforeSwitch, newMove } from '#plan/volumes/move-record.ts';
+import { tiesOf } from '#plan/volumes/placement.ts';
+import { explainStep, isOpen, type RebalanceStep, servicesOf } from '#plan/volumes/rebalance-step.ts';
+import { dataUnitOf, hasReplicas, type Settled, settledService, targetsOf, type Unit, unitOf, whyStays } from './units.ts';
+
+/** One pass over the steps. */
+interface Pass {
+  context: PlanContext;
+  rebalance: Rebalance;
+  /** Of moves, in the transaction of the record. */
+  writes: RecordWrite[];
+  /** Of the previous steps: the services of open ones and of failed ones, and the targets that do not count their instance yet. */
+  busy: Set<string>;
+  failed: Set<string>;
+  awaited: Set<string>;
+}
+
+const cancelled = 'an operator cancelled the rebalance';
+const longestProblem = 300;
+
+/** Must run after `planMoves`, and before the services are planned: it fills `context.rebalancing`. */
+export function advanceRebalance(context: PlanContext): void {
+  const entry = context.snapshot.tables.rebalance;
+  if (!entry?.record.steps.some(isOpen)) return;
+  const { key, record: rebalance } = entry;
+  const pass: Pass = { context, rebalance, writes: [], busy: new Set(), failed: new Set(), awaited: new Set() };
+  const steps = rebalance.steps.map((before) => {
+    const step = isOpen(before) ? advance(pass, before) : before;
+    if (step.state === 'failed') for (const name of servicesOf(step)) pass.failed.add(name);
+    if (!isOpen(step)) return step;
+    for (const name of servicesOf(step)) pass.busy.add(name);
+    const instances = [...(context.snapshot.tables.instances.get(step.service)?.values() ?? [])];
+    if (!instances.some(({ record }) => record.slot === step.slot && record.node_id === step.to)) pass.awaited.add(step.to);
+    if (before.state === 'moving' && !step.data_of) context.rebalancing.set(step.service, step);
+    const retryAt = step.move_id === undefined ? deadlineOf(context, step) : 0;
+    context.blocked.push({ key, ...explainStep(step), ...(retryAt > context.snapshot.nowMs && { retryAt }) });
+    return step;
+  });
+  if (pass.writes.length === 0 && sameJson(steps, rebalance.steps)) return;
+  const reason = `${steps.filter(isOpen).length} of ${steps.length} steps are left`;
+  planAction(context, 'rebalance_advance', key, reason, [replace(entry, { ...rebalance, steps }), ...pass.writes]);
+}
+
+function advance(pass: Pass, step: RebalanceStep): RebalanceStep {
+  if (step.state === 'moving') return step.move_id === undefined ? followInstance(pass, step) : followMove(pass, step, step.move_id);
+  const { awaited, busy, failed, rebalance } = pass;
+  if (rebalance.cancelled) return enter(pass, step, 'skipped', cancelled);
+  if (servicesOf(step).some((name) => failed.has(name))) return enter(pass, step, 'skipped', 'a previous step of its service has failed');
+  return servicesOf(step).some((name) => busy.has(name)) || awaited.has(step.to) ? step : begin(pass, step);
+}
+
+function enter({ context }: Pass, step: RebalanceStep, state: NonNullable<RebalanceStep['state']>, problem?: string): RebalanceStep {
+  const { problem: _previous, ...rest } = step;
+  const since = (state === step.state ? step.since : undefined) ?? timestamp(context.snapshot.nowMs);
+  return { ...rest, state, since, ...(problem !== undefined && { problem: problem.slice(0, longestProblem) }) };
+}
+
+/** When a step has had its state for too long; 0 before its turn. */
+function deadlineOf({ snapshot }: PlanContext, { service, since = '' }: RebalanceStep): number {
+  const sinceMs = parseTimestamp(since);
+  return sinceMs === undefined ? 0 : sinceMs + 1000 * updateOf(snapshot.tables.services.get(service)?.record ?? {}).deadline_s;
+}
+
+// ---------------------------------------------------------------- before its start
+
+function begin(pass: Pass, step: RebalanceStep): RebalanceStep {
+  const { context } = pass;
+  const { nowMs, tables } = context.snapshot;
+  const names = new Set(servicesOf(step));
+  const running = [...names].flatMap((name) => tables.services.get(name)?.record ?? []).filter(hasReplicas);
+  const settled = new Map(running.map(({ name }) => [name, settledService(context, name)]));
+  const wait = context.nodes.massLoss ? 'many nodes are lost' : [...settled.values()].find((one) => typeof one === 'string');
+  if (wait !== undefined) {
+    const waiting = enter(pass, step, 'waiting', wait);
+    return nowMs < deadlineOf(context, waiting) ? waiting : enter(pass, step, 'failed', wait);
+  }
+  const unit = unitFor(pass, step, (name) => settled.get(name) ?? `${name} has no replicas`);
+  if (typeof unit === 'string') return enter(pass, step, 'skipped', unit);
+  const survey = { context, moves: context.moves.underWay.filter(isBeforeSwitch), placers: new Map() };
+  if (targetsOf(survey, unit, 'as-good').some(({ view }) => view.id === step.to)) return start(pass, step, unit);
+  // A previous step may make the room.
+  return pass.busy.size > 0 ? step : enter(pass, step, 'skipped', `node ${step.to} no longer suits it`);
+}
+
+/** What the step moves, or why it no longer can. */
+function unitFor({ context, rebalance }: Pass, step: RebalanceStep, find: (service: string) => Settled | string): Unit | string {
+  const elsewhere = `it is no longer on node ${step.from}`;
+  if (step.data_of) {
+    const group = groupOf(context.snapshot.tables, step, step.from);
+    return group ? dataUnitOf(context, group, rebalance.move_options, find) : elsewhere;
+  }
+  const of = find(step.service);
+  if (typeof of === 'string') return of;
+  const view = of.views.get(step.slot);
+  return view?.node.id === step.from ? (whyStays(context, of, view) ?? unitOf(context, of, step.slot)) : elsewhere;
+}
+
+function start(pass: Pass, step: RebalanceStep, { group, members }: Unit): RebalanceStep {
+  const { context, rebalance } = pass;
+  const { from, service, slot, to } = step;
+  const moving = enter(pass, step, 'moving');
+  if (!group) return { ...moving, instance_id: members[0]?.of.views.get(slot)?.id ?? '' };
+  const data = { slots: [...group.slots], volumes: [...group.volumes], ...(rebalance.move_options && { options: rebalance.move_options }) };
+  const move = newMove({ service, slot, from, to, trigger: 'operator', ...data }, context.snapshot.nonce, context.snapshot.nowMs);
+  pass.writes.push({ key: context.key('move', service, move.move_id), record: move, expect: 0 });
+  return { ...moving, move_id: move.move_id };
+}
+
+// ---------------------------------------------------------------- under way
+
+/** If the step ends while its instance still runs, that instance stays, and its successor ends. */
+function followInstance(pass: Pass, step: RebalanceStep): RebalanceStep {
+  const { context } = pass;
+  const service = context.snapshot.tables.services.get(step.service)?.record;
+  if (!service || !hasReplicas(service)) return enter(pass, step, 'skipped', `${step.service} has no replicas`);
+  const { instances } = partsOf(context, step.service, 1000 * updateOf(service).min_ready_s);
+  const previous = instances.find(({ id }) => id === step.instance_id);
+  const successor = instances.find((view) => view !== previous && view.record.slot === step.slot && !view.isEnding && view.available);
+  if (successor && (!previous || previous.failedWithNode)) {
+    const { id } = successor.node;
+    return id === step.to ? enter(pass, step, 'done') : enter(pass, step, 'skipped', `its successor started on node ${id}`);
+  }
+  const isLate = context.snapshot.nowMs >= deadlineOf(context, step);
+  if (previous?.isEnding && successor) return isLate ? enter(pass, step, 'done') : step;
+  if (isLate) return enter(pass, step, 'failed', 'its successor did not take over within update.deadline_s');
+  if (previous && !previous.isEnding) {
+    const problem = whyCalledOff(pass, step, previous);
+    return problem === undefined ? step : enter(pass, step, 'skipped', problem);
+  }
+  const others = instances.filter((view) => view.record.slot !== step.slot && !view.isEnding);
+  const isSurplus = new Set(others.map(({ record }) => record.slot)).size >= replicasOf(service);
+  return isSurplus ? enter(pass, step, 'skipped', 'its service was scaled down') : step;
+}
+
+function whyCalledOff({ context, rebalance }: Pass, { to }: RebalanceStep, { assignment }: InstanceView): string | undefined {
+  if (rebalance.cancelled) return cancelled;
+  if (tiesOf(context, assignment?.record).length > 0) return 'it has data now';
+  const target = context.nodes.get(to);
+  return isPlaceable(target, driverOfRun(assignment?.record.run ?? {})) ? undefined : `node ${to} ${whyNotPlaceable(target)}`;
+}
+
+function followMove(pass: Pass, step: RebalanceStep, id: string): RebalanceStep {
+  const { context, rebalance, writes } = pass;
+  const entry = context.snapshot.tables.moves.get(context.key('move', step.service, id));
+  if (!entry) return enter(pass, step, 'failed', 'the record of its move is deleted or invalid');
+  const { key, record: move } = entry;
+  if (move.phase === 'done') return enter(pass, step, 'done');
+  if (hasEnded(move)) return enter(pass, step, move.phase === 'failed' ? 'failed' : 'skipped', move.problem ?? 'its move has ended');
+  const mayCancel = isBeforeSwitch(move) && move.desired !== 'cancelled' && !context.actions.some((action) => action.key === key);
+  if (rebalance.cancelled && mayCancel) writes.push(replace(entry, { ...move, desired: 'cancelled' }));
+  return step;
+}

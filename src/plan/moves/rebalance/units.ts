@@ -1,0 +1,175 @@
+// What a rebalance may move, and which nodes suit it. A unit is one slot, or all slots that move with some data.
+// Guarantees: a unit without data moves while its service answers all calls. The placer alone decides whether a node fits, and whether it
+// suits a service better.
+import { claimedPortsOf, replicasOf, serviceKindOf, updateOf } from '#model/defaults.ts';
+import type { Move, Service, ServiceRevision } from '#model/generated.ts';
+import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { NodeUse } from '#plan/placement/node-usage.ts';
+import { Placer } from '#plan/placement/placer.ts';
+import { type PlacementRequest, requestOf } from '#plan/placement/request.ts';
+import { isMet, ownAffinities, scoreOf } from '#plan/placement/rules.ts';
+import { type InstanceView, partsOf } from '#plan/apps/services/instances.ts';
+import { type Group, obstacleOf } from '#plan/moves/group.ts';
+import { moveOf } from '#plan/volumes/move-record.ts';
+import { nextRevisionOf, targetCheck } from '#plan/moves/target.ts';
+import { dataHomeOf, hasWritableVolumes, mayWrite, tiesOf } from '#plan/volumes/placement.ts';
+
+/** A service that has one ready instance of its revision in each slot, and no other. */
+export interface Settled {
+  service: Service;
+  spec: ServiceRevision['spec'];
+  views: ReadonlyMap<number, InstanceView>;
+  /** The node of each slot, after the steps that are planned so far. */
+  nodes: Map<number, string>;
+}
+
+interface Member {
+  of: Settled;
+  request: PlacementRequest;
+}
+
+export interface Unit {
+  node: string;
+  members: Member[];
+  /** Set if data moves. */
+  group?: Group;
+}
+
+/** Whether the controller chooses the nodes of its instances, and keeps them running. */
+export function hasReplicas(service: Service): boolean {
+  return service.run !== undefined && serviceKindOf(service) !== 'job' && service.mode !== 'global' && replicasOf(service) > 0;
+}
+
+/** The service, or why it is not settled. */
+export function settledService(context: PlanContext, name: string): Settled | string {
+  const { tables } = context.snapshot;
+  const entry = tables.services.get(name);
+  const spec = entry && nextRevisionOf(tables, entry.record)?.spec;
+  if (!entry || !spec || !hasReplicas(entry.record)) return `${name} has no replicas`;
+  const { observed_mod_revision: seen = 0, rollout } = tables.statuses.get(name)?.record ?? {};
+  if (seen < entry.modRevision || rollout?.state !== 'complete') return `the rollout of ${name} is not complete`;
+  const { broken, instances, orphans } = partsOf(context, name, 0);
+  const serving = instances.filter((view) => view.ready && !view.isEnding && !view.staysAsIs && view.node.health === 'alive');
+  const views = new Map(serving.flatMap((view) => (view.record.slot === undefined ? [] : [[view.record.slot, view]])));
+  if (views.size !== replicasOf(entry.record) || views.size !== instances.length + broken.length + orphans.length)
+    return `not all instances of ${name} are ready`;
+  if ([...views.keys()].some((slot) => moveOf(tables, { service: name, slot }))) return `data of ${name} is moving`;
+  return { service: entry.record, spec, views, nodes: new Map([...views].map(([slot, view]) => [slot, view.node.id])) };
+}
+
+/** One slot, without its data. */
+export function unitOf(context: PlanContext, of: Settled, slot: number): Unit {
+  const architectures = nextRevisionOf(context.snapshot.tables, of.service)?.image_architectures;
+  const request = requestOf(of.service, of.spec, {
+    slot,
+    claims: context.disks,
+    affinities: context.affinitiesOf(of.service),
+    architectures,
+  });
+  return { node: of.nodes.get(slot) ?? '', members: [{ of, request }] };
+}
+
+/** Why an instance stays, with or without its data. */
+function whyFixed({ spec }: Settled, { record }: InstanceView): string | undefined {
+  if (record.pinned) return 'it was placed by hand';
+  if (record.state === 'completed') return 'it has completed';
+  return claimedPortsOf(spec).length > 0 ? 'clients reach it at a port of its machine' : undefined;
+}
+
+/** Why an instance can't move by itself; undefined if it can. */
+export function whyStays(context: PlanContext, of: Settled, view: InstanceView): string | undefined {
+  const { service, spec } = of;
+  const fixed = whyFixed(of, view);
+  if (fixed !== undefined) return fixed;
+  if (tiesOf(context, view.assignment?.record).length > 0) return 'it has data, which moves only with --with-data';
+  // The volumes of its image are unknown until its agent has reported a container.
+  const mayHaveData = view.record.container_id === undefined ? mayWrite(spec.run) : hasWritableVolumes(view.record, spec.run);
+  const subject = { service: service.name, slot: view.record.slot ?? 0, run: spec.run };
+  if (mayHaveData || dataHomeOf(context, subject, { node: view.node.id, run: spec.run })) return 'its volumes may get data on its node';
+  if (context.joinedWith(service.name).length > 0) return 'it runs together with another service (run.join)';
+  const { max_surge: surge, max_unavailable: spare, order } = updateOf(service);
+  const isNeeded = of.views.size < 2 || spare < 1;
+  return (order === 'stop-first' || surge === 0) && isNeeded ? 'it would stop before its successor starts' : undefined;
+}
+
+/** The slots of a group with their data, or why they stay. */
+export function dataUnitOf(
+  context: PlanContext,
+  group: Group,
+  options: Move['options'],
+  find: (service: string) => Settled | string,
+): Unit | string {
+  const obstacle = obstacleOf(context.snapshot.tables, group, options?.with_paths);
+  if (obstacle) return `${obstacle.problem}; ${obstacle.advice}`;
+  const members: Member[] = [];
+  for (const { service, slot } of group.slots) {
+    if (!group.assignments.some((one) => one.service === service && one.slot === slot)) continue;
+    const of = find(service);
+    if (typeof of === 'string') return of;
+    const view = of.views.get(slot);
+    const fixed = view && whyFixed(of, view);
+    if (fixed !== undefined) return fixed;
+    for (const { request } of unitOf(context, of, slot).members) {
+      // The others of the group arrive with it.
+      const affinities = request.affinities.filter((other) => !group.slots.some((one) => one.service === other.service));
+      members.push({ of, request: { ...request, affinities } });
+    }
+  }
+  return { node: group.node, members, group };
+}
+
+/** What a search for targets reads. */
+export interface Survey {
+  context: PlanContext;
+  /** The moves of data that are under way or planned. */
+  moves: Move[];
+  /** Valid until a unit moves. */
+  placers: Map<Settled, Placer>;
+}
+
+/** The nodes that can take a unit and are worse for no service, the best first. With `better`, each is better for a service of the unit. */
+export function targetsOf(survey: Survey, unit: Unit, degree: 'better' | 'as-good'): NodeUse[] {
+  const { context } = survey;
+  const found = alternativesOf(survey, unit, degree);
+  const source = context.fleet().use(unit.node);
+  if (found.length === 0 || !source || harmsNeighbours(context, unit, source, -1)) return [];
+  return found.filter((use) => !harmsNeighbours(context, unit, use, 1));
+}
+
+/** Whether another service on a node loses an affinity or a preference if a unit arrives; with sign -1, if it leaves. */
+function harmsNeighbours({ snapshot }: PlanContext, { members }: Unit, { byService, node }: NodeUse, sign: 1 | -1): boolean {
+  const { services } = snapshot.tables;
+  const moved = (name: string): number => members.filter(({ request }) => request.service === name).length;
+  const after = { has: (name: string) => (byService.get(name) ?? 0) + sign * moved(name) > 0 };
+  return [...byService.keys()].some((name) => {
+    const { placement, stack } = services.get(name)?.record ?? {};
+    if (!placement || moved(name) > 0) return false;
+    // A stack's deployer has no say about the services of others.
+    if (stack !== undefined && !members.some(({ request }) => services.get(request.service)?.record.stack === stack)) return false;
+    const isBroken = ownAffinities({ placement }).some((one) => isMet(one, byService) && !isMet(one, after));
+    return isBroken || scoreOf(placement, node, after) < scoreOf(placement, node, byService);
+  });
+}
+
+function alternativesOf({ context, moves, placers }: Survey, unit: Unit, degree: 'better' | 'as-good'): NodeUse[] {
+  const { group, members, node } = unit;
+  const [first] = members;
+  if (!first) return [];
+  const fleet = context.fleet();
+  if (!group) {
+    const placer = placers.get(first.of) ?? new Placer(fleet, first.request, first.of.nodes);
+    placers.set(first.of, placer);
+    return placer.alternativesTo(node, 1, first.request, degree);
+  }
+  // The target of a move sets an outdated copy aside.
+  const unmarked = { ...fleet, uses: fleet.uses.map((use) => ({ ...use, node: { ...use.node, marked_volumes: [] } })) };
+  const searches = members.map(({ of, request }) => {
+    const placer = new Placer(unmarked, request, of.nodes);
+    const leaving = members.filter((one) => one.of === of).length;
+    const accepted = placer.alternativesTo(node, leaving, request, 'as-good');
+    return { accepted: new Set(accepted), found: degree === 'better' ? placer.alternativesTo(node, leaving, request, degree) : accepted };
+  });
+  const found = [...new Set(searches.flatMap((one) => one.found))].filter((use) => searches.every(({ accepted }) => accepted.has(use)));
+  const lackOn = found.length > 0 ? targetCheck(context, group, moves) : undefined;
+  return found.filter(({ view }) => lackOn?.(view.id) === undefined);
+}

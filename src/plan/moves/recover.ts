@@ -1,0 +1,143 @@
+// The data on a failed node: says for each slot what can be restored, and starts the restores of services with `recover`. Pure.
+// Guarantees: a restore starts by itself only after every user of the data must have stopped, while the machine is silent, without a mass
+// loss, and from backups that are young enough. One that an operator has cancelled is not repeated.
+import { dataVolumes } from '#model/defaults.ts';
+import { age } from '#model/duration.ts';
+import type { Move } from '#model/generated.ts';
+import { explain } from '#model/reasons.ts';
+import { parseTimestamp } from '#model/time.ts';
+import { backupSettingsOf } from '#plan/backups/settings.ts';
+import { sourcesOf } from '#plan/backups/subject.ts';
+import { planAction, type PlanContext } from '#plan/core/cluster/context.ts';
+import { heldUntilMs, lostSinceOf, stoppedAfterS } from '#plan/nodes/disconnect.ts';
+import type { NodeView } from '#plan/nodes/node-health.ts';
+import { type BackoffRule, pauseMs } from '#plan/core/backoff.ts';
+import { overlaps } from '#plan/volumes/holds.ts';
+import { type Group, groupsOn } from './group.ts';
+import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/move-record.ts';
+import { backupOf, requestRestore } from './restore-request.ts';
+import { reserve } from './target.ts';
+
+/** A machine that reboots, or a link that is busy, misses single attempts. */
+const leastSilenceMs = 10_000;
+const retryBackoff: BackoffRule = { firstMs: 60_000, capMs: 3_600_000, factor: 2, forgetAfterMs: Infinity };
+
+/** Whether the machine of a failed node answers at its address. An operator who deletes a node has said that it is gone. */
+export function machineStateOf({ nodes, probes, snapshot }: PlanContext, id: string): 'answers' | 'silent' | 'unknown' {
+  const { entry, health } = nodes.get(id);
+  if (health !== 'failed' || nodes.massLoss) return 'unknown';
+  if (!entry) return 'silent';
+  const { api_port: port, ip: host } = entry.record;
+  if (port !== undefined) probes.set(id, { host, port });
+  const silentMs = snapshot.memory.silentForMs?.get(id) ?? 0;
+  return silentMs === 'answers' ? silentMs : silentMs >= leastSilenceMs ? 'silent' : 'unknown';
+}
+
+/** Adds the new restores to the plan, and to `underWay`. Notes for each slot with backups what it waits for. */
+export function recoverData(context: PlanContext, node: NodeView, underWay: Move[]): void {
+  const { tables } = context.snapshot;
+  for (const group of groupsOn(tables, node.id)) {
+    const restoring = context.moves.underWay.find((move) => move.restore && (move.slots ?? []).some((slot) => isOf(group, slot)));
+    const slots = group.records.map(({ record }) => ({ service: record.service, slot: Number(record.slot) }));
+    const asking = slots.find(({ service }) => tables.services.get(service)?.record.recover);
+    const problem = asking && !restoring ? recover(context, group, asking, underWay) : undefined;
+    const saved = [...(asking ? [asking] : []), ...slots].find((slot) => isSaved(context, slot) || slot === asking);
+    if (!saved) continue;
+    const details = { volume: slotName(saved), node: node.id, backup_at: backupOf(tables, saved)?.snapshots[0]?.at, problem };
+    const reason = restoring ? explain('held_for_restore', { to: restoring.to }) : explain('data_on_failed_node', details);
+    for (const slot of group.slots) context.moves.waits.set(slotName(slot), reason);
+  }
+}
+
+type Slot = Group['slots'][number];
+
+function isOf({ slots }: Group, slot: Slot): boolean {
+  return slots.some((one) => slotName(one) === slotName(slot));
+}
+
+/** A restored store does not know the backups that were made after its own. */
+function isSaved({ snapshot: { tables } }: PlanContext, slot: Slot): boolean {
+  const service = tables.services.get(slot.service)?.record;
+  const volume = tables.volumes.get(slot.service)?.get(String(slot.slot))?.record;
+  if (backupOf(tables, slot)?.snapshots.length) return true;
+  return !!service && !!volume && !!backupSettingsOf(service, tables).schedule && sourcesOf(tables, { service, volume }).length > 0;
+}
+
+/** Returns why no restore starts. */
+function recover(context: PlanContext, group: Group, slot: Slot, underWay: Move[]): string | undefined {
+  const { nowMs, tables } = context.snapshot;
+  const node = context.nodes.get(group.node);
+  const machine = machineStateOf(context, node.id);
+  const request = { ...slot, trigger: 'recover', is_source_off: true } as const;
+  const move = requestRestore(context, request, [...context.moves.underWay, ...underWay]);
+  if ('advice' in move) return move.problem;
+  const lostMs = lostSinceOf(node, context.snapshot);
+  const problem = whyTooOld(context, move, lostMs) ?? whyMayRun(context, group);
+  if (problem !== undefined) return problem;
+  const earlier = movesOf(tables)
+    .map(({ record }) => record)
+    .filter((one) => one.restore && one.from === node.id && concerns(one, slot) && hasEnded(one) && endOf(one) >= lostMs);
+  if (earlier.some(({ desired }) => desired === 'cancelled')) return 'an operator has cancelled the restore';
+  const failed = earlier.filter(({ phase }) => phase === 'failed');
+  const last = failed.at(-1);
+  if (last && nowMs < endOf(last) + pauseMs(retryBackoff, failed.length, 1))
+    return `the restore has failed, and is repeated: ${last.problem}`;
+  if (context.nodes.massLoss) return 'many nodes are lost at once';
+  if (node.entry?.record.api_port === undefined) return 'the node has no API port, at which the controller could check its machine';
+  if (machine === 'answers') return 'the machine still answers at its address, so the instance may still run';
+  if (machine !== 'silent' || !hasStopped(context, group)) return 'the instance may not have stopped yet';
+  const key = context.key('move', move.service, move.move_id);
+  const reason = `node ${node.id} is failed; ${slotName(slot)} is restored on ${move.to}`;
+  planAction(
+    context,
+    'move_start',
+    key,
+    reason,
+    [{ key, record: move, expect: 0 }],
+    [{ key: context.key('liveness', node.id), modRevision: 0 }],
+  );
+  reserve(context, group, move.to);
+  underWay.push(move);
+  return undefined;
+}
+
+function endOf({ ended_at: at = '' }: Move): number {
+  return parseTimestamp(at) ?? 0;
+}
+
+/** Each backup of the move must be within the limit of its service. */
+function whyTooOld({ snapshot: { tables } }: PlanContext, { restore }: Move, lostMs: number): string | undefined {
+  for (const part of restore?.parts ?? []) {
+    const limitS = tables.services.get(part.service)?.record.recover?.max_age_s;
+    const atMs = parseTimestamp(backupOf(tables, part)?.snapshots[0]?.at ?? '');
+    if (limitS === undefined) return `${part.service} runs with it, and has no recover`;
+    if (atMs === undefined) return `${slotName(part)} has no backup`;
+    if (lostMs - atMs > 1000 * limitS)
+      return `the backup of ${slotName(part)} was ${age(lostMs - atMs)} old at the loss (recover.max_age_s)`;
+  }
+  return undefined;
+}
+
+/** Why a user of the data may run for ever. Only an assignment shows which limit the lost agent has. */
+function whyMayRun({ snapshot: { tables } }: PlanContext, { assignments, jobs, slots, volumes }: Group): string | undefined {
+  const writer = jobs.find(({ run }) => dataVolumes(run).some(({ source }) => volumes.some((one) => overlaps(one, source))));
+  if (writer) return `the job ${writer.name} writes to it, and nothing stops its task`;
+  for (const slot of slots) {
+    const own = assignments.filter((one) => one.service === slot.service && one.slot === slot.slot);
+    if (own.length === 0) return `${slotName(slot)} has no instance there, so it is unknown whether its last one stops`;
+    if (own.some(({ stop_after_s: limitS }) => limitS === undefined)) return `${slotName(slot)} was lost without disconnect.stop_after_s`;
+    if (!tables.services.has(slot.service)) return `the service ${slot.service} is deleted or invalid`;
+  }
+  return undefined;
+}
+
+/** Counts on this controller's own clock, from when it saw the node absent. */
+function hasStopped({ nodes, snapshot }: PlanContext, { assignments, node }: Group): boolean {
+  const { memory, monotonicMs, tables } = snapshot;
+  const lostForMs = monotonicMs - (memory.absentSinceMs.get(node) ?? monotonicMs);
+  return assignments.every(
+    (one) =>
+      lostForMs >= 1000 * stoppedAfterS(one) &&
+      heldUntilMs(tables.services.get(one.service)?.record, nodes.get(node), snapshot) === undefined,
+  );
+}

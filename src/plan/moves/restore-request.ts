@@ -1,0 +1,261 @@
+// Turns the request for a restore into a move, or says why there is none. Pure.
+// Guarantees: data leaves a lost node only with `is_source_off`, and only together with all volumes that its services use there. A restore
+// into a new volume takes no name that the cluster knows.
+import { dataVolumes, isMachineFile, runOfSlot } from '#model/defaults.ts';
+import type { Backup, Move, Service, Volume } from '#model/generated.ts';
+import { restoreCommand } from '#model/reasons/commands.ts';
+import { isImageVolume } from '#model/slot-volumes.ts';
+import { parseTimestamp } from '#model/time.ts';
+import { backupSettingsOf, coverageOf, isSingleFile } from '#plan/backups/settings.ts';
+import { usedSourcesOf } from '#plan/backups/subject.ts';
+import { whyNotEmpty } from '#plan/backups/unsaved.ts';
+import type { PlanContext } from '#plan/core/cluster/context.ts';
+import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
+import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
+import { missingCopies } from '#plan/volumes/copies.ts';
+import { isInside, type SlotId } from '#plan/volumes/holds.ts';
+import { type Group, groupOf, type Obstacle, whyTied } from './group.ts';
+import { concerns, newMove, slotName } from '#plan/volumes/move-record.ts';
+import { bestTarget, targetCheck } from './target.ts';
+
+export type Restore = NonNullable<Move['restore']>;
+export type RestorePart = Restore['parts'][number];
+
+export interface RestoreRequest extends SlotId {
+  trigger: 'operator' | 'recover';
+  to?: string | undefined;
+  snapshot?: string | undefined;
+  /** Default: the one that has the backup. */
+  target?: string | undefined;
+  /** These as in the record. */
+  as?: string | undefined;
+  at?: string | undefined;
+  revision?: string | undefined;
+  is_source_off?: boolean | undefined;
+  /** It leaves out the paths of `isUnsavedPath`: the caller checks those. */
+  needs_all?: true;
+}
+
+const mostNamed = 5;
+const mostParts = 32;
+
+/** The backups of a slot. Those that another stack made under the name of its service are not its own. */
+export function backupOf({ backups, services }: ClusterTables, { service, slot }: SlotId): Backup | undefined {
+  const record = backups.get(service)?.get(String(slot))?.record;
+  return record?.stack === services.get(service)?.record.stack ? record : undefined;
+}
+
+/** Returns the volumes in the backups of a slot that it still uses. No restore reads those of a deleted service or a released slot. */
+function savedSourcesOf(tables: ClusterTables, id: SlotId): string[] {
+  const [service, volume] = [tables.services.get(id.service), tables.volumes.get(id.service)?.get(String(id.slot))];
+  const { saved_sources: saved, sources = [] } = backupOf(tables, id) ?? {};
+  return service && volume
+    ? usedSourcesOf(volume.record, service.record).filter((one) => (saved?.length ? saved : sources).includes(one))
+    : [];
+}
+
+/** Returns whether the backups of no slot cover a volume. */
+export function isUnsaved(tables: ClusterTables, source: string): boolean {
+  const saved = [...tables.backups].flatMap(([service, row]) =>
+    [...row.keys()].flatMap((slot) => savedSourcesOf(tables, { service, slot: Number(slot) })),
+  );
+  return !saved.some((one) => `${source}/`.startsWith(`${one}/`));
+}
+
+export const isUnsavedPath = (tables: ClusterTables, source: string): boolean => source.startsWith('/') && isUnsaved(tables, source);
+
+/** Returns whether a restore lets a named volume start empty: it is excluded from backups, is in none, and has held no database. */
+export function mayStartEmpty(tables: ClusterTables, service: Service | undefined, source: string, loss: 'node' | 'total'): boolean {
+  if (!service) return false;
+  const records = [...(tables.volumes.get(service.name)?.values() ?? [])].map(({ record }) => record);
+  return whyNotEmpty(tables, { service, records }, source, loss) === undefined && isUnsaved(tables, source);
+}
+
+/** The name of a volume after a restore with `as`. */
+export function newNameOf(as: string, source: string, sources: readonly string[]): string {
+  return sources.length === 1 ? as : `${as}${`/${source}`.replaceAll(/[^\w.-]+/g, '_')}`.slice(0, 255);
+}
+
+/** All that stops for a restore. Without a volume record, that is the slot alone. */
+export function groupOfRestore(tables: ClusterTables, slot: SlotId, from = ''): Group {
+  const alone = [{ service: slot.service, slot: slot.slot }];
+  return groupOf(tables, slot, from) ?? { node: from, slots: alone, volumes: [], records: [], assignments: [], jobs: [] };
+}
+
+/** `others`: the moves that are under way. */
+export function requestRestore(context: PlanContext, request: RestoreRequest, others: readonly Move[]): Move | Obstacle {
+  const { nonce, nowMs, tables } = context.snapshot;
+  const { as, at, revision, service, slot, trigger } = request;
+  const home = tables.volumes.get(service)?.get(String(slot))?.record.node_id;
+  // A deleted node may join again, and its copy must then be outdated.
+  const last = backupOf(tables, request)?.node_id;
+  const from = home ?? (last !== undefined && !tables.nodes.has(last) ? last : undefined);
+  const group = groupOfRestore(tables, request, from);
+  const rival = others.find((other) => group.slots.some((one) => concerns(other, one)));
+  if (rival)
+    return {
+      problem: `the move ${rival.move_id} of the same data is under way`,
+      advice: `wait for it, or cancel it: photoncloud-ctl volume move ${slotName(rival)} --cancel`,
+    };
+  const isAlive = from !== undefined && context.nodes.get(from).livenessRevision !== 0;
+  const preferred = request.to ?? (isAlive ? from : undefined);
+  const leaves = as === undefined && from !== undefined && preferred !== from;
+  if (leaves && !isAlive && !request.is_source_off)
+    return {
+      problem: `node ${from}, which has the data, does not report, and its instance may still run`,
+      advice: `make sure that the machine is off, and confirm that: ${restoreCommand(slotName(request))} --machine-is-off`,
+    };
+  const isLost = as === undefined && group.records.some(({ record }) => record.is_lost);
+  const records = group.records.map(({ record }) => record);
+  const wiped = as === undefined ? records.filter((one) => isWipedInside(tables, one, request)) : [];
+  const parts = partsOf(tables, request, leaves || isLost ? records : wiped);
+  if ('problem' in parts) return parts;
+  const sources = parts.flatMap((part) => part.sources);
+  const path = trigger === 'recover' ? sources.find((source) => source.startsWith('/')) : undefined;
+  if (path !== undefined)
+    return {
+      problem: `${path} belongs to the machine`,
+      advice: `restore it yourself: ${restoreCommand(slotName(request))} --machine-is-off`,
+    };
+  const nested = as === undefined ? whyNested(tables, request, group, sources) : undefined;
+  if (nested) return nested;
+  const volumes = as === undefined ? sources : sources.map((source) => newNameOf(as, source, sources));
+  const obstacle = as === undefined ? (leaves && home ? whyTied(tables, group, true) : undefined) : takenName(tables, volumes);
+  const to =
+    obstacle ?? (preferred === from && from !== undefined ? from : chooseNode(context, { ...group, volumes }, preferred, others, request));
+  if (typeof to !== 'string') return to;
+  const record = tables.services.get(service)?.record;
+  const running = record && requestedIn(tables, record);
+  const restore: Restore = {
+    parts,
+    ...(at !== undefined && { at }),
+    ...(as !== undefined && { as }),
+    ...(revision !== undefined && { revision }),
+    ...(revision !== undefined && running !== undefined && running !== revision && { held_revision: running }),
+    ...(leaves && !isAlive && { is_source_off: true }),
+    ...(request.needs_all && { needs_all: true }),
+    // The node may have a new disk, on which the app must not serve for long.
+    ...(as === undefined && tables.meta?.record.restore?.confirmed === false && { holds: true }),
+  };
+  const replaced = as === undefined && { slots: [...group.slots], ...(from !== undefined && { from }) };
+  return newMove({ service, slot, to, trigger, restore, volumes, ...replaced }, nonce, nowMs);
+}
+
+/** Returns whether a slot has a directory inside one of `outer`, and waits because all its data is missing. It is then restored too. */
+function isWipedInside({ instances, volumes }: ClusterTables, { service, slot, sources }: Volume, outer: SlotId): boolean {
+  const around = volumes.get(outer.service)?.get(String(outer.slot))?.record.sources ?? [];
+  if (slotName(outer) === `${service}/${slot}` || !sources.some((inner) => around.some((one) => isInside(inner, one)))) return false;
+  const own = [...(instances.get(service)?.values() ?? [])].filter(({ record }) => record.slot === Number(slot));
+  return own.some(({ record }) => sources.every((source) => isMachineFile(source) || missingCopies(record).includes(source)));
+}
+
+/** A restore replaces a whole directory, and its backup has the directory of another slot only as changing files. */
+function whyNested(tables: ClusterTables, request: RestoreRequest, { records }: Group, sources: readonly string[]): Obstacle | undefined {
+  for (const { record } of records) {
+    const [id, service] = [{ service: record.service, slot: Number(record.slot) }, tables.services.get(record.service)?.record];
+    if (!service || slotName(id) === slotName(request)) continue;
+    for (const inner of usedSourcesOf(record, service).filter((one) => !sources.includes(one) && !isSingleFile(one, service.run))) {
+      const outer = sources.find((one) => isInside(inner, one));
+      if (outer !== undefined)
+        return {
+          problem: `${outer} contains ${inner}, the data of ${slotName(id)}, which a restore would replace too`,
+          advice: `restore into a new volume, and copy the files that you need: ${restoreCommand(slotName(request))} --as NAME`,
+        };
+    }
+  }
+  return undefined;
+}
+
+/** Returns the first of these slots whose backups have a volume. Unless the request names a backup, those that still get backups come first. */
+function saverOf(tables: ClusterTables, ids: readonly SlotId[], source: string, { snapshot }: RestoreRequest): SlotId | undefined {
+  const savers = ids.filter((id) => backupOf(tables, id)?.snapshots.length && savedSourcesOf(tables, id).includes(source));
+  const isScheduled = ({ service }: SlotId): boolean => backupSettingsOf(tables.services.get(service)?.record ?? {}, tables).isEnabled;
+  return savers.find((id) => snapshot !== undefined || isScheduled(id)) ?? savers[0];
+}
+
+/** The slot's own part, and one for each of these records with volumes that no earlier part has. */
+function partsOf(tables: ClusterTables, request: RestoreRequest, records: readonly Volume[]): RestorePart[] | Obstacle {
+  const parts: RestorePart[] = [];
+  const ids = [request, ...records.map(({ service, slot }) => ({ service, slot: Number(slot) }))];
+  for (const id of ids) {
+    const isOwn = id === request;
+    const service = tables.services.get(id.service)?.record;
+    const used = service ? sourcesToRestore(tables, service, id.slot, request) : [];
+    const all = used.filter((source) => (saverOf(tables, ids, source, request) ?? id) === id);
+    const startsEmpty = (source: string): boolean => !!request.needs_all && mayStartEmpty(tables, service, source, 'total');
+    // The backups of other slots have all that this one needs.
+    if (all.length < used.length && all.every(startsEmpty) && request.snapshot === undefined) continue;
+    const isSaved = (source: string): boolean =>
+      (!!service && coverageOf(source, service, tables) === 'included') || !!backupOf(tables, id)?.saved_sources?.includes(source);
+    // On the same node, data without backups stays as it is. On another one, the result must name it.
+    const sources = all.filter((source) => (records.length > 0 || isSaved(source)) && !parts.some((part) => part.sources.includes(source)));
+    if (isOwn && all.length > 0 && !all.some(isSaved))
+      return {
+        problem: `${all[0]} is not backed up`,
+        advice: `if an earlier backup has it, first run: photoncloud-ctl backup include ${id.service}`,
+      };
+    if (isOwn && sources.length === 0) return { problem: 'it has no volume with data', advice: 'give the service the volumes that it had' };
+    if (!service || sources.length === 0) continue;
+    const snapshot = isOwn ? request.snapshot : undefined;
+    const known = backupOf(tables, id)?.snapshots.find((one) => (snapshot ? snapshot.startsWith(one.id) : !isLater(one.at, request.at)));
+    const settings = backupSettingsOf(service, tables);
+    const target =
+      request.target ?? known?.target ?? (isOwn || (settings.schedule && sources.some(isSaved)) ? settings.target?.name : undefined);
+    if (target === undefined)
+      return {
+        problem: isOwn ? 'it has no target for backups' : `${slotName(id)} runs with it, and has no backup of ${sources[0]}`,
+        advice: isOwn ? 'add the target that has its backups' : `to do without that data: photoncloud-ctl volume release ${slotName(id)}`,
+      };
+    // The age of this snapshot is what allowed the recovery.
+    const chosen = request.trigger === 'recover' ? known?.id : snapshot;
+    parts.push({ service: id.service, slot: id.slot, sources, target, ...(chosen !== undefined && { snapshot: chosen }) });
+  }
+  return parts.length > mostParts ? { problem: `it needs more than ${mostParts} backups`, advice: 'share fewer volumes' } : parts;
+}
+
+function isLater(time: string, limit: string | undefined): boolean {
+  return limit !== undefined && (parseTimestamp(time) ?? 0) > (parseTimestamp(limit) ?? 0);
+}
+
+/** The volumes with data that the slot uses after the restore. */
+function sourcesToRestore(tables: ClusterTables, service: Service, slot: number, request: RestoreRequest): string[] {
+  const revision = service.name === request.service ? request.revision : undefined;
+  const { run } = tables.revisions.get(service.name)?.get(revision ?? '')?.record.spec ?? service;
+  const recorded = tables.volumes.get(service.name)?.get(String(slot))?.record.sources ?? [];
+  const ofImage = [...recorded, ...(backupOf(tables, { service: service.name, slot })?.sources ?? [])].filter((name) =>
+    isImageVolume(name, { run, slot }),
+  );
+  const named = dataVolumes(runOfSlot(run, slot)).map(({ source }) => source);
+  return [...new Set([...named, ...ofImage])].filter(
+    (source) => !isMachineFile(source) && !(request.needs_all && isUnsavedPath(tables, source)),
+  );
+}
+
+/** Returns why a new volume can't have one of these names. */
+export function takenName({ nodes, services, volumes }: ClusterTables, names: readonly string[]): Obstacle | undefined {
+  const known = new Set([
+    ...[...nodes.values()].flatMap(({ record }) => record.volumes ?? []),
+    ...[...volumes.values()].flatMap((row) => [...row.values()].flatMap(({ record }) => record.sources)),
+    ...[...services.values()].flatMap(({ record }) => (record.run?.volumes ?? []).map(({ source }) => source)),
+  ]);
+  const taken = names.find((name) => known.has(name));
+  return taken === undefined ? undefined : { problem: `the volume ${taken} exists, or a service uses it`, advice: 'choose another name' };
+}
+
+function chooseNode(
+  context: PlanContext,
+  group: Group,
+  preferred: string | undefined,
+  others: readonly Move[],
+  request: RestoreRequest,
+): string | Obstacle {
+  const { tables } = context.snapshot;
+  // After a total loss, an outer directory without a backup is recorded on the new machine before the data inside it arrives.
+  const used = request.needs_all ? entriesOf(tables.volumes).flatMap(({ record }) => record.sources) : [];
+  const outer = used.filter((one) => group.volumes.some((volume) => isInside(volume, one)) && isUnsavedPath(tables, one));
+  const check = targetCheck(context, group, others, outer);
+  const ids = preferred === undefined ? context.nodes.known.flatMap(({ id }) => (id === group.node ? [] : id)) : [preferred];
+  const fitting = ids.filter((id) => check(id) === undefined);
+  const lacks = ids.slice(0, mostNamed).map(check).join('; ') || 'the cluster has no other';
+  return bestTarget(context, group, fitting) ?? { problem: `no node can take it: ${lacks}`, advice: 'make room on a node, or add one' };
+}

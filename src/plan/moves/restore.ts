@@ -1,0 +1,278 @@
+// Advances a move whose source is a backup: the target restores it beside the data in use, all users stop, and the records switch. Pure.
+// Guarantees: before the switch, a failure changes no data. The transaction of the switch orders the previous node to mark its copy,
+// however long that node is lost. The users stay stopped until the restored data is in place, and the revision for it is requested.
+import { backupCommandsOf } from '#model/backups.ts';
+import { resolveRun } from '#model/defaults.ts';
+import type { Entry } from '#model/entry.ts';
+import type { Move, Volume, VolumeOrder } from '#model/generated.ts';
+import { statusOfStep } from '#model/orders.ts';
+import { restoreCommand } from '#model/reasons/commands.ts';
+import { withVersionsOf } from '#model/secrets.ts';
+import { parseTimestamp, timestamp } from '#model/time.ts';
+import { appOf } from '#plan/backups/dumps.ts';
+import { isRemote, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
+import { whyNotLoaded } from '#plan/backups/subject.ts';
+import { absent, replace } from '#plan/core/cluster/context.ts';
+import { isAbsent, whyNotPlaceable } from '#plan/nodes/node-health.ts';
+import { startWait } from '#plan/apps/services/grants.ts';
+import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
+import type { RecordWrite } from '#plan/core/cluster/actions.ts';
+import { runningUsers } from '#plan/volumes/holds.ts';
+import { mostSources } from '#model/slot-volumes.ts';
+import { desiredDisks } from '#plan/volumes/pools.ts';
+import { expectedOn, withNewCopies, withoutCopies } from '#plan/volumes/copies.ts';
+import { awaitStart, end, orderWrite, type Step, write } from './advance.ts';
+import type { Group } from './group.ts';
+import { concerns, orderIdOf, ordersOf, ownerOf, problemOf, slotName } from '#plan/volumes/move-record.ts';
+import { machineStateOf } from './recover.ts';
+import { backupOf, groupOfRestore, mayStartEmpty, newNameOf, type Restore, type RestorePart } from './restore-request.ts';
+import { nextRevisionOf, reserve } from './target.ts';
+
+/** How long the users may take to stop. */
+const restoreStopLimitMs = 600_000;
+
+/** Plans the next step, and returns the record after it. */
+export function advanceRestore(step: Step, restore: Restore): Move {
+  const { context, move } = step;
+  const { nowMs, tables } = context.snapshot;
+  const orders = ordersOf(tables, move).filter(({ record }) => record.task === 'restore');
+  const isDone = orders.every(({ record }) => statusOfStep(record)?.state === 'done');
+  if (move.phase === 'starting') return restore.holds ? release(step, restore, isDone) : awaitStart(step);
+  const found = groupOfRestore(tables, move, move.from);
+  // The records of a deleted node are gone, and with them what shares the data.
+  const group = { ...found, volumes: move.volumes ?? [], slots: found.records.length > 0 ? found.slots : (move.slots ?? []) };
+  const cancelled = whyCancelled(step, restore);
+  if (cancelled !== undefined) return end(step, 'cancelled', cancelled);
+  const problem = whyFailed(step, restore, group, orders);
+  if (problem !== undefined) return end(step, 'failed', problem);
+  if (move.from !== move.to && restore.as === undefined) reserve(context, group, move.to);
+  if ((move.phase ?? 'pending') === 'pending') return begin(step, restore);
+  const isSafe = move.trigger !== 'recover' || machineStateOf(context, move.from ?? '') === 'silent';
+  if (!isDone || !isSafe || context.nodes.get(move.to).health !== 'alive') return move;
+  if (restore.as !== undefined) return switchOver(step, restore, group, orders);
+  const slots = [...group.slots];
+  if (move.phase === 'copying')
+    return write(step, { ...move, slots, phase: 'stopping', stopped_at: timestamp(nowMs), restore: { ...restore, holds: true } });
+  return runningUsers(tables, group).length === 0 ? switchOver(step, restore, group, orders) : move;
+}
+
+function whyCancelled({ context, move: { desired, from = '', trigger } }: Step, restore: Restore): string | undefined {
+  if (desired === 'cancelled') return 'an operator cancelled it';
+  if (restore.is_source_off && context.nodes.get(from).livenessRevision !== 0) return `node ${from} has returned, with newer data`;
+  return trigger === 'recover' && machineStateOf(context, from) === 'answers' ? `the machine of node ${from} answers again` : undefined;
+}
+
+function whyFailed({ context, move, others }: Step, restore: Restore, group: Group, orders: Entry<VolumeOrder>[]): string | undefined {
+  const { nowMs, tables } = context.snapshot;
+  const failed = orders.find(({ record }) => statusOfStep(record)?.state === 'failed');
+  if (failed) return problemOf(failed.record);
+  if ((move.phase ?? 'pending') !== 'pending' && orders.length < restore.parts.length) return 'one of its orders is deleted or invalid';
+  const target = context.nodes.get(move.to);
+  if (move.stopped_at === undefined ? target.health === 'failed' : isAbsent(target)) return `node ${target.id} ${whyNotPlaceable(target)}`;
+  if (restore.as !== undefined) return undefined;
+  // On another node the app would start beside an empty volume. Only an operator accepts that, for a machine that is off.
+  const needsAll = move.from !== undefined && move.from !== move.to && (move.trigger === 'recover' || !restore.is_source_off);
+  const lack = lackOf(orders);
+  if (restore.needs_all && lack !== undefined) return lack;
+  if (needsAll && lack !== undefined) return `${lack}, whose data is on node ${move.from}`;
+  const rival = others.find((other) => group.slots.some((slot) => concerns(other, slot)));
+  if (rival) return `the move ${rival.move_id} of the same data is under way`;
+  for (const part of restore.parts) {
+    const key = context.key('volume', part.service, String(part.slot));
+    if (tables.invalid.has(key)) return `${key} is invalid`;
+    const home = tables.volumes.get(part.service)?.get(String(part.slot))?.record.node_id ?? move.from;
+    if (home !== move.from) return `${slotName(part)} has got data on node ${home} meanwhile`;
+  }
+  if (move.from !== undefined && move.from !== move.to && !restore.is_source_off && isAbsent(context.nodes.get(move.from)))
+    return `node ${move.from} is lost, and its instance may still run`;
+  const [user] = nowMs >= (parseTimestamp(move.stopped_at ?? '') ?? Infinity) + restoreStopLimitMs ? runningUsers(tables, group) : [];
+  return user === undefined ? undefined : `${user} did not stop`;
+}
+
+/** Says which volumes the backups lack, once the agent has read them. */
+function lackOf(orders: readonly Entry<VolumeOrder>[]): string | undefined {
+  const lacks = orders.map(({ record }) => statusOfStep(record)).flatMap((status) => (status?.state === 'done' && status.problem) || []);
+  return lacks.length > 0 ? lacks.join('; ').slice(0, 1000) : undefined;
+}
+
+function begin(step: Step, restore: Restore): Move {
+  const writes: RecordWrite[] = [];
+  for (const [at, part] of restore.parts.entries()) {
+    const order = orderOf(step, restore, part, orderIdOf(step.move, at));
+    // The controller records the revision of a new service in a later plan.
+    if (order === undefined) return step.move;
+    if (typeof order === 'string') return end(step, 'failed', order);
+    writes.push(...orderWrite(step.context, order));
+  }
+  return write(step, { ...step.move, phase: 'copying' }, writes);
+}
+
+/** The order for one backup, or why there is none. */
+function orderOf({ context, move }: Step, restore: Restore, part: RestorePart, id: string): VolumeOrder | string | undefined {
+  const { as, at, revision } = restore;
+  const { tables } = context.snapshot;
+  const { slot, snapshot, sources } = part;
+  const [service, target] = [tables.services.get(part.service)?.record, tables.backupTargets.get(part.target)?.record];
+  if (!service?.run || !tables.meta) return `the service ${part.service} is deleted or invalid`;
+  if (!target) return `the target ${part.target} is deleted or invalid`;
+  const named = part.service === move.service ? revision : undefined;
+  const known = tables.revisions.get(service.name)?.get(named ?? nextRevisionOf(tables, service)?.revision ?? '')?.record;
+  if (!known) return named === undefined ? undefined : `the revision ${named} is deleted`;
+  const wait = startWait(context, { service, revision: known.revision, spec: known.spec, imageDigest: known.image_digest });
+  if (wait) return wait.message;
+  const ids = { service: service.name, slot: String(slot), ...(service.stack !== undefined && { stack: service.stack }) };
+  const repository = backupOf(tables, part)?.repository ?? repositoryPathOf(tables.meta.record, ids);
+  const { disks } = recordAfter({ context, move }, part);
+  const isOfMachine = (source: string): boolean =>
+    source.startsWith('/') || (service.run?.volumes ?? []).some((one) => one.external && one.source === source);
+  // After a total loss, the operator may have cloned the project. The commit sets those files aside, once no process uses them.
+  const mayBeCloned = (source: string): boolean =>
+    !!restore.needs_all && !!service.run?.volumes?.some((one) => one.source === source && one.origin !== undefined && !one.external);
+  const volumes = sources.map((source) => ({
+    service: service.name,
+    ...(as === undefined ? { source } : { source: newNameOf(as, source, sources), from: source }),
+    ...(as === undefined && isOfMachine(source) && !mayBeCloned(source) && move.from !== move.to && { must_be_empty: true }),
+    ...(startsEmpty({ context, move }, source) && { is_excluded: true }),
+    ...(disks?.[source]?.pool !== undefined && { pool: disks[source].pool }),
+  }));
+  const run = resolveRun(withVersionsOf(known.spec.run, service.run));
+  const made = backupOf(tables, part)?.snapshots.find((one) => one.id === snapshot) ?? { id: snapshot ?? '' };
+  const refusal = move.trigger === 'recover' ? whyNotLoaded(context, { ...ids, revision: known.revision, run }, made) : undefined;
+  if (refusal !== undefined) return `${refusal}. Check the service, then run: ${restoreCommand(slotName(move))} --machine-is-off`;
+  const chosen = snapshot ?? (isRemote(target) ? recordedChoice({ context }, part, restore) : undefined);
+  return {
+    node_id: move.to,
+    order_id: id,
+    owner: ownerOf(move),
+    task: 'restore',
+    step: 'prepare',
+    volumes,
+    repository: repositoryOf({ repository }, target),
+    app: appOf({ ...known, ...known.spec, ...ids, slot, run, ...backupCommandsOf(service) }),
+    ...(chosen === undefined ? at !== undefined && { at } : { snapshot: chosen }),
+    // No node has the built images after a total loss, and no instance runs that a missing image would keep stopped.
+    ...(restore.needs_all && { images: [] }),
+    // An old backup of the cluster may name a snapshot that is deleted.
+    ...(restore.needs_all && isRemote(target) && { at: move.created_at }),
+  };
+}
+
+/** Returns whether a volume may start empty for all services that write to it, as a cache may. */
+function startsEmpty({ context, move }: Pick<Step, 'context' | 'move'>, source: string): boolean {
+  const { tables } = context.snapshot;
+  const writers = groupOfRestore(tables, move, move.from).records.filter(({ record }) => record.sources.includes(source));
+  const loss = move.restore?.needs_all ? 'total' : 'node';
+  return (
+    writers.length > 0 && writers.every(({ record }) => mayStartEmpty(tables, tables.services.get(record.service)?.record, source, loss))
+  );
+}
+
+/**
+ * Chooses by the controller's times, because a node can forge those in the repository. A restored record may lack the newest backups, so
+ * only `install --restore` uses it, which names those.
+ */
+function recordedChoice({ context }: Pick<Step, 'context'>, part: RestorePart, { at, needs_all: isTotal }: Restore): string | undefined {
+  const { tables } = context.snapshot;
+  const { saved_at: savedAt = '', snapshots = [] } = backupOf(tables, part) ?? {};
+  if (!isTotal && savedAt < (tables.meta?.record.restore?.restored_at ?? '')) return undefined;
+  // Users see times in whole seconds.
+  const isEarly = (time: string): boolean => at === undefined || (parseTimestamp(time) ?? 0) < (parseTimestamp(at) ?? 0) + 1000;
+  return snapshots.find((one) => one.target === part.target && one.found_at === undefined && isEarly(one.at))?.id;
+}
+
+/** Returns the part with a warning if its order has restored an unrecorded snapshot, or has found newer ones. */
+function withWarning(part: RestorePart, order: VolumeOrder | undefined): RestorePart {
+  const { snapshot, snapshots = [] } = order?.status ?? {};
+  if (!snapshot || order?.at === undefined) return part;
+  const [restored, ...newer] = [snapshot, ...snapshots.slice(0, 3)].map(({ at, id }) => `${id} of ${at}`);
+  const warning = [
+    snapshot.id === order.snapshot
+      ? []
+      : `the target has no backup that the cluster has recorded as the newest, so the unconfirmed ${restored} is restored`,
+    newer.length === 0
+      ? []
+      : `the target has newer, unconfirmed backups: ${newer.join(', ')}. If you trust their node: ${restoreCommand(slotName(part))} ID`,
+  ]
+    .flat()
+    .join('; ');
+  return warning ? { ...part, warning } : part;
+}
+
+/** The volume record of a slot once it has these volumes on the target. Others stay in it only if the node is the same. */
+function recordAfter({ context, move }: Pick<Step, 'context' | 'move'>, { service, slot, sources }: Omit<RestorePart, 'target'>): Volume {
+  const { nowMs, tables } = context.snapshot;
+  const before = tables.volumes.get(service)?.get(String(slot))?.record;
+  if (before?.node_id === move.to) return { ...before, sources: [...new Set([...before.sources, ...sources])].slice(-mostSources) };
+  const { disks: _disks, ...rest } = before ?? { service, slot: String(slot), created_at: timestamp(nowMs) };
+  const disks = desiredDisks(tables, { ...before, ...rest, node_id: move.to, sources });
+  return { ...rest, node_id: move.to, sources, ...(before && { previous_node_id: before.node_id }), ...(disks && { disks }) };
+}
+
+function switchOver(step: Step, restore: Restore, group: Group, orders: readonly Entry<VolumeOrder>[]): Move {
+  const { context, move } = step;
+  const { nowMs, tables } = context.snapshot;
+  const { from, move_id: id, to, volumes = [] } = move;
+  const writes = orders.map((entry) => replace(entry, { ...entry.record, step: 'commit' }));
+  const sharing = group.records.map(({ record: { service, slot, sources } }) => ({
+    service,
+    slot: Number(slot),
+    sources: sources.filter((source) => volumes.includes(source)),
+  }));
+  const problem = lackOf(orders);
+  // A volume that the backup lacks keeps its identity: an empty mount point must not pass for it.
+  const restored = restore.parts.flatMap((part) => (problem !== undefined && backupOf(tables, part)?.saved_sources) || part.sources);
+  const excluded = orders.flatMap(({ record }) => record.volumes.flatMap((one) => (one.is_excluded ? one.source : [])));
+  for (const parts of Map.groupBy(restore.as === undefined ? [...restore.parts, ...sharing] : [], slotName).values()) {
+    const [{ service, slot }] = parts as [RestorePart];
+    const sources = [...new Set(parts.flatMap((part) => part.sources))].slice(0, mostSources);
+    const before = tables.volumes.get(service)?.get(String(slot));
+    if (sources.length === 0) continue;
+    const { is_lost: _lost, ...record } = withNewCopies(
+      recordAfter(step, { service, slot, sources }),
+      restored.filter((source) => sources.includes(source)),
+    );
+    writes.push({
+      key: context.key('volume', service, String(slot)),
+      record: withoutCopies(record, excluded),
+      expect: before?.modRevision ?? 0,
+    });
+  }
+  if (from !== undefined && from !== to) {
+    const left = restore.parts.flatMap(({ service, sources }) => sources.map((source) => ({ source, service })));
+    const copies = restore.is_source_off ? expectedOn(tables, from, left) : left;
+    writes.push(
+      ...orderWrite(context, { node_id: from, order_id: id, owner: ownerOf(move), task: 'outdate', step: 'mark', volumes: copies }),
+    );
+  }
+  const { snapshot, total_bytes: bytes } = orders[0]?.record.status ?? {};
+  const next: Move = {
+    ...move,
+    ...(problem !== undefined && { problem }),
+    phase: 'starting',
+    switched_at: timestamp(nowMs),
+    ...(bytes !== undefined && { bytes }),
+    restore: {
+      ...restore,
+      ...(snapshot && { snapshot }),
+      ...(restore.needs_all && { parts: restore.parts.map((part, at) => withWarning(part, orders[at]?.record)) }),
+    },
+  };
+  return write(step, next, writes, restore.is_source_off ? absent(context, context.nodes.get(from ?? '')) : []);
+}
+
+/** Ends the hold. Until the commit is done, an app would start on the data that the restore replaces. */
+function release(step: Step, { holds: _holds, ...restore }: Restore, isCommitted: boolean): Move {
+  const { context, move } = step;
+  const { nowMs, tables } = context.snapshot;
+  if (!isCommitted) return context.nodes.get(move.to).entry ? move : abandon(step);
+  const service = tables.services.get(move.service)?.record;
+  const isHeld = restore.held_revision !== undefined && service && requestedIn(tables, service) === restore.held_revision;
+  return isHeld ? move : write(step, { ...move, switched_at: timestamp(nowMs), restore });
+}
+
+/** Unlike `end`, it aborts no order. */
+function abandon(step: Step): Move {
+  const { context, move } = step;
+  const problem = `node ${move.to} was deleted before it had the restored data in place`;
+  return write(step, { ...move, phase: 'failed', problem, ended_at: timestamp(context.snapshot.nowMs) });
+}

@@ -1,0 +1,110 @@
+// Advances the moves of a marked copy: it becomes current again, or is copied into a new volume. Pure.
+// Guarantees: the records switch only after the target has found its copy, and while the source does not report (`revert`) or runs no user
+// of the data (`choose`). The same transaction orders the source to mark its own copy, however long it is lost.
+import type { Move, VolumeOrder } from '#model/generated.ts';
+import { statusOfStep } from '#model/orders.ts';
+import { absent, type PlanContext } from '#plan/core/cluster/context.ts';
+import { runningUsers, type SlotId } from '#plan/volumes/holds.ts';
+import { expectedOn } from '#plan/volumes/copies.ts';
+import { parseTimestamp, timestamp } from '#model/time.ts';
+import { isAbsent } from '#plan/nodes/node-health.ts';
+import { awaitStart, end, lastSteps, orderWrite, type Step, stopLimitsMs, switchOver, write } from './advance.ts';
+import { type Group, groupOf, obstacleOf } from './group.ts';
+import { concerns, ordersOf, ownerOf, problemOf, slotName } from '#plan/volumes/move-record.ts';
+import { reserve, targetCheck } from './target.ts';
+import { volumesOf } from './transfer.ts';
+
+/** Plans the next step, and returns the record after it. */
+export function advanceRevert(step: Step): Move {
+  const { context, move, others } = step;
+  const { tables } = context.snapshot;
+  if (move.phase === 'starting') return awaitStart(step);
+  if (move.desired === 'cancelled') return end(step, 'cancelled', 'an operator cancelled it');
+  const group = groupOf(tables, move, move.from ?? '');
+  if (!group) return end(step, 'failed', `no record says that ${slotName(move)} has data on node ${move.from}`);
+  const source = context.nodes.get(group.node);
+  const isChosen = move.trigger === 'choose';
+  if (isChosen && isAbsent(source)) return end(step, 'failed', `node ${source.id} is lost, and its instance may still run`);
+  if (!isChosen && source.livenessRevision !== 0) return end(step, 'cancelled', `node ${source.id} has returned, with newer data`);
+  const order = ordersOf(tables, move)[0]?.record;
+  const state = order && statusOfStep(order)?.state;
+  const problem = order && state === 'failed' ? problemOf(order) : whyNotReverted(context, group, move.to, others);
+  if (problem !== undefined) return end(step, 'failed', problem);
+  reserve(context, group, move.to);
+  const volumes = volumesOf(tables, group);
+  const common = { order_id: move.move_id, owner: ownerOf(move), volumes };
+  if (!order) {
+    const next: Move = { ...move, phase: 'preparing', slots: [...group.slots], volumes: [...group.volumes] };
+    return write(step, next, orderWrite(context, { ...common, node_id: move.to, task: 'revert', step: 'prepare' }));
+  }
+  if (order.volumes.map((one) => one.source).join() !== group.volumes.join())
+    return end(step, 'failed', 'its volumes have changed meanwhile');
+  if (state !== 'done') return move;
+  const outdate = { ...common, node_id: source.id, task: 'outdate', step: 'mark' } as const;
+  if (isChosen) return switchOnceStopped(step, group, outdate);
+  return switchOver(
+    step,
+    group,
+    orderWrite(context, { ...outdate, volumes: expectedOn(tables, source.id, volumes) }),
+    absent(context, source),
+  );
+}
+
+function switchOnceStopped(step: Step, group: Group, outdate: VolumeOrder): Move {
+  const { context, move } = step;
+  const { nowMs, tables } = context.snapshot;
+  if (move.phase !== 'stopping') return write(step, { ...move, phase: 'stopping', slots: [...group.slots], stopped_at: timestamp(nowMs) });
+  const [user] = runningUsers(tables, group);
+  if (user === undefined) return switchOver(step, group, orderWrite(context, outdate));
+  return nowMs < (parseTimestamp(move.stopped_at ?? '') ?? 0) + stopLimitsMs.any ? move : end(step, 'failed', `${user} did not stop`);
+}
+
+/** Plans the next step of `volume copy`, and returns the record after it. */
+export function advanceClone(step: Step): Move {
+  const { context, move } = step;
+  const { nowMs, tables } = context.snapshot;
+  const { copy_as: source = '', service, to, volumes: [from = source] = [] } = move;
+  if (move.phase === 'starting') return awaitStart(step);
+  if (move.desired === 'cancelled') return end(step, 'cancelled', 'an operator cancelled it');
+  if (context.nodes.get(to).health === 'failed') return end(step, 'failed', `node ${to} is failed`);
+  const [entry] = ordersOf(tables, move);
+  if (!entry) {
+    const pool = tables.volumes.get(service)?.get(String(move.slot))?.record.disks?.[from]?.pool;
+    const order = {
+      node_id: to,
+      order_id: move.move_id,
+      owner: ownerOf(move),
+      volumes: [{ source, from, service, ...(pool && { pool }) }],
+    };
+    return write(step, { ...move, phase: 'copying' }, orderWrite(context, { ...order, task: 'clone', step: 'prepare' }));
+  }
+  const { problem = 'its order failed', state } = statusOfStep(entry.record) ?? {};
+  if (state === 'failed') return end(step, 'failed', problem);
+  return state === 'done' ? write(step, { ...move, phase: 'starting', switched_at: timestamp(nowMs) }, lastSteps(step, 'commit')) : move;
+}
+
+/** Why a group can't return to its copy on a node. `others`: the other moves that are under way. */
+export function whyNotReverted(context: PlanContext, group: Group, to: string, others: readonly Move[]): string | undefined {
+  // A failed move leaves a part of a directory with the same mark.
+  const diverged = context.nodes.get(to).entry?.record.conditions?.filter(({ type }) => type === 'copy_diverged') ?? [];
+  const path = group.volumes.find((source) => source.startsWith('/') && !diverged.some(({ details }) => details?.['volume'] === source));
+  if (path !== undefined) return `${path} is a directory of the machine, whose outdated copy may be incomplete`;
+  if (!isLeftOn(group, to)) return `its last move has left no copy on node ${to}`;
+  const rival = others.find((other) => group.slots.some((slot) => concerns(other, slot)));
+  if (rival) return `the move ${rival.move_id} of the same data is under way`;
+  return obstacleOf(context.snapshot.tables, group, true)?.problem ?? targetCheck(context, group, others)(to);
+}
+
+/** A marked copy of the same name may be the data of another slot, or the claim of a compromised node. */
+function isLeftOn({ records }: Pick<Group, 'records'>, node: string): boolean {
+  return records.some(({ record }) => record.previous_node_id === node);
+}
+
+/** The live nodes that the data has left, and that report a marked copy of each volume that the slot needs. */
+export function nodesWithOldCopy({ nodes, snapshot: { tables } }: PlanContext, slot: SlotId): string[] {
+  const home = tables.volumes.get(slot.service)?.get(String(slot.slot))?.record.node_id ?? '';
+  const { records = [], volumes = [] } = groupOf(tables, slot, home) ?? {};
+  if (volumes.length === 0 || volumes.some((source) => source.startsWith('/'))) return [];
+  const live = nodes.known.filter(({ health, id }) => health === 'alive' && id !== home && isLeftOn({ records }, id));
+  return live.filter(({ entry }) => volumes.every((source) => entry?.record.marked_volumes?.includes(source))).map(({ id }) => id);
+}

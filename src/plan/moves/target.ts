@@ -1,0 +1,133 @@
+// Which nodes can take a group: the filters of placement for all its services together, and no other copy of its volumes in use. Pure.
+import { runOfSlot, shareableVolumes } from '#model/defaults.ts';
+import type { Move, Service, ServiceRevision } from '#model/generated.ts';
+import type { PlanContext } from '#plan/core/cluster/context.ts';
+import { whyNotPlaceable } from '#plan/nodes/node-health.ts';
+import { lackText } from '#plan/placement/explain.ts';
+import { refusedBy } from '#plan/placement/filters.ts';
+import { markArriving, type NodeUse } from '#plan/placement/node-usage.ts';
+import { Placer } from '#plan/placement/placer.ts';
+import { type PlacementRequest, requestOf } from '#plan/placement/request.ts';
+import { specOf } from '#plan/apps/services/assignments.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { overlaps } from '#plan/volumes/holds.ts';
+import { type Disks, desiredDisks } from '#plan/volumes/pools.ts';
+import type { Group } from './group.ts';
+
+/** What the next instance of a service runs. */
+export function nextRevisionOf(
+  tables: ClusterTables,
+  service: Service,
+): (Pick<ServiceRevision, 'image_architectures' | 'image_digest' | 'spec'> & { revision?: string }) | undefined {
+  const { revision, rollout } = tables.statuses.get(service.name)?.record ?? {};
+  const stays = tables.revisions.get(service.name)?.get(revision ?? '')?.record.followed?.has_data;
+  const isStopped = rollout && rollout.state !== 'progressing' && rollout.state !== 'complete' && !stays;
+  const recorded = tables.revisions.get(service.name)?.get((isStopped ? rollout.from_revision : revision) ?? '')?.record;
+  const spec = specOf(service);
+  return spec && (recorded ?? { spec });
+}
+
+/** What a group needs on another node. Services without an instance need no room, but must be allowed there. */
+function needsOf(context: PlanContext, group: Group) {
+  const {
+    disks: claims,
+    snapshot: { tables },
+  } = context;
+  const requestFor = (name: string, slot: number): PlacementRequest[] => {
+    const service = tables.services.get(name)?.record;
+    const next = service && nextRevisionOf(tables, service);
+    if (!next) return [];
+    // The others of the group arrive with it.
+    const affinities = context.affinitiesOf(service).filter((other) => !group.slots.some((one) => one.service === other.service));
+    return [requestOf(service, next.spec, { slot, claims, affinities, architectures: next.image_architectures })];
+  };
+  const all = [
+    ...group.slots.flatMap(({ service, slot }) => requestFor(service, slot)),
+    ...group.jobs.flatMap(({ name }) => requestFor(name, 0)),
+  ];
+  const running = all.filter((one) => group.assignments.some(({ service, slot }) => service === one.service && slot === one.slot));
+  const sum = (name: 'cpu_millicores' | 'memory_bytes') => {
+    const total = running.reduce((before, { resources }) => before + (resources[name] ?? 0), 0);
+    return total > 0 && { [name]: total };
+  };
+  const disks: Disks = Object.assign({}, ...group.records.map(({ record }) => desiredDisks(tables, record)));
+  // Data of deleted services needs a node too.
+  const bare = requestOf({ name: all[0]?.service ?? '' } as Service, { run: {}, ports: {}, protocol: 'tcp' }, { slot: 0, claims });
+  return { all, running, together: { ...bare, resources: { ...sum('cpu_millicores'), ...sum('memory_bytes') }, disks } };
+}
+
+type Needs = ReturnType<typeof needsOf>;
+
+function lackOn(context: PlanContext, use: NodeUse, { all, running, together }: Needs): string | undefined {
+  // The target sets an outdated copy aside.
+  const unmarked = { ...use, node: { ...use.node, marked_volumes: [] } };
+  for (const one of all.length > 0 ? all : [together]) {
+    const filter = refusedBy('service', use, one, 0);
+    if (filter) return lackText(context, filter, use, one);
+  }
+  for (const [at, one] of [...running, together].entries()) {
+    const same = (use.byService.get(one.service) ?? 0) + running.slice(0, at).filter(({ service }) => service === one.service).length;
+    const filter = refusedBy('instance', unmarked, one, same);
+    if (filter) return lackText(context, filter, use, one);
+  }
+  return undefined;
+}
+
+/** The nodes that have another copy of a volume in use, or are about to get one, each with that volume. */
+function rivalsOf(
+  tables: ClusterTables,
+  { node, volumes }: Group,
+  others: readonly Move[],
+  ignored: readonly string[],
+): Map<string, string> {
+  const rivals = new Map<string, string>();
+  const add = (id: string, sources: readonly string[]): void => {
+    const common = volumes.find((one) => sources.some((source) => overlaps(source, one) && !ignored.includes(source)));
+    if (common !== undefined && id !== node && common < (rivals.get(id) ?? '~')) rivals.set(id, common);
+  };
+  for (const row of tables.volumes.values()) for (const { record } of row.values()) add(record.node_id, record.sources);
+  for (const row of tables.assignments.values())
+    for (const { record } of row.values()) add(record.node_id, shareableVolumes(runOfSlot(record.run, record.slot)));
+  for (const move of others) add(move.to, move.volumes ?? []);
+  return rivals;
+}
+
+/**
+ * Returns a function that says why a node can't take the group. `others`: the other moves that are under way. `ignored`: volumes
+ * that the node may use.
+ */
+export function targetCheck(
+  context: PlanContext,
+  group: Group,
+  others: readonly Move[],
+  ignored: readonly string[] = [],
+): (node: string) => string | undefined {
+  const needs = needsOf(context, group);
+  const rivals = rivalsOf(context.snapshot.tables, group, others, ignored);
+  return (id) => {
+    const use = context.fleet().use(id);
+    if (!use) return `${id} ${whyNotPlaceable(context.nodes.get(id))}`;
+    if (use.view.machine === context.nodes.get(group.node).machine) return `${id} is the machine that has the data`;
+    if (rivals.has(id)) return `${id} uses a volume ${rivals.get(id)} of its own`;
+    return lackOn(context, use, needs) ?? (use.node.api_port === undefined ? `the agent of ${id} has no API` : undefined);
+  };
+}
+
+/** The node that placement prefers among nodes that can take the group. */
+export function bestTarget(context: PlanContext, group: Group, nodes: readonly string[]): string | undefined {
+  const { all, together } = needsOf(context, group);
+  const { driver = together.driver, placement = {} } = all[0] ?? {};
+  const request = { ...together, driver, placement };
+  const fleet = context.fleet();
+  const placed = new Placer({ ...fleet, uses: nodes.flatMap((id) => fleet.use(id) ?? []) }, request).place(request);
+  return placed.ok ? placed.use.view.id : nodes[0];
+}
+
+/** Keeps the room for a group on its target, and the names of its volumes there, from other instances of this plan. */
+export function reserve(context: PlanContext, group: Group, node: string): void {
+  const { running, together } = needsOf(context, group);
+  for (const { resources, service } of running) context.fleet().count(node, service, resources, 1);
+  context.disks.add(node, together.disks);
+  const use = context.fleet().use(node);
+  if (use) markArriving(use, group.volumes);
+}

@@ -1,0 +1,66 @@
+// The orders of a move between two nodes. Pure.
+import type { Move, VolumeOrder } from '#model/generated.ts';
+import { type OrderVolume, statusOfStep } from '#model/orders.ts';
+import { normalizePath } from '#model/path.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { usesCopy } from '#plan/volumes/mounts.ts';
+import { desiredDisks } from '#plan/volumes/pools.ts';
+import { expectedOn } from '#plan/volumes/copies.ts';
+import type { Group } from './group.ts';
+import { ordersOf, ownerOf } from '#plan/volumes/move-record.ts';
+import { nextRevisionOf } from './target.ts';
+
+/** The orders that a move needs in its phase, without their statuses. The phase is over when all are done. */
+export function transferOrders(tables: ClusterTables, move: Move, group: Group): VolumeOrder[] {
+  const existing = ordersOf(tables, move).map(({ record }) => record);
+  const [send, receive] = ['send', 'receive'].map((task) => existing.find((order) => order.task === task));
+  const between = (node: string, peer: string) => {
+    const { api_port: port, ip } = tables.nodes.get(peer)?.record ?? {};
+    const address = ip !== undefined && port !== undefined && { peer: { node_id: peer, ip, api_port: port } };
+    return { node_id: node, order_id: move.move_id, owner: ownerOf(move), ...address };
+  };
+  const limit = move.options?.max_bytes_per_s;
+  const sender: VolumeOrder = {
+    ...(send ?? {
+      task: 'send',
+      volumes: volumesToSend(tables, group),
+    }),
+    ...between(group.node, move.to),
+    step: move.phase === 'preparing' ? 'prepare' : move.phase === 'finishing' ? 'final' : 'copy',
+    ...(limit !== undefined && { max_bytes_per_s: limit }),
+  };
+  if (receive) return [sender, { ...receive, ...between(move.to, group.node) }];
+  const measured = send && statusOfStep(send);
+  if (measured?.state !== 'done') return [sender];
+  const needs = { volumes: volumesOf(tables, group), needed_bytes: measured.total_bytes ?? 0, images: imagesOf(tables, group) };
+  return [sender, { ...between(move.to, group.node), task: 'receive', step: 'prepare', ...needs }];
+}
+
+/** Returns the volumes of the sender. Only those that something mounts must exist: users prune the volumes of earlier revisions. */
+function volumesToSend(tables: ClusterTables, group: Group): OrderVolume[] {
+  const desired = group.slots.map(({ service, slot }) => ({ ...tables.services.get(service)?.record, slot }));
+  const consumers = [...group.assignments, ...group.jobs, ...desired];
+  return expectedOn(tables, group.node, volumesOf(tables, group)).map(({ copy, pool: _pool, ...volume }) =>
+    copy !== undefined && consumers.some((one) => usesCopy(one, volume.source)) ? { ...volume, copy } : volume,
+  );
+}
+
+/** The volumes of a group, each with a service that has written it, and its pool on another node. */
+export function volumesOf(tables: ClusterTables, { records, volumes }: Group): OrderVolume[] {
+  return volumes.flatMap((source) => {
+    const isSame = (other: string): boolean => (other.startsWith('/') ? normalizePath(other) : other) === source;
+    const owners = records.map(({ record }) => record).filter(({ sources }) => sources.some(isSame));
+    const owner = owners.find(({ service }) => tables.services.has(service)) ?? owners[0];
+    const pool = owners.map((record) => desiredDisks(tables, record)?.[source]?.pool).find((name) => name !== undefined);
+    return owner ? { source, service: owner.service, ...(pool !== undefined && { pool }) } : [];
+  });
+}
+
+function imagesOf(tables: ClusterTables, { assignments }: Group): NonNullable<VolumeOrder['images']> {
+  return [...new Set(assignments.map(({ service }) => service))].slice(0, 64).flatMap((name) => {
+    const service = tables.services.get(name)?.record;
+    const { image_digest: digest, spec } = (service && nextRevisionOf(tables, service)) ?? {};
+    const image = spec?.run.image;
+    return image === undefined ? [] : { service: name, image, ...(digest !== undefined && { image_digest: digest }) };
+  });
+}

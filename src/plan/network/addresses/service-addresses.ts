@@ -1,0 +1,77 @@
+// Finds the engine, the bridge and the sidecar's addresses of a service on this node. Pure.
+import type { Assignment } from '#model/generated.ts';
+import { claimedPortsOf } from '#model/defaults.ts';
+import { appAbilitiesOf } from '#model/drivers.ts';
+import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import type { UnitNetwork } from '#plan/core/unit.ts';
+
+type Networks = Pick<NodeSnapshot, 'networks'>;
+
+function findNetwork({ networks }: Networks, service: string, hasIpv6: boolean): UnitNetwork | undefined {
+  const isIt = (network: UnitNetwork): boolean => network.service === service && (network.ipv6 !== undefined) === hasIpv6;
+  return networks.known ? networks.value.find(isIt) : undefined;
+}
+
+/** The bridge of the service, where its sidecar listens; undefined if there is none, or if it is unknown. */
+export function networkOf(snapshot: Networks, service: string): UnitNetwork | undefined {
+  return findNetwork(snapshot, service, false);
+}
+
+/** The second bridge of the service, for containers with IPv6. Docker can't add IPv6 to a bridge that containers use. */
+export function ipv6NetworkOf(snapshot: Networks, service: string): UnitNetwork | undefined {
+  return findNetwork(snapshot, service, true);
+}
+
+/** The bridge of a new container; undefined until all bridges that it needs exist. */
+export function containerNetworkOf(snapshot: Networks, { run, service }: Pick<Assignment, 'run' | 'service'>): UnitNetwork | undefined {
+  const network = networkOf(snapshot, service);
+  return network && run?.ipv6 ? ipv6NetworkOf(snapshot, service) : network;
+}
+
+/** Whether the assignment uses a sidecar. */
+export function needsMesh(snapshot: NodeSnapshot, assignment: Assignment): boolean {
+  return snapshot.mesh.enabled && assignment.mesh.mode === 'agent';
+}
+
+/** `address:port`, with brackets around an IPv6 address. */
+export function hostPort(addr: string, port: number): string {
+  return addr.includes(':') ? `[${addr}]:${port}` : `${addr}:${port}`;
+}
+
+/** The port in a result of `hostPort`. */
+export function portOf(address: string): number {
+  return Number(address.slice(address.lastIndexOf(':') + 1));
+}
+
+function assignmentsOf(snapshot: NodeSnapshot, service: string): readonly Assignment[] {
+  return [...snapshot.assignments, ...snapshot.leaving].filter((assignment) => assignment.service === service);
+}
+
+/**
+ * The address of a service's local ports: the gateway of its bridge if it has containers, otherwise the address of its apps. Undefined if
+ * the bridge is not known yet.
+ */
+export function localAddress(snapshot: NodeSnapshot, service: string): string | undefined {
+  const assignments = assignmentsOf(snapshot, service);
+  const onBridge = (all: readonly Assignment[]): boolean =>
+    all.some((one) => one.service === service && appAbilitiesOf(one)?.hasOwnNetwork);
+  const gateway = onBridge(assignments) ? networkOf(snapshot, service)?.gateway : undefined;
+  if (gateway !== undefined || onBridge(snapshot.assignments.filter((one) => one.desired === 'running'))) return gateway;
+  return assignments.find(({ app, mesh }) => app && mesh.mode === 'agent')?.app?.addr ?? snapshot.appAddr;
+}
+
+/** `address:port` of the service's outbound proxy; undefined if it has none. */
+export function controlAddress(snapshot: NodeSnapshot, service: string): string | undefined {
+  const address = localAddress(snapshot, service);
+  const port = assignmentsOf(snapshot, service).find((assignment) => assignment.mesh.control !== undefined)?.mesh.control;
+  return address === undefined || port === undefined ? undefined : hostPort(address, port);
+}
+
+/** A port that the service has chosen on the machine, although a program of the cluster needs it. */
+export function ownPortOf({ ownPorts }: Pick<NodeSnapshot, 'ownPorts'>, assignment: Assignment): number | undefined {
+  // On the machine's network, a grant covers the app's own ports.
+  const isPublished = assignment.managed && assignment.run?.network !== 'host';
+  // Also those of a container: while the sidecar listens on the gateway, no program can listen on all addresses.
+  const { upstreams = [] } = assignment.mesh;
+  return [...(isPublished ? claimedPortsOf(assignment) : []), ...upstreams.map(({ bind }) => bind)].find((port) => ownPorts?.has(port));
+}

@@ -1,0 +1,51 @@
+// Reads the calls that stay in the kernel from its table of connections. Pure.
+import { localMark } from './local-rules.ts';
+import { overlaps, parseSubnet } from '#plan/core/subnet.ts';
+import type { UnitNetwork } from '#plan/core/unit.ts';
+
+/** An open TCP connection, or a UDP flow, between two containers. */
+export interface LocalConnection {
+  protocol: 'tcp' | 'udp';
+  /** Addresses of the containers. */
+  caller: string;
+  target: string;
+  callerPort: number;
+  targetPort: number;
+  /** `ADDRESS:PORT` of the caller, as the target sees it. */
+  peer: string;
+}
+
+const entry =
+  /\b(tcp|udp) +\d+ \d+ (?:([A-Z_\d]+) )?src=(\S+) dst=\S+ sport=(\d+) .*? src=(\S+) dst=(\S+) sport=(\d+) dport=(\d+) .*?\bmark=(\d+)/;
+/** In the last two, one side may still send. */
+const openStates = new Set(['SYN_RECV', 'ESTABLISHED', 'FIN_WAIT', 'CLOSE_WAIT']);
+
+/** `listing`: /proc/net/nf_conntrack, or the output of `conntrack -L`. */
+export function parseLocalConnections(listing: string): LocalConnection[] {
+  return listing.split('\n').flatMap((line): LocalConnection[] => {
+    const [, protocol, state = '', caller = '', callerPort, target = '', gateway, targetPort, port, mark] = entry.exec(line) ?? [];
+    if ((Number(mark) & Number(localMark)) === 0 || (protocol === 'tcp' && !openStates.has(state))) return [];
+    const ports = { callerPort: Number(callerPort), targetPort: Number(targetPort) };
+    return [{ protocol: protocol === 'tcp' ? 'tcp' : 'udp', caller, target, ...ports, peer: `${gateway}:${port}` }];
+  });
+}
+
+/** The network that has this address. */
+export function networkAt(networks: readonly UnitNetwork[], address: string): UnitNetwork | undefined {
+  const host = parseSubnet(`${address}/32`);
+  return networks.find(({ subnet }) => {
+    const parsed = parseSubnet(subnet);
+    return host !== undefined && parsed !== undefined && overlaps(parsed, host);
+  });
+}
+
+/** The connections between these networks, with their services. The others belong to other agents of the machine. */
+export function withServices(
+  networks: readonly UnitNetwork[],
+  connections: readonly LocalConnection[],
+): { source: string; target: string; connection: LocalConnection }[] {
+  return connections.flatMap((connection) => {
+    const [source, target] = [connection.caller, connection.target].map((address) => networkAt(networks, address)?.service);
+    return source === undefined || target === undefined ? [] : [{ source, target, connection }];
+  });
+}

@@ -1,0 +1,479 @@
+// agent/packet-filter/isolation.real.test.ts tests the rules with packets.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { sha256Hex } from '#model/digest.ts';
+import type { Assignment } from '#model/generated.ts';
+import { applied, assignment, ipv6Network, network, nodeState, unit } from '#plan/loops/node/testing/fixtures.ts';
+import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import { newPortsOf } from '#plan/network/sidecars/new-ports.ts';
+import { planNode } from '#plan/loops/node/node.ts';
+import { cgroupNameOf } from './host-network.ts';
+import { filterProblem, metadataGate, tableOf, namesOf, packetFilterKey, planPacketFilter } from './packet-filter.ts';
+import type { FilterView, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+
+const range = '10.211.0.0/16';
+const bridge = 'br-0123456789ab';
+
+/** A node with the service `web` in containers, and a packet filter. `view`: what differs from an empty filter. */
+function node(
+  view: Partial<FilterView> = {},
+  filter: Partial<PacketFilterSnapshot> = {},
+  change: Partial<NodeSnapshot> = {},
+): NodeSnapshot {
+  const packetFilter: PacketFilterSnapshot = {
+    view: { known: true, value: { table: 'absent', isLocal: false, ...view } },
+    range,
+    agentUid: 0,
+    caddy: { uid: 900 },
+    users: new Map([
+      ['app', 1000],
+      ['other', 1001],
+    ]),
+    addresses: new Map([
+      ['tool', '10.211.0.7'],
+      ['web', '10.211.0.8'],
+    ]),
+    namesPorts: new Map([['mesh-agent', 15_001]]),
+    isNodeDeleted: false,
+    hosts: { text: '127.0.0.1 localhost\n', hasNames: false },
+    resolvConf: { path: '/data/resolv.conf', text: '', machine: '' },
+    ...filter,
+  };
+  const networks = { known: true, value: [{ ...network(), bridge }] } as const;
+  const state = nodeState({ assignments: [assignment('web-0')], networks, packetFilter, ...change });
+  const names = namesOf(state);
+  return { ...state, ...(names && { names }) };
+}
+
+/** The rules that the plan writes; undefined if it writes none. */
+function rulesIn(snapshot: NodeSnapshot): string | undefined {
+  const action = planPacketFilter(snapshot).actions.find(({ kind }) => kind === 'write_packet_filter');
+  return action?.kind === 'write_packet_filter' ? action.rules : undefined;
+}
+
+const process = (id: string, service: string, user?: string): Assignment =>
+  assignment(id, { service, run: { driver: 'process', command: ['/app'], ...(user !== undefined && { user }) } });
+
+function elementsOf(set: string, rules = ''): string[] {
+  return new RegExp(`set ${set} \\{.* elements = \\{ (.*) \\}; \\}`).exec(rules)?.[1]?.split(', ') ?? [];
+}
+
+/** The assignment of an ingress node, with a port for each route. */
+function ingress(...binds: number[]): Assignment {
+  const { app: _app, run: _run, ...rest } = assignment('ingress-n', { service: 'ingress', managed: false });
+  return { ...rest, mesh: { mode: 'agent', upstreams: binds.map((bind) => ({ service: `s-${bind}`, bind })) } };
+}
+
+const afterWrite = (rules = ''): Partial<FilterView> => ({ table: 'current', written: { rules, range }, isLocal: true });
+
+test('rules are written once, and again if a service, another program or the route changes', () => {
+  const rules = rulesIn(node());
+  assert.match(rules ?? '', /iifname \{ "br-0123456789ab" \} ip daddr 10\.211\.0\.0\/16 meta l4proto tcp dnat to :15001/);
+  const written = { rules: rules ?? '', range };
+  const current = { table: 'current', written, isLocal: true } as const;
+  assert.equal(rulesIn(node(current)), undefined);
+  assert.equal(rulesIn(node({ ...current, table: 'changed' })), rules);
+  assert.equal(rulesIn(node({ ...current, isLocal: false })), rules);
+  assert.notEqual(rulesIn(node(current, {}, { networks: { known: true, value: [] } })), rules);
+});
+
+test('containers with IPv6 reach the sidecar on the other bridge of their service', () => {
+  const rules = rulesIn(node({}, {}, { networks: { known: true, value: [network(), ipv6Network()] } })) ?? '';
+  const own = /set own_gateway \{.* elements = \{ (.*) \}; \}/.exec(rules)?.[1]?.split(', ');
+  assert.deepEqual(own, ['"br-web" . 10.210.0.1', '"br6-web" . 10.210.0.1', '"br6-web" . 10.210.1.1']);
+  assert.match(rules, /set sources6 \{.* elements = \{ "br6-web" \. fd00:0:0:1::\/64 \}; \}/);
+});
+
+test('a container sends only ICMP without an IPv6 address, also on a bridge without IPv6: an answer would go to loopback', () => {
+  assert.match(rulesIn(node()) ?? '', /chain sources \{\n( {4}.*\n)* {4}iifname @bridges ip6 saddr :: meta l4proto != ipv6-icmp drop\n/);
+});
+
+test('the queries of a container are limited at any port of the DNS server, because the sidecar accepts them at its own port too', () => {
+  const limit = `iifname "${bridge}" ip daddr 10.211.0.1 meta l4proto udp limit rate over`;
+  assert.ok(rulesIn(node())?.includes(limit));
+});
+
+test('the data of TCP skips only rules for IPv6, UDP and new connections, whose number grows with the services', () => {
+  const skipped = /tcp flags & syn == 0 accept\n((?: {4}.*\n)+)/.exec(rulesIn(node()) ?? '')?.[1] ?? '';
+  assert.match(skipped, /limit rate/);
+  for (const rule of skipped.trimEnd().split('\n')) assert.match(rule, /(?<!!=) (ip6|icmpv6|exthdr|udp|== syn) /);
+});
+
+test('without Docker or a trusted store, the last rules stay and are restored', () => {
+  const written = { rules: 'the last rules', range };
+  for (const change of [{ networks: { known: false, reason: 'silent' } }, { trustLevel: 'frozen' }] as const) {
+    assert.equal(rulesIn(node({ table: 'current', written, isLocal: true }, {}, change)), undefined);
+    assert.equal(rulesIn(node({ table: 'absent', written, isLocal: true }, {}, change)), 'the last rules');
+  }
+  assert.equal(rulesIn(node({}, {}, { trustLevel: 'waiting' })), undefined);
+});
+
+test('a service of processes is known by its user, unless it shares that with another service or the agent', () => {
+  const rules = (...assignments: Assignment[]): string => rulesIn(node({}, {}, { assignments })) ?? '';
+  const known = /meta skuid map \{ 1000 : 10\.211\.0\.7 \}/;
+  assert.match(
+    rules(process('tool-0', 'tool', 'app'), process('web-0', 'web', 'other')),
+    /map \{ 1000 : 10\.211\.0\.7, 1001 : 10\.211\.0\.8 \}/,
+  );
+  assert.match(rules(process('tool-0', 'tool', 'app'), process('tool-1', 'tool', 'app')), known);
+  assert.doesNotMatch(rules(process('tool-0', 'tool', 'app'), process('web-0', 'web', 'app')), /skuid map/);
+  assert.doesNotMatch(rules(process('tool-0', 'tool')), /skuid map/);
+  // During an update of run.user.
+  assert.match(
+    rules(process('tool-0', 'tool', 'app'), process('tool-1', 'tool', 'other')),
+    /map \{ 1000 : 10\.211\.0\.7, 1001 : 10\.211\.0\.7 \}/,
+  );
+});
+
+test('the sidecars reach all apps as their own user, which identifies no service', () => {
+  const rules = rulesIn(node({}, { sidecarUid: 1000 }, { assignments: [process('tool-0', 'tool', 'app')] })) ?? '';
+  assert.match(rules, /set trusted_users \{.*elements = \{ 0, 1000 \}/);
+  assert.doesNotMatch(rules, /skuid map/);
+});
+
+test('the port of a process is private; its control port too, also if the service shares its user', () => {
+  const ports = (one: Assignment): string =>
+    /set private_ports \{.*\}/.exec(rulesIn(node({}, {}, { assignments: [one] })) ?? '')?.[0] ?? '';
+  const tool = process('tool-0', 'tool', 'app');
+  assert.ok(ports(tool).includes(`127.0.0.11 . ${tool.app?.port}`));
+  assert.ok(ports(tool).includes('127.0.0.11 . 19000'));
+  assert.ok(ports(process('tool-0', 'tool')).includes('127.0.0.11 . 19000'));
+  const shared = rulesIn(node({}, {}, { assignments: [tool, process('web-0', 'web', 'app')] }));
+  assert.deepEqual(elementsOf('port_users', shared), ['1000 . 127.0.0.11 . 19000']);
+  assert.ok(!ports({ ...tool, run: { ...tool.run, host_port: 80 } }).includes(`127.0.0.11 . ${tool.app?.port}`));
+});
+
+/** The snapshot after the agent has found a program at each new port. */
+const withPortsInUse = (snapshot: NodeSnapshot): NodeSnapshot => ({ ...snapshot, portsInUse: newPortsOf(snapshot) });
+
+test('a port that is in use before its app or its sidecar has it gets no rule, no configuration and no unit, also for a task', () => {
+  const tool = assignment('tool-0', { service: 'tool', run: { driver: 'process', command: ['/usr/bin/app'] } });
+  const withBind = { ...tool, mesh: { ...tool.mesh, upstreams: [{ service: 'db', bind: 5432 }] } };
+  for (const one of [withBind, { ...withBind, job: { run_id: 'r', index: 0, attempt: 1 } }]) {
+    const free = applied(node({}, {}, { assignments: [one] }), {
+      kind: 'issue_certificate',
+      key: '',
+      service: 'tool',
+      first: true,
+      reason: '',
+    });
+    const ports = new RegExp(`\\b(${tool.app?.port}|19000|5432)\\b`, 'g');
+    assert.equal(new Set(rulesIn(free)?.match(ports)).size, 3);
+    assert.ok(planNode(free).actions.some(({ kind }) => kind === 'create_unit'));
+    const inUse = withPortsInUse(free);
+    assert.equal(rulesIn(inUse)?.match(ports), null);
+    const { actions } = planNode(inUse);
+    assert.ok(!actions.some(({ kind }) => kind === 'create_unit'));
+    assert.doesNotMatch(actions.find((action) => action.kind === 'write_mesh_config')?.content ?? assert.fail(), ports);
+    const late = planNode({ ...inUse, mesh: { ...inUse.mesh, pendingSinceMs: inUse.monotonicMs - 10_000 } });
+    assert.ok(late.blocked.some(({ reason }) => reason === 'port_taken'));
+  }
+});
+
+test('a port keeps its rules against another listener once the app has started, or the sidecar is configured', () => {
+  const tool = process('tool-0', 'tool', 'app');
+  const engines = { process: { known: true, value: [unit('tool-0', {}, 'tool')] } } as const;
+  const mesh = { ...nodeState().mesh, files: new Map([['tool', 'control_addr = "127.0.0.11:19000"']]) };
+  const started = node({}, {}, { assignments: [tool], engines, mesh });
+  assert.equal(rulesIn(withPortsInUse(started)), rulesIn(started));
+  // Another service that names the same port takes no rule away.
+  const other = { ...process('other-0', 'other', 'other'), mesh: { mode: 'agent' as const, upstreams: [{ service: 'db', bind: 19_000 }] } };
+  const claimed = withPortsInUse({ ...started, assignments: [tool, other] });
+  assert.ok(elementsOf('private_ports', rulesIn(claimed)).includes('127.0.0.11 . 19000'));
+});
+
+test("the ports of routes are for Caddy's user, and the admin API of an external Caddy too, even if a service claims its port", () => {
+  const { appAddr } = nodeState();
+  const rules = (caddy: PacketFilterSnapshot['caddy'], ...more: Assignment[]): string | undefined =>
+    rulesIn(node({}, { caddy }, { assignments: [ingress(20_005), ...more] }));
+  assert.deepEqual(elementsOf('private_ports', rules({})), [`${appAddr} . 20005`]);
+  assert.deepEqual(elementsOf('port_users', rules({})), []);
+  assert.deepEqual(elementsOf('port_users', rules({ uid: 900, admin: 'unix:/run/caddy.sock' })), [`900 . ${appAddr} . 20005`]);
+  const external = { uid: 900, admin: 'http://localhost:2019' };
+  assert.deepEqual(elementsOf('port_users6', rules(external)), ['900 . ::1 . 2019']);
+  const claiming: Assignment = { ...process('tool-0', 'tool', 'app'), mesh: { mode: 'agent', upstreams: [{ service: 'db', bind: 2019 }] } };
+  assert.deepEqual(
+    elementsOf('port_users', rules(external, claiming)).filter((one) => one.endsWith(' 2019')),
+    ['900 . 127.0.0.1 . 2019'],
+  );
+});
+
+test('a sidecar gets a private port after its rules, which stay until the sidecar has closed it', () => {
+  const certificate = { fingerprint: 'f1', state: 'good', notAfter: 2e12, certFile: '/c', keyFile: '/k' } as const;
+  const mesh = { ...nodeState().mesh, certificates: new Map([['ingress', certificate]]) };
+  const state = (view: Partial<FilterView>, binds: number[], change: Partial<NodeSnapshot['mesh']> = {}): NodeSnapshot =>
+    node(view, {}, { assignments: [ingress(...binds)], mesh: { ...mesh, ...change } });
+  const configIn = (snapshot: NodeSnapshot): string | undefined =>
+    planNode(snapshot).actions.flatMap((one) => (one.kind === 'write_mesh_config' ? [one.content] : []))[0];
+  const first = afterWrite(rulesIn(state({}, [20_005])));
+  assert.equal(configIn(state(first, [20_005, 20_009])), undefined);
+  const both = afterWrite(rulesIn(state(first, [20_005, 20_009])));
+  const file = configIn(state(both, [20_005, 20_009])) ?? assert.fail();
+
+  const shorter = configIn(state(both, [20_005])) ?? assert.fail();
+  const isPrivate = (onDisk: string, loaded: string): boolean => {
+    const served = { configDigest: sha256Hex(loaded), instances: [], fingerprintSha256: '', trusts: [], problems: [], taken: [] };
+    const rules = rulesIn(state(both, [20_005], { files: new Map([['ingress', onDisk]]), served: new Map([['ingress', served]]) }));
+    return elementsOf('private_ports', rules).some((one) => one.endsWith(' 20009'));
+  };
+  assert.deepEqual([isPrivate(file, file), isPrivate(shorter, file), isPrivate(shorter, shorter)], [true, true, false]);
+});
+
+test('a sidecar starts after the first rules, unless they fail', () => {
+  const starts = (view: Partial<FilterView>, change: Partial<NodeSnapshot> = {}): boolean =>
+    planNode(node(view, {}, { mesh: { ...nodeState().mesh, processes: { known: true, value: new Map() } }, ...change })).actions.some(
+      ({ kind }) => kind === 'start_sidecar',
+    );
+  const waits = new Map([[packetFilterKey, { remainingMs: 1, code: 'filter_failed', message: 'no', failures: 1 }]]);
+  assert.deepEqual([starts({}), starts({ table: 'changed' }), starts({}, { waits })], [false, true, true]);
+});
+
+test('without Docker, ports still become private; without a trusted store, a machine without rules gets them', () => {
+  const change = { assignments: [ingress(20_005)], networks: { known: false, reason: 'silent' } } as const;
+  const rules = rulesIn(node(afterWrite('old'), { lastNetworks: [{ ...network(), bridge }] }, change));
+  assert.deepEqual([elementsOf('bridges', rules), elementsOf('private_ports', rules).length], [[`"${bridge}"`], 1]);
+  assert.equal(rulesIn(node({}, {}, { trustLevel: 'frozen' })), rulesIn(node()));
+  assert.equal(rulesIn(node({ table: 'changed' }, {}, { trustLevel: 'frozen' })), undefined);
+});
+
+test('while a process runs, only its user accepts connections at its fixed port', () => {
+  const tool = process('tool-0', 'tool', 'app');
+  const assignments = [{ ...tool, run: { ...tool.run, host_port: 80 } }];
+  const users = (state: 'running' | 'exited'): string[] => {
+    const engines = { docker: undefined, process: { known: true, value: [unit('tool-0', { state }, 'tool')] } } as const;
+    return elementsOf('fixed_users', rulesIn(node({}, {}, { assignments, engines })));
+  };
+  assert.deepEqual([users('running'), users('exited')], [[`1000 . ${tool.app?.port}`], []]);
+});
+
+test('the sidecar gets the port of a process only if the process has started there', () => {
+  const certificate = { fingerprint: 'f1', state: 'good', notAfter: 2e12, certFile: '/c', keyFile: '/k' } as const;
+  const mesh = { ...nodeState().mesh, certificates: new Map([['tool', certificate]]) };
+  const isListed = (state?: 'created' | 'running' | 'exited', code?: string): boolean | undefined => {
+    const engines = { docker: undefined, process: { known: true, value: state ? [unit('tool-0', { state }, 'tool')] : [] } } as const;
+    const waits = new Map(code ? [['instance/tool/tool-0', { remainingMs: 1, code, message: 'no', failures: 1 }]] : []);
+    const { actions } = planNode(nodeState({ assignments: [process('tool-0', 'tool')], engines, mesh, waits }));
+    return actions.flatMap((one) => (one.kind === 'write_mesh_config' ? [one.content.includes('id = "tool-0"')] : []))[0];
+  };
+  assert.deepEqual([isListed(), isListed('created'), isListed('exited', 'port_taken')], [false, false, false]);
+  assert.deepEqual([isListed('running'), isListed('exited')], [true, true]);
+});
+
+test('an instance that has ended leaves the file of its sidecar, also while other changes of it wait', () => {
+  const certificate = { fingerprint: 'f1', state: 'good', notAfter: 2e12, certFile: '/c', keyFile: '/k' } as const;
+  const extra_ports = [{ protocol: 'tcp', port: 5432, app_port: 5432, mesh_port: 20_900 }] as const;
+  const written = (ids: string[], mesh: Partial<NodeSnapshot['mesh']>): string | undefined => {
+    const assignments = ids.map((id) => ({ ...process(id, 'tool'), extra_ports: [...extra_ports] }));
+    const engines = {
+      docker: undefined,
+      process: { known: true, value: ids.map((id) => unit(id, { state: 'running' }, 'tool')) },
+    } as const;
+    const { actions } = planNode(nodeState({ assignments, engines, mesh: { ...nodeState().mesh, ...mesh } }));
+    return actions.find((one) => one.kind === 'write_mesh_config')?.content;
+  };
+  const good = { certificates: new Map([['tool', certificate]]) };
+  const files = new Map([['tool', written(['tool-0', 'tool-1'], good) ?? '']]);
+  const expired = { certificates: new Map([['tool', { ...certificate, state: 'expired' } as const]]), files };
+  for (const id of ['tool-0', 'tool-1']) assert.equal(written([id], expired), written([id], good));
+  assert.equal(written(['tool-0', 'tool-1'], expired), undefined);
+});
+
+test('the upstream of a process is only for its user, and stays private while its port closes', () => {
+  const tool = process('tool-0', 'tool', 'app');
+  const first = rulesIn(node({}, {}, { assignments: [{ ...tool, mesh: { ...tool.mesh, upstreams: [{ service: 'db', bind: 7600 }] } }] }));
+  const mesh = { ...nodeState().mesh, files: new Map([['tool', '"127.0.0.11:7600"']]) };
+  const closing = rulesIn(node(afterWrite(first), {}, { assignments: [tool], mesh }));
+  const setsWithPort = (rules = ''): string[] => [...rules.matchAll(/set (\w+) .* 7600/g)].map(([, name = '']) => name);
+  assert.deepEqual(setsWithPort(first), ['sidecar_ports', 'private_ports', 'port_users']);
+  assert.deepEqual(setsWithPort(closing), ['sidecar_ports', 'private_ports']);
+});
+
+test('the extra ports of a process are private like its main one, unless they are fixed', () => {
+  const extra = { protocol: 'tcp', mesh_port: 1 } as const;
+  const ports = [
+    { ...extra, port: 9443, app_port: 20_443 },
+    { ...extra, port: 5432, app_port: 5432, host_port: 5432 },
+  ];
+  const rules = rulesIn(node({}, {}, { assignments: [{ ...process('tool-0', 'tool', 'app'), extra_ports: ports }] })) ?? '';
+  assert.match(rules, /set private_ports \{.*127\.0\.0\.11 \. 20443/);
+  assert.doesNotMatch(rules, /5432/);
+});
+
+test('calls to an extra port get its own address, which has no name', () => {
+  const addresses = new Map([
+    ['web', '10.211.0.8'],
+    ['web:9443', '10.211.0.9'],
+    ['deleted:9443', '10.211.0.10'],
+  ]);
+  const state = node({}, { addresses, hosts: { text: '', hasNames: true } });
+  assert.match(rulesIn(state) ?? '', /map extra_ports \{.*elements = \{ 10\.211\.0\.8 \. 9443 : 10\.211\.0\.9 \}; \}/);
+  const hosts = planPacketFilter(state).actions.find(({ kind }) => kind === 'write_hosts');
+  assert.match(hosts?.kind === 'write_hosts' ? hosts.content : '', /\n10\.211\.0\.8 web\.mesh web\.c\.mesh\n# END/);
+});
+
+test('a service is known by the user that the agent gives it, once its processes run as that user', () => {
+  const rules = (uid?: number): string => {
+    const running = { ...unit('tool-0', {}, 'tool'), ...(uid !== undefined && { uid }) };
+    const engines = { docker: undefined, process: { known: true, value: uid === -1 ? [] : [running] } } as const;
+    const change = { assignments: [process('tool-0', 'tool')], engines, processUsers: new Map([['tool', 'app']]) };
+    return rulesIn(node({}, {}, change)) ?? '';
+  };
+  const known = /meta skuid map \{ 1000 : 10\.211\.0\.7 \}/;
+  assert.match(rules(-1), known, 'before its first start');
+  assert.match(rules(1000), known);
+  assert.doesNotMatch(rules(), /skuid map/, 'a process whose user is unknown');
+});
+
+test('only sidecars answer at control ports and upstreams, also those of containers', () => {
+  const sidecarPorts = (one: Assignment): string | undefined =>
+    /set sidecar_ports \{.*elements = \{ (.*) \}; \}/.exec(rulesIn(node({}, {}, { assignments: [one] })) ?? '')?.[1];
+  const { mesh } = assignment('web-0');
+  const upstreams = [{ service: 'db', bind: 5432 }];
+  const { gateway } = network();
+  assert.equal(sidecarPorts(assignment('web-0', { mesh: { ...mesh, upstreams } })), `${gateway} . 19000, ${gateway} . 5432`);
+  assert.equal(sidecarPorts(process('tool-0', 'tool')), '127.0.0.11 . 19000');
+  assert.equal(sidecarPorts(assignment('web-0', { mesh: { mode: 'none' } })), undefined);
+});
+
+test('a container is created after the first rules, and starts after those of its bridge, unless they fail', () => {
+  const steps = (view: Partial<FilterView>, change: Partial<NodeSnapshot> = {}): string[] =>
+    planNode(node(view, {}, { images: new Set(['app:1']), assignments: [assignment('web-0', { mesh: { mode: 'none' } })], ...change }))
+      .actions.map(({ kind }) => kind)
+      .filter((kind) => kind.endsWith('_unit'));
+  const written = (rules: string) => ({ table: 'current', written: { rules, range }, isLocal: true }) as const;
+  assert.deepEqual(steps({}), []);
+  assert.deepEqual(steps({ table: 'changed' }), ['create_unit']);
+  assert.deepEqual(steps(written('"br-another"')), ['create_unit']);
+  assert.deepEqual(steps(written(`"${bridge}"`)), ['create_unit', 'start_unit']);
+  const waits = new Map([[packetFilterKey, { remainingMs: 1, code: 'filter_failed', message: 'no', failures: 1 }]]);
+  assert.deepEqual(steps({}, { waits }), ['create_unit', 'start_unit']);
+});
+
+test('with a sidecar of its own, the first container of a service starts after that sidecar serves it, or fails', () => {
+  const certificate = { fingerprint: 'f1', state: 'good', notAfter: 2e12, certFile: '/c', keyFile: '/k' } as const;
+  const served = { configDigest: '', instances: [], fingerprintSha256: '', trusts: [], problems: [], taken: [] };
+  const rules = { table: 'current', written: { rules: `"${bridge}"`, range }, isLocal: true } as const;
+  const starts = (mesh: Partial<NodeSnapshot['mesh']>, waiting?: string, view: Partial<FilterView> = rules): boolean => {
+    const all = { ...nodeState().mesh, isolation: 'service', certificates: new Map([['web', certificate]]), ...mesh } as const;
+    const waits = new Map(waiting === undefined ? [] : [[waiting, { remainingMs: 1, code: 'disk_full', message: 'no', failures: 1 }]]);
+    return planNode(node(view, {}, { images: new Set(['app:1']), mesh: all, waits })).actions.some(({ kind }) => kind === 'start_unit');
+  };
+  const exited = (failures: number): Partial<NodeSnapshot['mesh']> => ({
+    processes: { known: true, value: new Map([['mesh-agent-web', { state: 'exited', failures }]]) },
+  });
+  assert.equal(starts({}), false);
+  assert.equal(starts({ served: new Map([['api', served]]) }), false);
+  assert.equal(starts({ served: new Map([['web', served]]) }), true);
+  assert.equal(starts({ isolation: 'node' }), true);
+  assert.equal(starts({}, undefined, { ...rules, conflict: '10.211.8.0/24' }), true, 'names are off');
+  assert.equal(starts(exited(1)), false, 'a single exit is only a restart');
+  assert.equal(starts(exited(3)), true);
+  assert.equal(starts({}, 'process/mesh-agent-web'), true, 'it cannot start');
+  assert.equal(starts({}, 'mesh/web'), true, 'its configuration cannot be written');
+  assert.equal(starts({}, 'process/mesh-agent-api'), false);
+});
+
+test('without names, apps are still protected, and the node says why', () => {
+  const conflict = node({ conflict: '10.211.8.0/24' });
+  assert.equal(conflict.names, undefined);
+  assert.match(rulesIn(conflict) ?? '', /chain forward/);
+  assert.doesNotMatch(rulesIn(conflict) ?? '', /dnat to/);
+  assert.equal(filterProblem(conflict)?.code, 'names_off');
+  const refused = node(
+    {},
+    {},
+    { waits: new Map([[packetFilterKey, { remainingMs: 1, code: 'filter_failed', message: 'no', failures: 1 }]]) },
+  );
+  assert.equal(refused.names, undefined);
+  assert.equal(filterProblem(refused)?.code, 'isolation_off');
+  const forbidden = node({}, { view: { known: false, reason: 'not root' } });
+  assert.deepEqual([forbidden.names, rulesIn(forbidden), filterProblem(forbidden)?.code], [undefined, undefined, 'isolation_off']);
+});
+
+test('after the node was removed, the rules go with its last app', () => {
+  const kinds = (units: NodeSnapshot['engines']): string[] =>
+    planPacketFilter(node({ table: 'current' }, { isNodeDeleted: true }, { trustLevel: 'frozen', engines: units })).actions.map(
+      ({ kind }) => kind,
+    );
+  const none = { known: true, value: [] } as const;
+  assert.deepEqual(kinds({ docker: { known: true, value: [unit('web-0')] }, process: none }), []);
+  assert.deepEqual(kinds({ docker: { known: false, reason: 'silent' }, process: none }), []);
+  assert.deepEqual(kinds({ docker: none, process: none }), ['remove_packet_filter']);
+});
+
+test('names are in the hosts file only while the operator wants them there, and other lines stay', () => {
+  const after = (text: string, hasNames: boolean): string => {
+    const action = planPacketFilter(node({}, { hosts: { text, hasNames } })).actions.find(({ kind }) => kind === 'write_hosts');
+    return action?.kind === 'write_hosts' ? action.content : text;
+  };
+  const own = '127.0.0.1 localhost\n';
+  const named = after(own, true);
+  assert.match(
+    named,
+    /^127\.0\.0\.1 localhost\n# BEGIN .*\n10\.211\.0\.7 tool\.mesh tool\.c\.mesh\n10\.211\.0\.8 web\.mesh web\.c\.mesh\n# END .*\n$/,
+  );
+  assert.equal(after(named, true), named);
+  assert.equal(after(`${named}10.0.0.1 more\n`, false), `${own}10.0.0.1 more\n`);
+  assert.equal(after(own, false), own);
+});
+
+test("a container on the machine's network gets no bridge, and starts only after the rules have its cgroup", () => {
+  const name = cgroupNameOf(tableOf(node().clusterId, node().nodeId), 'web');
+  const withId = (id: string): Partial<PacketFilterSnapshot> => ({
+    cgroups: { known: true, value: new Map([[name, { path: name, id }]]) },
+  });
+  const onHost = (mode: 'agent' | 'none'): Partial<NodeSnapshot> => ({
+    assignments: [assignment('web-0', { run: { image: 'app:1', network: 'host' }, mesh: { mode } })],
+    grants: [{ service: 'web', access: ['network'], later_revisions: true }],
+    networks: { known: true, value: [] },
+  });
+  const stepsAfter = (rules: string | undefined) =>
+    planNode(node({ table: 'current', written: { rules: rules ?? '', range }, isLocal: true }, withId('1'), onHost('none')))
+      .actions.map(({ kind }) => kind)
+      .filter((kind) => /_(unit|network)$/.test(kind));
+  assert.deepEqual(stepsAfter(rulesIn(node())), ['create_unit']);
+  assert.deepEqual(stepsAfter(rulesIn(node({}, withId('1'), onHost('none')))), ['create_unit', 'start_unit']);
+
+  const rules = rulesIn(node({}, withId('1'), onHost('agent'))) ?? '';
+  assert.match(rules, /snat ip to 10\.211\.0\.8/);
+  assert.notEqual(rulesIn(node({}, withId('2'), onHost('agent'))), rules, 'a cgroup that was created again needs new rules');
+  const unassigned = rulesIn(node({}, withId('1'))) ?? '';
+  assert.ok(unassigned.includes(`"${name}" goto strangers`) && !unassigned.includes('snat ip to 10.211.0.8'));
+  assert.equal(filterProblem(node({}, { cgroups: { known: false, reason: 'old kernel' } }))?.code, 'isolation_off');
+});
+
+test('an internal container starts only while the kernel has its rule', () => {
+  const internal = assignment('web-0', { mesh: { mode: 'none' }, run: { image: 'app:1', internal: true } });
+  const engines = {
+    docker: { known: true, value: [unit('web-0', { state: 'created' })] },
+    process: undefined,
+  } satisfies NodeSnapshot['engines'];
+  const change = { assignments: [internal], engines };
+  const outcome = (snapshot: NodeSnapshot): string | undefined => {
+    const { actions, blocked } = planNode(snapshot);
+    return actions.some(({ kind }) => kind === 'start_unit') ? 'starts' : blocked.find(({ key }) => key.endsWith('web-0'))?.reason;
+  };
+  const withRules = (rules = ''): NodeSnapshot => node({ table: 'current', written: { rules } }, {}, change);
+  assert.equal(outcome(withRules(rulesIn(node()))), 'network_pending');
+  assert.equal(outcome(withRules(rulesIn(node({}, {}, change)))), 'starts');
+  const { packetFilter: _none, ...off } = node({}, {}, change);
+  assert.equal(outcome(off), 'internal_open');
+});
+
+test("a bridge reaches a cloud's metadata only while all its containers ask for that, and no other container starts on it", () => {
+  const asking = (id: string, asks: boolean): Assignment =>
+    assignment(id, { mesh: { mode: 'none' }, run: { image: 'app:1', cloud_metadata: asks } });
+  const rulesFor = (assignments: Assignment[], ...units: ReturnType<typeof unit>[]): string =>
+    rulesIn(node({}, {}, { assignments, engines: { docker: { known: true, value: units }, process: undefined } })) ?? '';
+  const isOpen = (rules: string): boolean => rules.includes(`iifname "${bridge}" accept comment "metadata"`);
+  const [closed, open] = [rulesFor([asking('web-0', false)]), rulesFor([asking('web-0', true)], unit('web-0'))];
+  assert.match(closed, /169\.254\.0\.0\/16.* reject\n.*fd00:ec2::254.* reject/);
+  assert.deepEqual([closed, open].map(isOpen), [false, true]);
+  assert.ok(!isOpen(rulesFor([asking('web-0', true), asking('web-1', false)])));
+  assert.ok(!isOpen(rulesFor([asking('web-0', true)], unit('web-1'))), 'a container without a record');
+  const starts = (asks: boolean, rules: string): boolean => {
+    const snapshot = node({ table: 'current', written: { rules } }, {}, { assignments: [asking('web-0', asks)] });
+    return metadataGate(snapshot, asking('web-0', asks)) === undefined;
+  };
+  assert.deepEqual([starts(false, closed), starts(false, open), starts(true, closed), starts(true, open)], [true, false, false, true]);
+});

@@ -1,0 +1,43 @@
+// The rules that keep Docker from local addresses while it pulls. Pure.
+// Guarantees: they refuse only new TCP connections of Docker's own cgroup, so containers and open connections continue.
+import type { LocalPort } from '#plan/images/registry-addresses.ts';
+import { toMetadata } from './metadata.ts';
+import { tablePrefix } from './packet-filter.ts';
+
+const dnsPort = 53;
+
+/** A table of its own, because the agent replaces its main `table` as a whole. */
+export function pullTableOf(table: string): string {
+  return table.replace(tablePrefix, 'photoncloud-pulls_');
+}
+
+function acceptRules({ address, port }: LocalPort): string[] {
+  const addresses = address === undefined ? ['127.0.0.0/8', '::1'] : [address];
+  return addresses.map((one) => `${one.includes(':') ? 'ip6' : 'ip'} daddr ${one} tcp dport ${port} accept`);
+}
+
+/** A script for `nft -f` that replaces the table. `cgroup`: Docker's, below /sys/fs/cgroup. */
+export function pullRules(table: string, cgroup: string, open: readonly LocalPort[]): string {
+  return [
+    `add table inet ${table}`,
+    `delete table inet ${table}`,
+    `table inet ${table} {`,
+    'chain docker {',
+    `tcp dport ${dnsPort} accept`,
+    ...new Set(open.flatMap(acceptRules)),
+    // The kernel has turned an unspecified address into loopback by now.
+    ...['ip daddr 127.0.0.0/8', 'ip6 daddr { ::1, fe80::/10 }', ...toMetadata].map((to) => `${to} meta l4proto tcp reject with tcp reset`),
+    '}',
+    'chain output {',
+    // Before NAT, which leads a port that is published on loopback to its container.
+    'type filter hook output priority mangle;',
+    `tcp flags & (syn | ack) == syn socket cgroupv2 level 2 "${cgroup}" jump docker`,
+    '}',
+    '}\n',
+  ].join('\n');
+}
+
+/** Whether Docker has a connection, which may belong to a pull: a deployer's registry can be local too. `sockets`: the output of `ss -Htunp`. */
+export function mayStillPull(sockets: string, program = 'dockerd'): boolean {
+  return sockets.includes(`("${program}",`);
+}

@@ -1,0 +1,113 @@
+// The names that need a virtual address, as the records of a cluster show them.
+import { calledName, parseCalledName } from '#model/address.ts';
+import { declaredPortsOf, hasEveryPort } from '#model/defaults.ts';
+import { explain, type Explained } from '#model/reasons.ts';
+import { defaultServiceRange, serviceRangeOf } from '#model/service-range.ts';
+import { peopleCaller, reservedService } from '#model/validation/rules.ts';
+import { dependenciesOf } from '#model/defaults.ts';
+import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { type AddressFacts, capacityOf, decideAddresses, type Naming } from './addresses.ts';
+import { nameAccessOf } from '#plan/grants/reserved.ts';
+import { reservedIn } from '#plan/grants/cluster-reserved.ts';
+import { accessBeyond } from '#plan/grants/host-access.ts';
+
+/** Services that get no address, and why. Costs next to nothing while addresses are free and all their records are valid. */
+export function findUnaddressed(snapshot: ClusterSnapshot): ReadonlyMap<string, Explained> {
+  const { addresses, invalid, meta } = snapshot.tables;
+  const broken = [...invalid.values()].filter(({ kind }) => kind === 'service-address').map(({ key }) => key);
+  const isFull = addresses.size + broken.length >= capacityOf(serviceRangeOf(meta?.record));
+  const facts = isFull || broken.length > 0 ? factsOf(snapshot, snapshot.nowMs) : undefined;
+  if (!facts) return new Map();
+  const reasons = {
+    full: explain('addresses_used_up', { range: meta?.record.service_range ?? defaultServiceRange }),
+    unreadable: explain('address_unknown', { keys: broken.sort().slice(0, 5) }),
+  };
+  return new Map([...decideAddresses(facts).unaddressed].map(([name, why]) => [parseCalledName(name).service, reasons[why]]));
+}
+
+/** Undefined if the range is unknown. */
+export function factsOf(snapshot: ClusterSnapshot, confirmedNowMs: number): AddressFacts | undefined {
+  const { tables, nowMs } = snapshot;
+  if (!tables.meta) return undefined;
+  const broken = [...tables.invalid.values()];
+  const unknown = broken.filter(({ kind }) => kind === 'service' || kind === 'policy').map(({ createRevision }) => createRevision);
+  const names = namesOf(tables);
+  addListeningPorts(tables, names);
+  const unreadable = new Set(broken.flatMap(({ ids, kind }) => (kind === 'service' ? (ids['name'] ?? []) : [])));
+  return {
+    range: serviceRangeOf(tables.meta.record),
+    nowMs,
+    confirmedNowMs,
+    names,
+    namings: namingsOf(tables, (name) => unreadable.has(name) || !names.has(name)),
+    unknownSince: unknown.length === 0 ? undefined : Math.min(...unknown),
+    addresses: [...tables.addresses.values()],
+    unreadable: new Map(
+      broken.flatMap(({ kind, ids, modRevision }) => (kind === 'service-address' ? [[ids['address'] ?? '', modRevision]] : [])),
+    ),
+  };
+}
+
+/** An alias that needs a grant leads nowhere without it. `isKept`: the service has no valid record, and keeps the names of its address. */
+function namingsOf(tables: ClusterTables, isKept: (service: string) => boolean): Map<string, Naming> {
+  const [namings, reserved] = [new Map<string, Naming>(), reservedIn(tables)];
+  const kept = [...tables.addresses.values()].flatMap(({ record }) =>
+    isKept(record.service) ? [[record.service, { record }] as const] : [],
+  );
+  for (const [name, { record }] of [...tables.services, ...kept]) {
+    if (record.stack === undefined) continue;
+    const ungranted = accessBeyond(tables.grants.get(name)?.record.access ?? [], nameAccessOf(record, reserved));
+    const aliases = (record.aliases ?? []).filter((alias) => !ungranted.includes(`name:${alias}`));
+    const isEveryPort = 'address' in record ? record.every_port : hasEveryPort(record);
+    namings.set(name, {
+      stack: record.stack,
+      ...(aliases.length > 0 && { aliases }),
+      ...(record.networks && { networks: record.networks }),
+      ...(isEveryPort && { every_port: true }),
+    });
+  }
+  return namings;
+}
+
+/** All services, their extra ports (`back:9443`) and the names that records mention, with the lowest create_revision of these records. */
+function namesOf({ policies, services }: ClusterTables): Map<string, number> {
+  const names = new Map<string, number>();
+  const add = (name: string, revision: number): void => {
+    if (revision < (names.get(name) ?? Number.POSITIVE_INFINITY)) names.set(name, revision);
+  };
+  for (const { createRevision, record } of services.values()) {
+    add(record.name, createRevision);
+    const ports = hasEveryPort(record) ? declaredPortsOf(record) : (record.extra_ports ?? []).map(({ port }) => port);
+    for (const port of ports) add(calledName({ service: record.name, port }), createRevision);
+    for (const port of record.udp_ports ?? []) add(calledName({ service: record.name, port, udp: true }), createRevision);
+    for (const { service } of record.upstreams ?? []) add(service, createRevision);
+    for (const name of dependenciesOf(record)) add(name, createRevision);
+  }
+  for (const { createRevision, record } of policies.values())
+    for (const name of [record.source_service, record.target_service]) if (name !== '*') add(name, createRevision);
+  names.delete(reservedService);
+  names.delete(peopleCaller);
+  return names;
+}
+
+/** With released ones, which stay reserved for a day: an app with random ports gets new ones with each instance. */
+const mostAddressesOfService = 128;
+
+/** Adds the ports that nodes report. They get new addresses only from the first half of the range, so that services still get theirs. */
+function addListeningPorts({ addresses, instances, meta, services }: ClusterTables, names: Map<string, number>): void {
+  const owned = Map.groupBy(addresses.values(), ({ record }) => record.service);
+  let free = capacityOf(serviceRangeOf(meta?.record)) / 2 - addresses.size;
+  for (const [service, { createRevision, record }] of [...services].sort(([a], [b]) => (a < b ? -1 : 1))) {
+    if (!hasEveryPort(record)) continue;
+    const own = new Set(owned.get(service)?.map((one) => calledName(one.record)));
+    const ports = [...(instances.get(service)?.values() ?? [])].flatMap((one) => one.record.listening_ports ?? []);
+    for (const port of ports.sort((a, b) => a - b)) {
+      const name = calledName({ service, port });
+      const isNew = !own.has(name);
+      if (names.has(name) || (isNew && (free < 1 || own.size >= mostAddressesOfService))) continue;
+      if (isNew) free--;
+      own.add(name);
+      names.set(name, createRevision);
+    }
+  }
+}

@@ -1,0 +1,114 @@
+// Decides the /etc/resolv.conf of containers. Pure.
+// Guarantees: containers ask the sidecar themselves, because Docker's own DNS server ends with dockerd. All containers of an agent mount the
+// same file, so running ones follow a change of `service_range`. If names stop working, the file leads to Docker's server.
+import type { Assignment, Run } from '#model/generated.ts';
+import { networkFilesOf } from '#model/joins.ts';
+import { knownUnits, networkDriverOf } from '#plan/core/node/engines.ts';
+import type { Steps } from '#plan/apps/instances/local-instances.ts';
+import { mayHaveNames } from '#plan/network/firewall/packet-filter.ts';
+import { needsMesh, networkOf } from '#plan/network/addresses/service-addresses.ts';
+import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import { dockerDns, type Unit, type UnitSpec } from '#plan/core/unit.ts';
+
+export const resolvConfKey = 'resolv-conf';
+
+type Seen = Pick<NodeSnapshot, 'names' | 'packetFilter'>;
+
+/** Writes the file if its content should change, and only while the store is trusted. */
+export function planResolvConf(snapshot: NodeSnapshot): Steps {
+  const content = snapshot.trustLevel === 'trusted' ? contentOf(snapshot) : undefined;
+  if (content === undefined || content === snapshot.packetFilter?.resolvConf.text) return { actions: [], blocked: [] };
+  const reason = 'the DNS server of containers, or the search domains of the machine, have changed';
+  return { actions: [{ kind: 'write_resolv_conf', key: resolvConfKey, content, reason }], blocked: [] };
+}
+
+/** Undefined if the file must stay as it is. */
+function contentOf(snapshot: Seen): string | undefined {
+  const { machine, text } = snapshot.packetFilter?.resolvConf ?? {};
+  const server = serverOf(snapshot);
+  return server === undefined || (machine === undefined && text !== undefined) ? undefined : resolvConfOf(server, machine ?? '');
+}
+
+function serverOf({ names, packetFilter }: Seen): string | undefined {
+  if (!packetFilter) return undefined;
+  const { resolvConf, view } = packetFilter;
+  const isNew = resolvConf.text === undefined;
+  // Running containers change to another address only after the packet filter.
+  if (names) return isNew || (view.known && view.value.written?.range === names.range) ? names.dns : undefined;
+  return isNew || mayHaveNames(packetFilter) ? undefined : dockerDns;
+}
+
+/** As Docker writes it on a bridge: with the search domains and options of the machine's own file, `machine`. */
+export function resolvConfOf(server: string, machine: string): string {
+  const search = linesOf('search', machine).at(-1) ?? [];
+  const options = linesOf('options', machine).at(-1) ?? [];
+  // Otherwise the name of a service would first be looked up in the search domains.
+  if (!options.some((option) => /^ndots:\d+$/.test(option))) options.push('ndots:0');
+  // A container on the machine's network has no server of Docker, and asks those of the machine.
+  const servers = [server, ...(server === dockerDns ? linesOf('nameserver', machine).flat() : [])];
+  const lines = [
+    ...servers.map((one) => `nameserver ${one}`),
+    ...(['', '.'].includes(search.join(' ')) ? [] : [`search ${search.join(' ')}`]),
+  ];
+  return `${[...lines, `options ${options.join(' ')}`].join('\n')}\n`;
+}
+
+/** The words of each line with this keyword, without comments. */
+function linesOf(keyword: string, text: string): string[][] {
+  const lines = text.split('\n').map((line) =>
+    line
+      .replace(/[#;].*/, '')
+      .trim()
+      .split(/\s+/),
+  );
+  return lines.filter(([first]) => first === keyword).map((words) => words.slice(1));
+}
+
+/** Whether new containers must wait for the file. If it can't be written, they use Docker's server. */
+export function isResolvConfPending({ names, packetFilter, waits }: NodeSnapshot): boolean {
+  return names !== undefined && packetFilter !== undefined && packetFilter.resolvConf.text === undefined && !waits.has(resolvConfKey);
+}
+
+/** How a new container finds the names of services. */
+export function dnsOf({ names, packetFilter }: Seen, run: Run): Pick<UnitSpec, 'dns' | 'resolvConf'> {
+  const { path, text } = packetFilter?.resolvConf ?? {};
+  return {
+    ...(names && { dns: [names.dns] }),
+    ...(names && path !== undefined && text !== undefined && !hasOwn(run) && !hasSettings(run) && { resolvConf: path }),
+  };
+}
+
+/** Otherwise Docker would give a container that joins a network the file of all containers, and writable. */
+export function joinedResolvConfOf(run: Run, { resolvConf }: Pick<Unit, 'resolvConf'> = {}): Pick<UnitSpec, 'resolvConf'> {
+  return run.join?.network && resolvConf !== undefined && !hasOwn(run) ? { resolvConf } : {};
+}
+
+/** Whether the container has the file of a previous data directory: without that file, it would start without a DNS server. */
+export function isResolvConfLost({ packetFilter }: Seen, { run }: { run?: Run }, { resolvConf }: Unit): boolean {
+  return packetFilter !== undefined && resolvConf !== undefined && resolvConf !== packetFilter.resolvConf.path && !hasOwn(run ?? {});
+}
+
+/** Services with running containers that ask another DNS server than the sidecar, because names were off at their creation. */
+export function servicesWithoutNames(snapshot: NodeSnapshot): string[] {
+  const { assignments, names } = snapshot;
+  const units = knownUnits(snapshot, networkDriverOf(snapshot));
+  if (!names) return [];
+  const isNameless = (assignment: Assignment): boolean => {
+    const { instance_id: id, run = {}, service } = assignment;
+    const unit = units.find(({ labels }) => labels.service === service && labels.instance === id);
+    if (unit?.state !== 'running' || unit.resolvConf !== undefined || unit.dns?.includes(names.dns)) return false;
+    const isHere = run.network === 'host' || networkOf(snapshot, service)?.bridge !== undefined;
+    return isHere && needsMesh(snapshot, assignment) && !hasOwn(run);
+  };
+  return [...new Set(assignments.filter(isNameless).map(({ service }) => service))].sort();
+}
+
+/** Whether Docker must write the file, and pass queries on: the service has DNS settings of its own, or may write some, as VPN clients do. */
+function hasSettings({ dns = [], dns_options: options = [], dns_search: search = [], network, sandbox }: Run): boolean {
+  return [...dns, ...options, ...search].length > 0 || (network === undefined && sandbox?.cap_add?.includes('NET_ADMIN') === true);
+}
+
+/** Whether the service mounts its own /etc/resolv.conf. */
+function hasOwn(run: Run): boolean {
+  return networkFilesOf(run).includes('/etc/resolv.conf');
+}

@@ -1,0 +1,397 @@
+// Plans the sidecars' configuration files, certificates and processes. Pure.
+// Guarantees: a configuration is written only with a valid certificate, and removed only if the store is trusted and nothing of the service
+// is left here. A failed renewal keeps the current certificate. A service with an unreadable record keeps its file. Certificates are
+// requested only for services with an assignment. A job keeps a valid certificate for its next run, so that its runs do not add up to many
+// valid certificates.
+import { appEndpoint, extraEndpoint } from '#plan/network/addresses/container-addresses.ts';
+import { isEnding, isLeaving, type LocalInstance, type Steps } from '#plan/apps/instances/local-instances.ts';
+import { stringify } from 'smol-toml';
+import { calledName, parseCalledName } from '#model/address.ts';
+import { appAbilitiesOf } from '#model/drivers.ts';
+import { networkDriverOf } from '#plan/core/node/engines.ts';
+import { sha256Hex } from '#model/digest.ts';
+import { explain, type Reason, reasonOf } from '#model/reasons.ts';
+import { timestamp } from '#model/time.ts';
+import { isOnTrial } from '#model/trial.ts';
+import type { Blocked } from '#plan/core/plan.ts';
+import type { UnitNetwork } from '#plan/core/unit.ts';
+import { drainEndsAt, phaseOf } from '#plan/apps/instances/instance.ts';
+import { arePortsPending, isTablePending } from '#plan/network/firewall/packet-filter.ts';
+import { listens } from '#plan/apps/instances/task.ts';
+import { addressesInUse, takenAddresses } from './new-ports.ts';
+import {
+  controlAddress,
+  hostPort,
+  ipv6NetworkOf,
+  localAddress,
+  needsMesh,
+  networkOf,
+  portOf,
+} from '#plan/network/addresses/service-addresses.ts';
+import { streamTables } from '#plan/ingress/node/streams.ts';
+import { isReplaceDue, whyReplaced } from '#plan/certificates/replacement.ts';
+import { hasBundle } from '#plan/certificates/trust-bundle.ts';
+import {
+  type CertificateView,
+  instanceKey,
+  meshKey,
+  meshProcessOf,
+  type NodeAction,
+  type NodeSnapshot,
+  type ProcessView,
+} from '#plan/core/node/snapshot.ts';
+
+/** Time that a sidecar gets to load new files by itself before the agent asks for a reload. */
+const reloadAfterMs = 3000;
+
+interface MeshWork {
+  work: LocalInstance;
+  draining: boolean;
+}
+
+/** Instances that the sidecar must know, by service: running ones, and those that still drain or stop. */
+function meshWork(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Map<string, MeshWork[]> {
+  const services = new Map<string, MeshWork[]>();
+  for (const one of work) {
+    if (!needsMesh(snapshot, one.assignment) || phaseOf(one, snapshot.monotonicMs) === 'gone') continue;
+    const { service } = one.assignment;
+    const list = services.get(service) ?? [];
+    list.push({ work: one, draining: isEnding(one) });
+    services.set(service, list);
+  }
+  return services;
+}
+
+/** Whether a port of the machine may be that of another program: the app never started, or can't start again. */
+function lacksPorts({ mesh, waits }: NodeSnapshot, work: LocalInstance): boolean {
+  const { assignment, name, refusal, unit } = work;
+  if (!assignment.managed) return false;
+  if (!unit.known) return !mesh.files.get(assignment.service)?.includes(`id = "${assignment.instance_id}"`);
+  // After a crash it stays listed: it may start again while the store is unreachable, when the file does not change.
+  if (unit.value?.state === 'exited')
+    return isLeaving(work) || refusal !== undefined || waits.get(instanceKey(name))?.code === 'port_taken';
+  return unit.value?.state !== 'running';
+}
+
+function isCalled(assignment: LocalInstance['assignment']): boolean {
+  return listens(assignment) || assignment.mesh.every_port === true;
+}
+
+/** Empty if no calls can reach the app yet. */
+function instanceTable(snapshot: NodeSnapshot, { work, draining }: MeshWork, network: UnitNetwork | undefined): object[] {
+  const { extra_ports: extra = [], mesh, instance_id, protocol = 'tcp' } = work.assignment;
+  const app = appEndpoint(work, network);
+  // At the address of any other app, further ports are those of the machine.
+  const hasEveryPort = mesh.every_port === true && app?.container === 'own';
+  if (!app || !mesh.bind || !(listens(work.assignment) || hasEveryPort)) return [];
+  if (app.container !== 'own' && lacksPorts(snapshot, work)) return [];
+  // Callers close idle HTTP and gRPC connections themselves.
+  const protocols = [protocol, ...extra.map((one) => one.protocol)];
+  const until = protocols.includes('tcp') ? drainEndsAt(work) : undefined;
+  const { addr } = mesh.bind;
+  const ports = extra.flatMap((one) => {
+    const { addr: host, port } = extraEndpoint(app, one);
+    const bind = one.mesh_port;
+    if (bind === undefined) return [];
+    return [{ port: one.port, protocol: one.protocol, app_addr: hostPort(host, port), mesh_bind_addr: hostPort(addr, bind) }];
+  });
+  return [
+    {
+      id: instance_id,
+      app_addr: hostPort(app.addr, app.port),
+      mesh_bind_addr: hostPort(mesh.bind.addr, mesh.bind.port),
+      ...(hasEveryPort && { every_port: true }),
+      // A deployer could turn off `traffic.peer_id`, and then forge the header for the operator's app.
+      ...(!work.assignment.managed && protocols.includes('grpc') && { peer_id: true }),
+      draining,
+      ...(until !== undefined && { drain_until: timestamp(until) }),
+      ...(ports.length > 0 && { extra_port: ports }),
+    },
+  ];
+}
+
+function meshPortsOf({ extra_ports: extra = [], mesh }: LocalInstance['assignment']): number[] {
+  return [mesh.bind?.port, ...extra.map((one) => one.mesh_port)].filter((port) => port !== undefined);
+}
+
+/** Each port once, also during a change: the sidecar would refuse the whole file. */
+function upstreamTables(list: readonly MeshWork[], address: string, inUse: readonly string[]): object[] {
+  const binds = new Map<string, number>();
+  for (const { work } of list) for (const { bind, ...called } of work.assignment.mesh.upstreams ?? []) binds.set(calledName(called), bind);
+  const others = list.flatMap(({ work: { assignment } }) => [
+    assignment.mesh.control,
+    ...(assignment.mesh.bind?.addr === address ? meshPortsOf(assignment) : []),
+  ]);
+  const isFree = (port: number): boolean => !others.includes(port) && !inUse.includes(hostPort(address, port));
+  return [...binds]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .filter(([, port], at, all) => isFree(port) && all.findIndex(([, other]) => other === port) === at)
+    .map(([called, port]) => ({ ...parseCalledName(called), bind: hostPort(address, port) }));
+}
+
+/** A service's configuration; undefined if an address or a valid certificate is missing. */
+function configText(snapshot: NodeSnapshot, service: string, list: readonly MeshWork[]): string | undefined {
+  const address = localAddress(snapshot, service);
+  const certificate = snapshot.mesh.certificates.get(service);
+  if (address === undefined || !certificate || certificate.state === 'expired') return undefined;
+  const control = controlAddress(snapshot, service);
+  const network = list.some(({ work }) => appAbilitiesOf(work.assignment)?.hasOwnNetwork) ? networkOf(snapshot, service) : undefined;
+  const networks = [network, network && ipv6NetworkOf(snapshot, service)].filter((one) => one !== undefined);
+  const inUse = addressesInUse(snapshot, meshKey(service));
+  const upstream = upstreamTables(list, address, inUse);
+  const stream = streamTables(snapshot, service);
+  // While the engine does not answer, the container may run: it must not lose its entry.
+  if (list.some(({ work }) => !work.unit.known && work.assignment.app && isCalled(work.assignment) && !appEndpoint(work))) return undefined;
+  const instance = list.flatMap((one) => instanceTable(snapshot, one, network));
+  const called = list.map(({ work }) => work.assignment).filter(listens);
+  // A registration grants a port for one protocol, and a deployer can start an instance with another one.
+  const protocol = (called.find(({ managed }) => !managed) ?? called[0])?.protocol;
+  // During an update, instances without DNS servers of their own still need the machine's. A query of an internal one could carry data out.
+  const runs = list.map(({ work }) => work.assignment.run);
+  const forwardsDns = !runs.every((run) => run?.dns?.length) && !runs.some((run) => run?.internal);
+  return `${stringify({
+    service: {
+      name: service,
+      ...(protocol !== undefined && { protocol }),
+      ...(control !== undefined && !inUse.includes(control) && { control_addr: control }),
+      ...(!forwardsDns && { forward_dns: false }),
+      ...(networks.length > 0 && { control_allow: networks.map(({ subnet }) => subnet) }),
+    },
+    ...(instance.length > 0 && { instance }),
+    ...(upstream.length > 0 && { upstream }),
+    ...(stream.length > 0 && { stream }),
+    cluster: { cluster_id: snapshot.clusterId, environment: snapshot.environment, node_id: snapshot.nodeId, ...snapshot.mesh.store },
+    mtls: { mode: 'auto', ca_cert_path: snapshot.mesh.bundleFile, cert_path: certificate.certFile, key_path: certificate.keyFile },
+  })}\n`;
+}
+
+/** Whether the sidecar accepts calls for this instance. It may serve other instances of the service, but not this one yet. */
+export function isServed({ mesh }: { mesh: Pick<NodeSnapshot['mesh'], 'served'> }, assignment: LocalInstance['assignment']): boolean {
+  const served = mesh.served.get(assignment.service);
+  return served !== undefined && (!listens(assignment) || served.instances.includes(assignment.instance_id));
+}
+
+/** Whether the sidecar listens at the mesh ports of this instance. Until then, another program may. */
+export function hasMeshPorts(served: NodeSnapshot['mesh']['served'], { instance_id: id, service }: LocalInstance['assignment']): boolean {
+  return served.get(service)?.instances.includes(id) === true;
+}
+
+/**
+ * Whether a running sidecar is not up to date: it has an old configuration or old roots, lacks an instance, or can't listen on a port. The
+ * agent must ask, as a sidecar opens its ports only after it has read the policies, and does not report when it is done.
+ */
+export function isMeshPending(
+  { files, served }: Pick<NodeSnapshot['mesh'], 'files' | 'served'>,
+  assignments: NodeSnapshot['assignments'],
+  bundle: readonly string[],
+): boolean {
+  const isOld = ([service, text]: readonly [string, string]): boolean => {
+    const one = served.get(service);
+    return one?.configDigest !== sha256Hex(text) || !hasBundle(one, bundle);
+  };
+  const lacksControl = ({ mesh, service }: LocalInstance['assignment']): boolean =>
+    mesh.control !== undefined && !files.get(service)?.includes('control_addr');
+  const isUnserved = (one: LocalInstance['assignment']): boolean =>
+    !isServed({ mesh: { served } }, one) ||
+    (files.get(one.service)?.includes(`id = "${one.instance_id}"`) === true && !hasMeshPorts(served, one));
+  const isAwaited = (one: LocalInstance['assignment']): boolean =>
+    one.desired === 'running' && files.has(one.service) && (lacksControl(one) || isUnserved(one));
+  const lacksPort = [...served.values()].some(({ closedStreams, taken }) => taken.length > 0 || closedStreams !== undefined);
+  return [...files].some(isOld) || assignments.some(isAwaited) || lacksPort;
+}
+
+/**
+ * Why an instance can't serve although its sidecar runs: another process listens on one of the sidecar's ports, and would receive the calls
+ * of its callers or of the app itself.
+ */
+export function takenPort(snapshot: Parameters<typeof takenAddresses>[0], assignment: LocalInstance['assignment']): Reason | undefined {
+  const taken = takenAddresses(snapshot, assignment.service);
+  const { bind, control, upstreams = [] } = assignment.mesh;
+  const own = meshPortsOf(assignment).find((port) => taken.includes(hostPort(bind?.addr ?? '', port)));
+  if (own !== undefined) return reasonOf('port_taken', { address: hostPort(bind?.addr ?? '', own), port: own });
+  const ports = new Set([control, ...upstreams.map((one) => one.bind)]);
+  const local = taken.find((address) => ports.has(portOf(address)));
+  return local === undefined ? undefined : reasonOf('sidecar_pending', { address: local });
+}
+
+/** Plans one bridge for each service with a container here, and another one if its containers need IPv6. */
+export function planNetworks(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Steps {
+  const steps: Steps = { actions: [], blocked: [] };
+  const driver = networkDriverOf(snapshot);
+  // If the engine is unreachable, unknown units may still use a bridge: keep all.
+  if (snapshot.trustLevel !== 'trusted' || !snapshot.networks.known || !driver || !snapshot.engines[driver]?.known) return steps;
+  const onBridges = work.filter((one) => appAbilitiesOf(one.assignment)?.hasOwnNetwork);
+  const desired = new Set<string>();
+  for (const one of onBridges) if (!isLeaving(one) || phaseOf(one, snapshot.monotonicMs) !== 'gone') desired.add(one.assignment.service);
+  const staying = onBridges.filter((one) => !isLeaving(one)).map((one) => one.assignment);
+  const withIpv6 = new Set(staying.filter(({ run }) => run?.ipv6).map(({ service }) => service));
+  for (const service of new Set(staying.map((one) => one.service))) {
+    const ensure = { kind: 'ensure_network', key: `network/${service}`, service } as const;
+    if (!networkOf(snapshot, service)) steps.actions.push({ ...ensure, hasIpv6: false, reason: 'containers of the service need it' });
+    if (withIpv6.has(service) && !ipv6NetworkOf(snapshot, service))
+      steps.actions.push({ ...ensure, hasIpv6: true, reason: 'containers of the service need IPv6' });
+  }
+  const broken = new Set([...snapshot.broken].map((name) => name.split('/')[0]));
+  for (const network of [...snapshot.networks.value].sort((a, b) => (a.name < b.name ? -1 : 1))) {
+    const { service, name } = network;
+    if (desired.has(service) || broken.has(service) || isOnTrial(service, snapshot.nowMs)) continue;
+    // Remove the sidecar's ports on the gateway first.
+    if (snapshot.mesh.files.get(service)?.includes(`"${network.gateway}:`)) continue;
+    steps.actions.push({
+      kind: 'remove_network',
+      key: `network/${service}`,
+      service,
+      network: name,
+      reason: 'no container of the service is left here',
+    });
+  }
+  return steps;
+}
+
+/** Plans certificates, configuration files and reloads, by service. */
+export function planMesh(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Steps {
+  const steps: Steps = { actions: [], blocked: [] };
+  if (!snapshot.mesh.enabled || snapshot.trustLevel === 'waiting') return steps;
+  const services = meshWork(snapshot, work);
+  for (const [service, list] of services) {
+    steps.actions.push(...stepsOfService(snapshot, service, list, steps.blocked));
+  }
+  const broken = new Set([...snapshot.broken].map((name) => name.split('/')[0]));
+  const unknown = new Set(work.filter((one) => phaseOf(one, snapshot.monotonicMs) === 'unknown').map((one) => one.assignment.service));
+  const { files, certificates, previousCertificates, keptCertificates } = snapshot.mesh;
+  // An incomplete certificate is listed only in `previousCertificates`, but its key is on disk and must be removed too.
+  for (const service of [...new Set([...files.keys(), ...certificates.keys(), ...previousCertificates.keys()])].sort()) {
+    if (services.has(service) || broken.has(service) || unknown.has(service) || snapshot.trustLevel !== 'trusted') continue;
+    const certificate = certificates.get(service);
+    const isGood = certificate?.state === 'good' && !certificate.revoked;
+    if (isGood && keptCertificates.has(service) && !files.has(service)) continue;
+    const keeps = isGood && work.some(({ assignment }) => assignment.service === service && assignment.job !== undefined);
+    steps.actions.push({ kind: 'remove_mesh_config', key: meshKey(service), service, keeps, reason: 'the service needs no sidecar here' });
+  }
+  return steps;
+}
+
+/**
+ * Whether to request a certificate. Controllers sign only for services that are assigned here; a service that only drains gets no first
+ * one.
+ */
+function isCertificateDue(snapshot: NodeSnapshot, service: string, list: readonly MeshWork[]): boolean {
+  const certificate = snapshot.mesh.certificates.get(service);
+  // Controllers refuse to sign for a deleted node.
+  if (snapshot.trustLevel !== 'trusted' && snapshot.identity?.certificate?.revoked?.reissue === false) return false;
+  if (snapshot.mesh.barred.has(service) || list.every(({ work }) => work.origin === 'leaving')) return false;
+  if (certificate?.state === 'good' && !isReplaceDue(certificate, snapshot.monotonicMs)) return false;
+  return certificate !== undefined || list.some(({ draining }) => !draining);
+}
+
+function whyDue(certificate: CertificateView | undefined): string {
+  if (!certificate) return 'the service needs a certificate on this node';
+  if (certificate.state === 'good' || certificate.revoked) return whyReplaced(certificate);
+  return `its certificate ${certificate.state === 'expired' ? 'has expired' : 'is due for renewal'}`;
+}
+
+/** For a file whose other changes must wait: another program may take the port of an instance that has ended. */
+function removeEnded({ mesh, trustLevel }: NodeSnapshot, service: string, list: readonly MeshWork[]): NodeAction[] {
+  const text = mesh.files.get(service) ?? '';
+  const ids = [...text.matchAll(/^id = "(.*)"$/gm)].map(([, id]) => id);
+  const isHere = (id: unknown): boolean => list.some(({ work }) => work.assignment.instance_id === id);
+  if (trustLevel !== 'trusted' || ids.every(isHere)) return [];
+  const tables = text.split(/^(?=\[\[?[a-z]+\]\]?$)/m).filter((table) => {
+    const id = /^\[\[instance\]\]\nid = "(.*)"$/m.exec(table)?.[1];
+    return id === undefined || isHere(id);
+  });
+  return [{ kind: 'write_mesh_config', key: meshKey(service), service, content: tables.join(''), reason: 'an instance has ended' }];
+}
+
+function stepsOfService(snapshot: NodeSnapshot, service: string, list: readonly MeshWork[], blocked: Blocked[]): NodeAction[] {
+  const { mesh } = snapshot;
+  const key = meshKey(service);
+  const actions: NodeAction[] = [];
+  const certificate = mesh.certificates.get(service);
+  if (isCertificateDue(snapshot, service, list)) {
+    actions.push({ kind: 'issue_certificate', key, service, first: !certificate, reason: whyDue(certificate) });
+  }
+  // The sidecar keeps the current certificate until the new one is here; the next plan then updates the configuration.
+  const onDisk = mesh.files.get(service);
+  if (!certificate || certificate.state === 'expired') return [...removeEnded(snapshot, service, list), ...actions];
+  // Without a trusted store the file stays as it is, unless the service stops during the outage: then it must get no new calls.
+  // After a boot, the file has the drain of the shutdown.
+  const mayChange = list.some(({ work }) => work.outage === 'stop' || work.isResting);
+  const ours = snapshot.trustLevel === 'trusted' || snapshot.isFromLastBoot || mayChange;
+  const desired = ours ? configText(snapshot, service, list) : onDisk;
+  if (desired === undefined) {
+    if (onDisk === undefined) blocked.push({ key, ...explain('network_pending', { service }) });
+    return [...removeEnded(snapshot, service, list), ...actions];
+  }
+  if (desired !== onDisk) {
+    if (arePortsPending(snapshot, service)) return [...removeEnded(snapshot, service, list), ...actions];
+    actions.unshift({
+      kind: 'write_mesh_config',
+      key,
+      service,
+      content: desired,
+      reason: onDisk === undefined ? 'the service has no configuration yet' : 'the configuration has changed',
+    });
+    return actions;
+  }
+  const served = mesh.served.get(service);
+  // A sidecar watches its directory and notices changes by itself. Ask for a reload only if it missed one.
+  const patient = snapshot.monotonicMs - (mesh.pendingSinceMs ?? snapshot.monotonicMs) >= reloadAfterMs;
+  const isOld = served?.configDigest !== sha256Hex(onDisk);
+  if (patient && mesh.asked.has(service) && (isOld || !hasBundle(served, snapshot.trust?.bundle ?? served.trusts))) {
+    const reason = served ? `the sidecar uses ${isOld ? 'an old configuration' : 'old roots'}` : 'the sidecar does not serve it yet';
+    actions.push({ kind: 'reload_sidecar', key, service, reason });
+  }
+  const previous = mesh.previousCertificates.get(service) ?? [];
+  if (previous.length > 0 && certificate && served?.fingerprintSha256 === certificate.fingerprint) {
+    actions.push({ kind: 'prune_certificates', key, service, directories: [...previous], reason: 'the sidecar uses a newer one' });
+  }
+  return actions;
+}
+
+function whyStarted(view: ProcessView | undefined): string {
+  if (view?.state === 'running') return view.isLeaving ? 'it is shutting down' : 'its program or its settings have changed';
+  return view?.state === 'exited' ? 'it exited' : 'this node needs it';
+}
+
+/** Plans sidecar processes: one per node, or one per service. */
+export function planSidecars(snapshot: NodeSnapshot): Steps {
+  const { mesh } = snapshot;
+  const steps: Steps = { actions: [], blocked: [] };
+  if (!mesh.enabled || snapshot.trustLevel === 'waiting') return steps;
+  if (!mesh.processes.known) {
+    steps.blocked.push({ key: 'process/mesh-agent', ...explain('processes_unknown', { problem: mesh.processes.reason }) });
+    return steps;
+  }
+  const desired = new Map([...mesh.files.keys()].sort().map((service) => [meshProcessOf(mesh.isolation, service), service]));
+  // The node's sidecar always runs, because it takes longer to start than a container.
+  if (mesh.isolation === 'node') desired.set(meshProcessOf('node', ''), '');
+  for (const [process, service] of desired) {
+    const view = mesh.processes.value.get(process);
+    const key = `process/${process}`;
+    const replaces = view?.state === 'running';
+    if (replaces && !view.isLeaving && (!view.isOutdated || snapshot.trustLevel !== 'trusted')) continue;
+    if (!replaces && isTablePending(snapshot)) continue;
+    if (replaces && view.hasOtherUser) {
+      steps.actions.push({ kind: 'stop_sidecar', key, process, reason: 'it must start again as another user' });
+      continue;
+    }
+    const remainingMs = (view?.retryAtMs ?? 0) - snapshot.monotonicMs;
+    if (remainingMs > 0) {
+      steps.blocked.push({
+        key,
+        ...explain('crashed', { problem: 'the sidecar exited', failures: view?.failures }),
+        retryAt: snapshot.nowMs + remainingMs,
+      });
+      continue;
+    }
+    const how = { replaces, restart: view?.state === 'exited', reason: whyStarted(view) };
+    steps.actions.push({ kind: 'start_sidecar', key, process, ...(mesh.isolation === 'service' && { service }), ...how });
+  }
+  if (snapshot.trustLevel !== 'trusted') return steps;
+  for (const [process, view] of [...mesh.processes.value].sort(([a], [b]) => (a < b ? -1 : 1))) {
+    if (desired.has(process) || view.state === 'absent') continue;
+    steps.actions.push({ kind: 'stop_sidecar', key: `process/${process}`, process, reason: 'no service needs it' });
+  }
+  return steps;
+}

@@ -1,0 +1,41 @@
+// The sites of nodes.
+// Guarantees: pure; reads only the label of a node's record, which no report changes.
+import type { CallTarget, Node } from '#model/generated.ts';
+import type { InvalidIndex } from '#plan/core/cluster/invalid-records.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+
+/** Undefined if the label is missing or empty. */
+export function siteOf(node: Node | undefined): string | undefined {
+  return node?.labels?.['site'] || undefined;
+}
+
+/** The site of each node that has one. Empty if all nodes have the same, so that callers then choose as without sites. */
+export function sitesOf({ invalid, nodes }: ClusterTables): Map<string, string> {
+  const sites = new Map<string, string>();
+  for (const [id, { record }] of nodes) {
+    const site = siteOf(record);
+    if (site !== undefined) sites.set(id, site);
+  }
+  const isOneSite = sites.size === nodes.size && new Set(sites.values()).size === 1;
+  // A node with an invalid record may have another one.
+  return isOneSite && ![...invalid.values()].some(({ kind }) => kind === 'node') ? new Map<string, string>() : sites;
+}
+
+/** What the sidecars of a service and of its callers need to prefer their own site. */
+export function sitePartOf(
+  tables: ClusterTables,
+  invalid: InvalidIndex,
+  known: ReadonlyMap<string, string>,
+  service: string,
+): Pick<CallTarget, 'canary' | 'sites'> {
+  const before = new Map(Object.entries(tables.targets.get(service)?.record.sites ?? {}));
+  if (known.size + before.size === 0) return {};
+  const placed = [...(tables.instances.get(service)?.values() ?? []), ...(tables.assignments.get(service)?.values() ?? [])];
+  const sites = [...new Set(placed.map(({ record }) => record.node_id))].sort().flatMap((id) => {
+    const site = (invalid.nodes.has(id) ? before : known).get(id);
+    return site === undefined ? [] : [[id, site] as const];
+  });
+  if (sites.length === 0) return {};
+  const rollout = tables.statuses.get(service)?.record.rollout;
+  return { sites: Object.fromEntries(sites), ...(rollout?.canary && { canary: rollout.revision }) };
+}

@@ -1,0 +1,29 @@
+// Finds where a person's tunnel reaches an app. Pure.
+// Guarantees: the address belongs to the instance. On loopback, so does the port.
+import { appEndpoint, extraEndpoint, type ReachedApp } from '#plan/network/addresses/container-addresses.ts';
+import type { Listener } from '#plan/apps/health/probing.ts';
+import { listens } from '#plan/apps/instances/task.ts';
+
+/** The address that the agent connects to. */
+export interface TunnelTarget {
+  host: string;
+  port: number;
+}
+
+const wildcards: readonly string[] = ['0.0.0.0', '::'];
+
+/** `port`: undefined for that of the service. `listeners`: of the app's process. Undefined if the instance does not have the port. */
+export function tunnelTarget(work: ReachedApp, port: number | undefined, listeners: () => readonly Listener[]): TunnelTarget | undefined {
+  const app = appEndpoint(work);
+  if (!app) return undefined;
+  const { addr: host, container } = app;
+  const isMain = port === undefined || port === work.assignment.app?.container_port;
+  // Nothing keeps other programs from the port of an app that does not listen.
+  if (isMain && (container === 'own' || listens(work.assignment))) return { host, port: app.port };
+  if (port === undefined) return undefined;
+  const extra = work.assignment.extra_ports?.find((one) => one.port === port);
+  if (extra && listens(work.assignment)) return { host, port: extraEndpoint(app, extra).port };
+  if (container !== undefined && container !== 'host') return container === 'own' ? { host, port } : undefined;
+  const found = listeners().find((one) => one.port === port);
+  return found && { host: wildcards.includes(found.address) ? host : found.address, port };
+}

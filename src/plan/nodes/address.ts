@@ -1,0 +1,103 @@
+// Decides whether a node gets the address that it states, when it joins or moves: sidecars and Caddy connect to it. Pure.
+// Guarantees: the address is a unicast address that no other party of the cluster has, and a connection has shown the node there. An
+// address that is not verified yet keeps no other node from getting it.
+import { addressKindOf, isLoopback, normalizedIp, numberOfAddress } from '#model/address.ts';
+import { defaultNetworkPool } from '#model/defaults.ts';
+import type { Node, NodeReport } from '#model/generated.ts';
+import { explain } from '#model/reasons.ts';
+import type { AddressRefusal } from '#model/nodes/reasons.ts';
+import { isInServiceRange, serviceRangeOf } from '#model/service-range.ts';
+import { timestamp } from '#model/time.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { mergeConditions } from '#plan/core/conditions.ts';
+import { overlaps, parseSubnet } from '#plan/core/subnet.ts';
+
+/** Where the API of a node's agent must answer, if the node has the address that it states. */
+export interface AgentAddress {
+  host: string;
+  port: number;
+}
+
+/** What the controller knows beyond the records. */
+export interface AddressFacts {
+  nowMs: number;
+  /** URLs of the store's members. */
+  storeEndpoints: readonly string[];
+  /** Addresses of this controller's machine. */
+  ownAddresses: readonly string[];
+  /** Node id → the result of the last connection: whether the server had the node's certificate. */
+  connections: ReadonlyMap<string, AgentAddress & { isThere: boolean }>;
+}
+
+/** `connect`: the verdict depends on a connection to there, which is repeated while the node states the address. */
+export interface AddressVerdict {
+  address: string;
+  outcome: 'accepted' | 'unknown' | AddressRefusal;
+  connect?: AgentAddress;
+}
+
+/** Each machine has its own bridges in these networks, so their addresses mean something else to each caller. The second is Docker's. */
+const containerRanges = [defaultNetworkPool, '172.17.0.0/16'].flatMap((cidr) => parseSubnet(cidr) ?? []);
+
+/** Undefined if the node states no address that needs a decision. */
+export function checkAddress(tables: ClusterTables, node: Node, report: NodeReport, facts: AddressFacts): AddressVerdict | undefined {
+  const { api_port: port, moved } = report;
+  const isMove = moved?.from === node.ip && normalizedIp(moved.to) !== normalizedIp(node.ip);
+  if (!isMove && node.joined_from === undefined) return undefined;
+  const address = normalizedIp(isMove ? moved.to : node.ip) ?? '';
+  const caller = isMove ? undefined : normalizedIp(node.joined_from ?? '');
+  const refusal = refusalOf(tables, facts, address, caller);
+  if (refusal) return { address, outcome: refusal };
+  // The node's own connection came from there.
+  if (caller === address) return { address, outcome: 'accepted' };
+  if (port === undefined) return { address, outcome: 'no_api' };
+  const last = facts.connections.get(node.node_id);
+  const connect = { host: address, port };
+  if (last?.host !== address || last.port !== port) return { address, outcome: 'unknown', connect };
+  return { address, outcome: last.isThere ? 'accepted' : 'not_there', connect };
+}
+
+/** `caller`: the address from which the machine has joined. */
+function refusalOf(tables: ClusterTables, facts: AddressFacts, address: string, caller: string | undefined): AddressRefusal | undefined {
+  if (tables.meta?.record.network === 'wireguard') return 'assigned';
+  if (addressKindOf(address) !== 'unicast') return 'not_unicast';
+  if (isInServiceRange(serviceRangeOf(tables.meta?.record), address)) return 'service_range';
+  const verified = [...tables.nodes.values()].filter(({ record }) => record.joined_from === undefined);
+  const ofNodes = verified.flatMap(({ record }) => normalizedIp(record.ip) ?? []);
+  if (ofNodes.includes(address)) return 'other_node';
+  const ofStore = addressesIn(facts.storeEndpoints);
+  if (isInContainerRange(address, [...ofNodes, ...ofStore])) return 'container_range';
+  // The machine of a controller or of the store may join as a node too.
+  if (caller === address || isLoopback(caller ?? '')) return undefined;
+  const apis = [...tables.controllers.values()].flatMap(({ record }) => record.api);
+  const ofServers = [...ofStore, ...addressesIn(apis), ...facts.ownAddresses.map(normalizedIp)];
+  return ofServers.includes(address) ? 'server' : undefined;
+}
+
+function addressesIn(urls: readonly string[]): string[] {
+  return urls.flatMap((url) => normalizedIp(URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? '') ?? []);
+}
+
+/** A range with one of the cluster's `machines` is their network: the operator has given the containers another one. */
+function isInContainerRange(address: string, machines: readonly string[]): boolean {
+  return containerRanges.some((range) => {
+    const has = (ip: string): boolean => overlaps(range, { base: numberOfAddress(ip), prefix: 32 });
+    return has(address) && !machines.some(has);
+  });
+}
+
+/** The record with an accepted address, or with the condition `address_refused`. That ends when the node no longer states the address. */
+export function withAddress(node: Node, verdict: AddressVerdict | undefined, nowMs: number): Node {
+  if (verdict?.outcome === 'unknown') return node;
+  const { conditions: before = [], ...rest } = node;
+  const refused =
+    !verdict || verdict.outcome === 'accepted'
+      ? []
+      : [{ type: 'address_refused', ...explain('address_refused', { address: verdict.address, cause: verdict.outcome }) }];
+  const mine = refused.map((condition) => ({ ...condition, since: timestamp(nowMs) }));
+  const conditions = mergeConditions(before, mine, (type) => type === 'address_refused');
+  const next: Node = { ...rest, ...(conditions.length > 0 && { conditions }) };
+  if (verdict?.outcome !== 'accepted') return next;
+  const { joined_from: _caller, ...verified } = next;
+  return { ...verified, ip: verdict.address, ...(node.app_addr === node.ip && { app_addr: verdict.address }) };
+}

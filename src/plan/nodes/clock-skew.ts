@@ -1,0 +1,58 @@
+// Detects nodes with a wrong clock. Leases, not clocks, show which nodes are alive; but a wrong clock makes recorded times wrong, and peers
+// refuse its certificates.
+import { explain } from '#model/reasons.ts';
+import type { Node } from '#model/generated.ts';
+import { parseTimestamp } from '#model/time.ts';
+import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
+import type { ReportedCondition } from '#plan/core/cluster/status.ts';
+
+/** Tolerated difference: heartbeats may be delayed, and a small clock error is harmless. */
+const toleratedMs = 90_000;
+/** Two measurements of the same clock differ by less than this. */
+const steadyMs = 30_000;
+
+/** Heartbeats that arrive within this time of each other, as after an outage of the store, may have been delayed together. */
+const apartMs = 10_000;
+
+/** What heartbeats show about a node's clock. */
+export interface ClockSeen {
+  /** How far the clock is ahead, ms; 0 if the difference is small, undefined if it is unknown. */
+  offMs: number | undefined;
+  /** A heartbeat that may have been delayed, and its monotonic time of arrival. */
+  late?: { offMs: number; atMs: number };
+}
+
+/**
+ * Adds a heartbeat that arrives now. An old heartbeat proves that a clock is behind only if an earlier one was as old: a single one may
+ * have waited for the store.
+ */
+export function clockSeen(before: ClockSeen, heartbeat: string, { nowMs, monotonicMs }: { nowMs: number; monotonicMs: number }): ClockSeen {
+  const offMs = (parseTimestamp(heartbeat) ?? nowMs) - nowMs;
+  if (Math.abs(offMs) < toleratedMs) return { offMs: 0 };
+  const isSteady = (other: number | undefined): boolean => other !== undefined && Math.abs(other - offMs) < steadyMs;
+  if (isSteady(before.offMs)) return { offMs: before.offMs };
+  if (offMs > 0) return { offMs };
+  if (!before.late || !isSteady(before.late.offMs)) return { ...before, late: { offMs, atMs: monotonicMs } };
+  return monotonicMs - before.late.atMs < apartMs ? before : { offMs };
+}
+
+/** A living agent sends a heartbeat at least every hour. */
+const silentMs = 2 * 3_600_000;
+
+/**
+ * The current time, at most `silentMs` after the last heartbeat of a living node: a wrong clock here must not cause irreversible changes.
+ */
+export function confirmedNowMs({ nowMs, tables }: ClusterSnapshot): number {
+  let heardMs = Number.NEGATIVE_INFINITY;
+  for (const [id, { record }] of tables.nodes)
+    if (tables.liveness.has(id)) heardMs = Math.max(heardMs, parseTimestamp(record.last_heartbeat ?? '') ?? heardMs);
+  return heardMs === Number.NEGATIVE_INFINITY ? nowMs : Math.min(nowMs, heardMs + silentMs);
+}
+
+/** If the clock's difference is unknown, the existing condition stays. */
+export function clockCondition({ conditions = [] }: Node, offMs: number | undefined): ReportedCondition | undefined {
+  if (offMs === undefined) return conditions.find(({ type }) => type === 'clock_off');
+  if (offMs === 0) return undefined;
+  const seconds = Math.round(Math.abs(offMs) / 1000);
+  return { type: 'clock_off', ...explain(offMs > 0 ? 'ahead' : 'behind', { seconds }) };
+}

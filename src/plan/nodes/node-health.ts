@@ -1,0 +1,170 @@
+// The health of each node.
+// Guarantees: a node is lost only if this leader has seen that its liveness is absent, and two lease times have passed since the leader
+// took over. If too many nodes are lost at once, none counts as lost, and `massLoss` is set. A node with a broken Node or liveness record
+// is unknown, never lost.
+import { intentOf, nodeStateOf, type Timings } from '#model/defaults.ts';
+import type { Entry } from '#model/entry.ts';
+import type { DriverName, Node } from '#model/generated.ts';
+import type { InvalidIndex } from '#plan/core/cluster/invalid-records.ts';
+import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { faultsOf } from './faults.ts';
+
+/**
+ * alive: its agent holds its lease. new: no agent was ever seen. doubt: absent, but nothing is decided yet.
+ * lost: its instances are marked, and the grace period runs. failed: its instances are replaced. unknown: its record is broken.
+ */
+export type NodeHealth = 'alive' | 'new' | 'doubt' | 'lost' | 'failed' | 'unknown';
+
+/** A node with the health that follows from its records and the clock. */
+export interface NodeView {
+  id: string;
+  /** Absent if the record is missing or broken. */
+  entry: Entry<Node> | undefined;
+  health: NodeHealth;
+  state: NonNullable<Node['state']>;
+  intent: NonNullable<Node['intent']>;
+  /** Nodes of one machine share its ports. */
+  machine: string;
+  /** mod_revision of liveness, 0 if absent. Decisions that depend on its absence compare it. */
+  livenessRevision: number;
+  /** Since when its liveness is absent (monotonic), if this leader saw it disappear. */
+  lostSinceMs?: number;
+  /** When the health changes by time alone (monotonic): a lost node fails, or a doubt ends. */
+  changesAtMs?: number;
+}
+
+/** The health of all nodes in one plan. */
+export interface NodeViews {
+  get(id: string): NodeView;
+  /** Nodes that have a valid record, by id. */
+  known: readonly NodeView[];
+  massLoss: boolean;
+  lostCount: number;
+}
+
+/** The health of all nodes, and whether so many are lost that nothing may move. */
+export function viewNodes(snapshot: ClusterSnapshot, invalid: InvalidIndex, timings: Timings): NodeViews {
+  const views = new Map<string, NodeView>();
+  for (const id of [...snapshot.tables.nodes.keys()].sort()) views.set(id, viewNode(snapshot, invalid, timings, id));
+  const known = [...views.values()];
+  const lost = known.filter((node) => node.health === 'lost');
+  const inService = known.filter((node) => node.state === 'active' || node.state === 'draining').length;
+  const massLoss = lost.length > Math.max(2, inService / 4);
+  for (const node of lost) {
+    if (massLoss) {
+      node.health = 'doubt';
+      delete node.changesAtMs;
+    } else if ((node.changesAtMs ?? 0) <= snapshot.monotonicMs) node.health = 'failed';
+  }
+  const get = (id: string): NodeView => {
+    const found = views.get(id);
+    if (found) return found;
+    const made = viewNode(snapshot, invalid, timings, id);
+    views.set(id, made);
+    return made;
+  };
+  return { get, known, massLoss, lostCount: lost.length };
+}
+
+function viewNode(snapshot: ClusterSnapshot, invalid: InvalidIndex, timings: Timings, id: string): NodeView {
+  const entry = snapshot.tables.nodes.get(id);
+  const liveness = snapshot.tables.liveness.get(id);
+  const node = entry?.record;
+  const { intent, state } = stateAndIntentOf(node);
+  const machine = machineOf(snapshot.tables, id);
+  const view: NodeView = { id, entry, health: 'alive', state, intent, machine, livenessRevision: liveness?.modRevision ?? 0 };
+  if (invalid.nodes.has(id) || invalid.liveness.has(id)) view.health = 'unknown';
+  else if (liveness) view.health = entry ? 'alive' : 'doubt';
+  else evaluateAbsent(snapshot, invalid, timings, view);
+  const sinceMs = liveness ? undefined : snapshot.memory.absentSinceMs.get(id);
+  if (sinceMs !== undefined && sinceMs > snapshot.memory.leaderSinceMs) view.lostSinceMs = sinceMs;
+  return view;
+}
+
+/** Name of a node's machine; a node that never reported one counts as a machine of its own. */
+export function machineOf(tables: ClusterTables, nodeId: string): string {
+  return tables.nodes.get(nodeId)?.record.machine_id ?? tables.liveness.get(nodeId)?.record.machine_id ?? `node ${nodeId}`;
+}
+
+/** The operator's intent. A `draining` state without the controller's condition was written by hand. */
+function stateAndIntentOf(node: Node | undefined): Pick<NodeView, 'intent' | 'state'> {
+  if (!node) return { intent: 'active', state: 'pending' };
+  const state = nodeStateOf(node);
+  const ours = (node.conditions ?? []).some((condition) => condition.type === 'draining');
+  return { state, intent: state === 'draining' && !ours ? 'draining' : intentOf(node) };
+}
+
+function evaluateAbsent(snapshot: ClusterSnapshot, invalid: InvalidIndex, timings: Timings, view: NodeView): void {
+  const { memory, monotonicMs } = snapshot;
+  const settledMs = memory.leaderSinceMs + 2000 * timings.lease_s;
+  const served = view.state === 'active' || view.state === 'draining';
+  if (view.state === 'failed') view.health = 'failed';
+  else if (invalid.meta || monotonicMs < settledMs) {
+    view.health = served ? 'doubt' : 'new';
+    if (served && !invalid.meta) view.changesAtMs = settledMs;
+  } else if (!view.entry) view.health = 'failed';
+  else if (!served) view.health = 'new';
+  else {
+    const sinceMs = Math.max(memory.absentSinceMs.get(view.id) ?? monotonicMs, settledMs, memory.massLossMs ?? Number.NEGATIVE_INFINITY);
+    view.health = 'lost';
+    view.changesAtMs = sinceMs + 1000 * timings.node_grace_s;
+  }
+}
+
+/** Whether the agent of a node is gone, temporarily or for good. */
+export function isAbsent({ health }: NodeView): boolean {
+  return health === 'lost' || health === 'failed';
+}
+
+/** Whether it is unknown if the node still runs its instances. */
+export function isInDoubt({ health }: NodeView): boolean {
+  return health === 'doubt' || health === 'unknown';
+}
+
+/** Whether no agent has ever run on a node. */
+export function neverHadAgent({ health, livenessRevision }: NodeView): boolean {
+  return health === 'new' && livenessRevision === 0;
+}
+
+/** Since when the agent of a node is gone, in ms of the current wall clock; undefined if this leader did not see it disappear. */
+export function lostAtMs({ lostSinceMs }: NodeView, { nowMs, monotonicMs }: { nowMs: number; monotonicMs: number }): number | undefined {
+  return lostSinceMs === undefined ? undefined : nowMs - (monotonicMs - lostSinceMs);
+}
+
+/** Whether new instances may be placed on a node; if not, the filter `active` refuses it. Without a driver, all engines must answer. */
+export function isPlaceable(node: NodeView, driver?: DriverName): boolean {
+  if (node.health !== 'alive' || node.intent !== 'active' || !node.entry) return false;
+  return whyClosed(node, driver) === undefined;
+}
+
+const closing: ReadonlyMap<string, string> = new Map([
+  ['address_gone', 'lost its address'],
+  ['address_refused', 'states an address that the controller refuses'],
+]);
+
+/** Whether only a fault keeps a node from taking new instances of this driver. */
+export function isFaulty(node: NodeView, driver?: DriverName): boolean {
+  return node.health === 'alive' && node.intent === 'active' && whyClosed(node, driver) !== undefined;
+}
+
+/** Why a node takes no new instances, although its agent lives. */
+function whyClosed({ entry }: NodeView, driver?: DriverName): string | undefined {
+  const { conditions, joined_from: caller } = entry?.record ?? {};
+  const fault = conditions && faultsOf({ conditions }, driver).find(({ closes }) => closes);
+  // The engine may be down, behind a proxy that refuses, or of an unsupported version.
+  if (fault?.condition.type === 'engine_unreachable') return `${fault.text}: ${fault.condition.message}`;
+  const closed = fault?.text ?? conditions?.map(({ type }) => closing.get(type)).find((text) => text !== undefined);
+  return closed ?? (caller === undefined ? undefined : 'has an address that is not verified yet');
+}
+
+/** Why a node takes no new instances. */
+export function whyNotPlaceable(view: NodeView): string {
+  if (!view.entry && view.health !== 'unknown') return 'is deleted';
+  if (view.health === 'new') return 'has no agent yet';
+  if (view.health === 'lost') return 'is lost: its agent lost its lease';
+  if (view.health === 'failed') return 'is failed';
+  if (view.health === 'doubt') return 'may be lost: its agent does not report';
+  if (view.health === 'unknown') return 'has an invalid record or liveness key';
+  if (view.intent !== 'active') return view.intent === 'draining' ? 'is draining' : 'is cordoned';
+  return whyClosed(view) ?? 'takes new instances';
+}

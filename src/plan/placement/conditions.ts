@@ -1,0 +1,32 @@
+// Reports instances that stay on their nodes, although the constraints of their service would not place them there now.
+import { desiredOf } from '#model/defaults.ts';
+import type { Service, ServiceInstance } from '#model/generated.ts';
+import { explain } from '#model/reasons.ts';
+import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { ReportedCondition } from '#plan/core/cluster/status.ts';
+import { isMet, ownAffinities, unmetConstraint } from './rules.ts';
+
+/** At most one for a failing expression, and one for an affinity. */
+export function placementConditions(context: PlanContext, service: Service): ReportedCondition[] {
+  const { nodes, snapshot } = context;
+  if (!service.placement?.constraints || !service.run) return [];
+  const instancesOf = (name: string): ServiceInstance[] =>
+    [...(snapshot.tables.instances.get(name)?.values() ?? [])].map(({ record }) => record);
+  const own = instancesOf(service.name).filter((one) => desiredOf(one) === 'running' && one.state !== 'gone' && !one.pinned);
+  const ids = [...new Set(own.map(({ node_id: id }) => id))].sort();
+  const failed = ids.flatMap((id) => {
+    const node = nodes.get(id).entry?.record;
+    const { problem, text = '' } = (node && unmetConstraint(service.placement, node)) ?? {};
+    return problem === undefined ? [] : [{ node: id, constraint: text, problem }];
+  });
+  const unmet = ownAffinities(service).flatMap((affinity) => {
+    const theirs = new Set(instancesOf(affinity.service).map(({ node_id: id }) => id));
+    const node = ids.find((id) => !isMet(affinity, { has: () => theirs.has(id) }));
+    return node === undefined ? [] : [{ node, [affinity.isNegated ? 'apart' : 'beside']: affinity.service }];
+  });
+  const reasons = [
+    ...failed.slice(0, 1).map((details) => explain('constraint_failed', details)),
+    ...unmet.slice(0, 1).map((details) => explain('affinity_unmet', details)),
+  ];
+  return reasons.map((reason) => ({ type: reason.reason, ...reason, key: context.key('service', service.name) }));
+}

@@ -1,0 +1,47 @@
+// Explains why a node can't run one more instance of a service, and what uses its ports.
+import type { Assignment, Node } from '#model/generated.ts';
+import { isSamePort, machinePortsOf } from '#model/publish.ts';
+import { sentenceOf } from '#model/reasons.ts';
+import type { PlanContext } from '#plan/core/cluster/context.ts';
+import { filters, type PlacementFilter, type PortAt } from './filters.ts';
+import { heldAddressOf, localAddressOf, type NodeUse } from './node-usage.ts';
+import { machinePortOf } from './ports.ts';
+import type { PlacementRequest } from './request.ts';
+
+/** Why the filter refuses the node, as a sentence. */
+export function lackText(context: PlanContext, filter: PlacementFilter, use: NodeUse, request: PlacementRequest): string {
+  return sentenceOf(filters[filter].explain(use, request, (node, at) => portUser(context, node, at)?.text));
+}
+
+/** What uses a port, for messages. */
+export interface PortUser {
+  service: string;
+  /** `web-0`, `an upstream of web`. */
+  text: string;
+}
+
+/** What uses a port at an address of a node's machine, according to assignments. */
+export function portUser({ nodes, snapshot }: PlanContext, { view }: NodeUse, at: PortAt): PortUser | undefined {
+  for (const row of snapshot.tables.assignments.values())
+    for (const { record } of row.values()) {
+      const node = nodes.get(record.node_id);
+      const text = node.machine === view.machine && node.entry ? useText(record, node.entry.record, at) : undefined;
+      if (text !== undefined) return { service: record.service, text };
+    }
+  return undefined;
+}
+
+function useText(record: Assignment, node: Node, { addr, port, protocol = 'tcp' }: PortAt): string | undefined {
+  const { app, extra_ports: extra = [], instance_id: id, mesh, service } = record;
+  if (machinePortsOf(record.run).some((one) => isSamePort(one, { addr, port, protocol }))) return id;
+  const route = mesh.streams?.find((one) => isSamePort(machinePortOf(one), { addr, port, protocol }));
+  if (route) return `a route of ${route.service}`;
+  if (protocol === 'udp') return undefined;
+  const meets = (other: string | undefined): boolean => other === addr || (other !== undefined && [other, addr].includes('0.0.0.0'));
+  if (meets(app && heldAddressOf(record.run, app.addr)) && app && [app.port, ...extra.map((one) => one.app_port)].includes(port)) return id;
+  if (mesh.bind && meets(mesh.bind.addr) && [mesh.bind.port, ...extra.map((one) => one.mesh_port)].includes(port))
+    return `the sidecar of ${id}`;
+  if (!meets(localAddressOf({ node }, service, record.run))) return undefined;
+  if (mesh.control === port) return `the sidecar of ${service}`;
+  return (mesh.upstreams ?? []).some(({ bind }) => bind === port) ? `an upstream of ${service}` : undefined;
+}

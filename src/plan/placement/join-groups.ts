@@ -1,0 +1,17 @@
+// The services that `run.join` connects, directly or through others.
+import type { Service } from '#model/generated.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+
+/** For each service, the others of its group, by name. A job belongs to no group: no service follows it. */
+export function joinGroupsOf({ services }: ClusterTables): Map<string, Service[]> {
+  const groups = new Map<string, Set<Service>>();
+  for (const { record } of services.values()) {
+    const target = record.run?.join && services.get(record.run.join.service)?.record;
+    if (!target || target.stack !== record.stack || record.kind === 'job' || target.kind === 'job') continue;
+    const group = new Set([record, target].flatMap((one) => [...(groups.get(one.name) ?? [one])]));
+    for (const { name } of group) groups.set(name, group);
+  }
+  const others = (name: string, group: Set<Service>): Service[] =>
+    [...group].filter((one) => one.name !== name).sort((a, b) => (a.name < b.name ? -1 : 1));
+  return new Map([...groups].map(([name, group]) => [name, others(name, group)]));
+}

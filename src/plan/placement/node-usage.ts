@@ -1,0 +1,159 @@
+// The usage of one node: its ports, resources and instances, and the ports that the instances of a service share.
+// Guarantees: updated with each decision of a plan, so that two decisions never use the same port or the same memory.
+import { appAddrOf } from '#model/defaults.ts';
+import { abilitiesOf } from '#model/drivers.ts';
+import type { Assignment, Node, Resources, Run } from '#model/generated.ts';
+import type { NodeView } from '#plan/nodes/node-health.ts';
+import type { Checkpoint } from './checkpoint.ts';
+import { type MachinePorts, portKeyOf, type PortRange, publicPortsOf } from './ports.ts';
+
+/** Ports that all instances of a service on one node share. */
+export interface SharedPorts {
+  control: number | undefined;
+  /** Called service → local port. */
+  upstreams: Map<string, number>;
+  /** Address → shared ports that are taken there, each once. */
+  held: Map<string, Set<number>>;
+}
+
+/** What the instances on a node have allocated, including those that this plan adds. */
+export interface NodeUse {
+  view: NodeView;
+  node: Node;
+  ports: MachinePorts;
+  range: PortRange;
+  cpu: number;
+  memory: number;
+  instances: number;
+  /** Instances by service. */
+  byService: Map<string, number>;
+  /** Shared ports by service. */
+  shared: Map<string, SharedPorts>;
+  /** A number derived from the id, for ties. */
+  tie: number;
+  checkpoint: Checkpoint;
+}
+
+/** The allocations of all nodes in one plan. */
+export interface Fleet {
+  uses: readonly NodeUse[];
+  use(nodeId: string): NodeUse | undefined;
+  /** How often this plan released usage or counted it again. While the number stays the same, nodes only fill up. */
+  releases: number;
+  /** Adds an instance to the usage; with sign -1, removes it. */
+  count(nodeId: string, service: string, resources: Resources | undefined, sign: 1 | -1): void;
+}
+
+/**
+ * Identifies the address of a service's local ports: its containers have their own bridge, and others share the address of the node's
+ * apps. `run`: undefined if the agent does not run the app.
+ */
+export function localAddressOf({ node }: Pick<NodeUse, 'node'>, service: string, run: Run | undefined): string {
+  return run && abilitiesOf(run).hasOwnNetwork ? bridgeAddressOf({ node }, service) : appAddrOf(node);
+}
+
+/** Where an app uses its ports, if it is reached at `addr`. A container on the machine's network may listen on all addresses. */
+export function heldAddressOf(run: Run | undefined, addr: string): string {
+  return run?.network === 'host' ? '0.0.0.0' : addr;
+}
+
+/** A placeholder for the address of a service's bridge, which only the node knows. */
+export function bridgeAddressOf({ node }: Pick<NodeUse, 'node'>, service: string): string {
+  return `bridge of ${service} on ${node.node_id}`;
+}
+
+/** Whether a service uses, or may use, a port for its local calls at an address. */
+export function mayShare({ ports, shared }: NodeUse, service: string, addr: string, port: number): boolean {
+  return shared.get(service)?.held.get(addr)?.has(port) === true || ports.isFree(addr, port);
+}
+
+/** Records a port that all instances of a service share; takes it unless it was allocated just now. */
+export function holdShared(use: NodeUse, { held }: SharedPorts, addr: string, port: number, isTaken = false): void {
+  const ports = held.get(addr) ?? new Set();
+  if (!ports.has(port) && !isTaken) use.ports.take(addr, port);
+  held.set(addr, ports.add(port));
+}
+
+/** Shared ports of a service on a node. A caller that allocates a port adds it here. */
+export function sharedPorts(use: NodeUse, service: string): SharedPorts {
+  // The caller may change the result.
+  saveUse(use);
+  let ports = use.shared.get(service);
+  if (!ports) {
+    ports = { control: undefined, upstreams: new Map(), held: new Map() };
+    use.shared.set(service, ports);
+  }
+  return ports;
+}
+
+function saveUse(use: NodeUse): void {
+  use.checkpoint.save(use, () => {
+    const { cpu, instances, memory, node } = use;
+    const byService = new Map(use.byService);
+    const shared = new Map([...use.shared].map(([service, ports]) => [service, copyShared(ports)]));
+    return () => Object.assign(use, { cpu, instances, memory, node, byService, shared });
+  });
+}
+
+function copyShared({ control, held, upstreams }: SharedPorts): SharedPorts {
+  return { control, upstreams: new Map(upstreams), held: new Map([...held].map(([addr, ports]) => [addr, new Set(ports)])) };
+}
+
+/** Adds an instance to the usage; with sign -1, removes it. */
+export function countIn(use: NodeUse, service: string, resources: Resources | undefined, sign: 1 | -1): void {
+  saveUse(use);
+  use.instances += sign;
+  const count = (use.byService.get(service) ?? 0) + sign;
+  if (count === 0) use.byService.delete(service);
+  else use.byService.set(service, count);
+  use.cpu += sign * (resources?.cpu_millicores ?? 0);
+  use.memory += sign * (resources?.memory_bytes ?? 0);
+}
+
+/** Counts copies that a move will bring as marked, before the agent of the target reports their marks. */
+export function markArriving(use: NodeUse, volumes: readonly string[]): void {
+  saveUse(use);
+  use.node = { ...use.node, marked_volumes: [...(use.node.marked_volumes ?? []), ...volumes] };
+}
+
+/** Takes what only this assignment uses; with sign -1, releases it. */
+export function countAssignment(
+  use: NodeUse,
+  { app, extra_ports: extra = [], mesh, resources, run, service }: Assignment,
+  sign: 1 | -1,
+): void {
+  const change = sign === 1 ? 'take' : 'release';
+  if (app) {
+    countIn(use, service, resources, sign);
+    const addr = heldAddressOf(run, app.addr);
+    use.ports[change](addr, app.port);
+    for (const { app_port: port } of extra) use.ports[change](addr, port);
+  }
+  for (const one of publicPortsOf(mesh, run)) use.ports[change](one.addr, portKeyOf(one));
+  for (const { mesh_port: port } of extra) if (port !== undefined) use.ports[change](use.node.ip, port);
+  if (mesh.bind) use.ports[change](use.node.ip, mesh.bind.port);
+}
+
+/** Runs a search as if ended instances had released their usage. Until their records are deleted, only their successors may use it. */
+export function withoutAssignments<T>(fleet: Fleet, records: readonly Assignment[], search: () => T): T {
+  const count = (sign: 1 | -1): void => {
+    for (const record of records) {
+      const use = fleet.use(record.node_id);
+      if (!use) continue;
+      fleet.releases++;
+      countAssignment(use, record, sign);
+    }
+  };
+  count(-1);
+  const found = search();
+  count(1);
+  return found;
+}
+
+/** A well distributed 32-bit hash (FNV-1a with a final mix): for ties, never for security. */
+export function hashText(text: string): number {
+  let hash = 0x811c9dc5;
+  for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193);
+  hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
+  return (hash ^ (hash >>> 13)) >>> 0;
+}

@@ -1,0 +1,327 @@
+// Chooses the node of a new instance.
+// Guarantees: the same request in the same cluster gives the same node. Of the nodes that pass all filters (filters.ts), it prefers, in
+// this order: no known problem that delays a start; no other process on a fixed port; the fewest instances of the service with the same
+// value of the `spread` label; the highest weight of preferences; the fewest instances of the service on the node; the least remaining
+// capacity; the fewest instances; a hash.
+// An instance that is being replaced does not count, so that a rollout keeps replicas spread. Its successor may wait if a node that would
+// spread them better is about to have room.
+import { routePorts } from '#model/installation.ts';
+import { addressKindOf, normalizedIp } from '#model/address.ts';
+import { ingressRole } from '#plan/ingress/cluster/ingress.ts';
+import { isFaulty } from '#plan/nodes/node-health.ts';
+import { hostPortsOf } from '#model/defaults.ts';
+import { machinePortsOf } from '#model/publish.ts';
+import { type Explained, explain } from '#model/reasons.ts';
+import type { Resources } from '#model/generated.ts';
+import { Heap } from '#plan/core/heap.ts';
+import { isUnfit } from '#plan/nodes/faults.ts';
+import { filterNames, filters, type PlacementFilter, refusedBy } from './filters.ts';
+import { type Fleet, hashText, type NodeUse } from './node-usage.ts';
+import type { PlacementRequest } from './request.ts';
+import { scoreOf } from './rules.ts';
+
+/**
+ * A node, or why there is none. Without a reason, a better node is about to have room. `lacksPorts`: a node was refused because of its
+ * ports.
+ */
+export type Placement = { ok: true; use: NodeUse } | { ok: false; reason?: Explained<'no_node'>; lacksPorts: boolean };
+
+/** Counts the instances of the service that stay on nodes with the same value of the spread label. */
+interface SpreadGroup {
+  count: number;
+}
+
+/** Counts the instances of the service that stay on one node. */
+interface StayingInstances {
+  group: SpreadGroup;
+  count: number;
+}
+
+interface Candidate {
+  use: NodeUse;
+  /** Of the node; 0: unknown. Sorting reads them often, and the records of nodes lie scattered in memory. */
+  cpu: number;
+  memory: number;
+  isUnfit: boolean;
+  /** The weights of the preferences that it meets. */
+  score: number;
+  staying: StayingInstances;
+  /** Instances of the service on the node, including those that end. */
+  instancesOnNode: number;
+}
+
+/** The sorted candidates for requests with the same needs, whatever their slots. */
+interface Order {
+  wants: string;
+  /** `releases` of the fleet when it was sorted: another number means that nodes may have become better. */
+  releases: number;
+  /** Candidates by spread group, best first, without refused ones. */
+  heaps: Map<SpreadGroup, Heap<Candidate>>;
+  /** No node fits, even after instances of the service end. */
+  isEmpty: boolean;
+}
+
+/** Places the instances of one service. What depends only on the service is evaluated once. */
+export class Placer {
+  readonly #fleet: Fleet;
+  readonly #candidates: Candidate[] = [];
+  /** In the order of the fleet: the filter because of which a node can't run any instance of the service. */
+  readonly #excluded: (PlacementFilter | undefined)[] = [];
+  readonly #seed: number;
+  /** Slots differ in their volumes. */
+  readonly #hasMarks: boolean;
+  /** Only the nodes of slots: a map of all nodes would take longer than the filters. */
+  readonly #stayingByNode = new Map<string, StayingInstances>();
+  /** Of the request that is being placed. */
+  #hasFixedPorts: boolean;
+  readonly #slots: Map<number, string> | undefined;
+  #order: Order | undefined;
+  /** Result of the last call. It returns to its heap with the next call, as the caller counts the instance in between. */
+  #taken: Candidate | undefined;
+
+  /** `slots`: node of the instance that stays in each slot. Without it, all instances count as staying. */
+  constructor(fleet: Fleet, request: PlacementRequest, slots?: ReadonlyMap<number, string>) {
+    const { placement, service } = request;
+    this.#fleet = fleet;
+    this.#slots = slots && new Map(slots);
+    this.#hasFixedPorts = hasFixedPorts(request);
+    this.#seed = hashText(service);
+    this.#hasMarks = !!(request.run.volumes ?? request.run.image_volumes) && fleet.uses.some(({ node }) => node.marked_volumes);
+    const groups = new Map<string, SpreadGroup>();
+    const occupied = new Set(slots?.values());
+    for (const use of fleet.uses) {
+      const value = placement.spread === undefined ? '' : (use.node.labels?.[placement.spread] ?? '');
+      let group = groups.get(value);
+      if (!group) {
+        group = { count: 0 };
+        groups.set(value, group);
+      }
+      const instancesOnNode = use.instances && (use.byService.get(service) ?? 0);
+      const staying: StayingInstances = { group, count: slots ? 0 : instancesOnNode };
+      group.count += staying.count;
+      if (occupied.size > 0 && occupied.has(use.view.id)) this.#stayingByNode.set(use.view.id, staying);
+      const refusal = refusedBy('service', use, request, instancesOnNode);
+      this.#excluded.push(refusal);
+      if (!refusal)
+        this.#candidates.push({
+          use,
+          cpu: use.node.capacity?.cpu_millicores ?? 0,
+          memory: use.node.capacity?.memory_bytes ?? 0,
+          isUnfit: isUnfit(use.node),
+          score: scoreOf(placement, use.node, use.byService),
+          staying,
+          instancesOnNode,
+        });
+    }
+    for (const node of slots?.values() ?? []) this.#count(this.#stayingByNode.get(node), 1);
+  }
+
+  /** The caller must add the instance to the fleet before the next call. */
+  place(request: PlacementRequest): Placement {
+    this.#hasFixedPorts = hasFixedPorts(request);
+    const replaced = this.#stayingByNode.get(this.#slots?.get(request.slot) ?? '');
+    if (replaced) this.#reorder();
+    this.#count(replaced, -1);
+    const best = request.boundTo === undefined ? (this.#best(request) ?? this.#beside(request)) : this.#bound(request, request.boundTo);
+    const isEarly = best !== undefined && replaced !== undefined && request.isPatient && this.#hasBetterSoon(best, request);
+    this.#count(isEarly ? replaced : (best?.staying ?? replaced), 1);
+    if (isEarly) {
+      this.#reorder();
+      return { ok: false, lacksPorts: false };
+    }
+    if (!best) return this.#refused(request);
+    this.#slots?.set(request.slot, best.use.view.id);
+    this.#stayingByNode.set(best.use.view.id, best.staying);
+    best.instancesOnNode++;
+    return { ok: true, use: best.use };
+  }
+
+  /**
+   * The other nodes that fit and suit the service better than `node`, or at least as well, for `leaving` of its instances there; the best
+   * first. Empty if `node` takes no instances of the service.
+   */
+  alternativesTo(node: string, leaving: number, request: PlacementRequest, degree: 'better' | 'as-good'): NodeUse[] {
+    const own = this.#candidates.find(({ use }) => use.view.id === node);
+    if (!own) return [];
+    const isEnough = (order: number): boolean => (degree === 'better' ? order < 0 : order <= 0);
+    this.#count(own.staying, -leaving);
+    const found = this.#candidates
+      .filter((one) => one !== own && isEnough(this.#compareSpread(one, own, request)) && refusalOf(one, request) === undefined)
+      .sort((a, b) => this.#compare(a, b, request));
+    this.#count(own.staying, leaving);
+    return found.map(({ use }) => use);
+  }
+
+  /** Stops counting the instance of a slot that ends without a successor. */
+  dropSlot(slot: number): void {
+    this.#count(this.#stayingByNode.get(this.#slots?.get(slot) ?? ''), -1);
+    this.#slots?.delete(slot);
+    this.#reorder();
+  }
+
+  /** Discards the sorted candidates, as one node has become better or worse. */
+  #reorder(): void {
+    if (this.#order?.isEmpty === false) this.#order = undefined;
+  }
+
+  /** Whether a node with an ending instance of the service would spread replicas better. */
+  #hasBetterSoon(best: Candidate, request: PlacementRequest): boolean {
+    return this.#candidates.some((one) => one.instancesOnNode > one.staying.count && this.#compareSpread(one, best, request) < 0);
+  }
+
+  /** Sort key for replacements, lowest first. Instances on nodes with room come last: a successor without another place needs that room. */
+  lateness(request: PlacementRequest): number {
+    const node = this.#slots?.get(request.slot);
+    const candidate = this.#candidates.find(({ use }) => use.view.id === node);
+    return candidate ? 2 * candidate.staying.count + Number(refusalOf(candidate, request) === undefined) : 0;
+  }
+
+  #count(staying: StayingInstances | undefined, change: number): void {
+    if (!staying) return;
+    staying.count += change;
+    staying.group.count += change;
+  }
+
+  #bound(request: PlacementRequest, node: string): Candidate | undefined {
+    // The node's position changes when the instance is counted.
+    this.#order = undefined;
+    return this.#candidates.find((candidate) => candidate.use.view.id === node && refusalOf(candidate, request) === undefined);
+  }
+
+  /** A node of an instance that this one replaces, if only max_per_node prevents the placement. */
+  #beside(request: PlacementRequest): Candidate | undefined {
+    const limit = request.placement.max_per_node;
+    if (limit === undefined || request.replaces.length === 0) return undefined;
+    this.#order = undefined;
+    const relaxed = { ...request, placement: { ...request.placement, max_per_node: limit + 1 } };
+    return this.#candidates.find(
+      (candidate) => request.replaces.includes(candidate.use.view.id) && refusalOf(candidate, relaxed) === undefined,
+    );
+  }
+
+  #best(request: PlacementRequest): Candidate | undefined {
+    const order = this.#orderFor(request);
+    const { heaps } = order;
+    for (;;) {
+      let first: { candidate: Candidate; heap: Heap<Candidate> } | undefined;
+      for (const heap of heaps.values()) {
+        const candidate = heap.first();
+        if (candidate && (!first || this.#compare(candidate, first.candidate, request) < 0)) first = { candidate, heap };
+      }
+      if (!first) {
+        order.isEmpty = true;
+        return undefined;
+      }
+      first.heap.pop();
+      if (refusalOf(first.candidate, request) !== undefined) continue;
+      this.#taken = first.candidate;
+      return first.candidate;
+    }
+  }
+
+  #orderFor(request: PlacementRequest): Order {
+    const { resources, meshMode, ownPorts, upstreams } = request;
+    const wants = JSON.stringify([
+      resources.cpu_millicores,
+      resources.memory_bytes,
+      hostPortsOf(request),
+      machinePortsOf(request.run),
+      request.run.network,
+      request.run.image,
+      request.architectures,
+      request.disks,
+      this.#hasMarks && request.slot,
+      meshMode,
+      ownPorts,
+      upstreams,
+    ]);
+    const { releases } = this.#fleet;
+    if (this.#order?.wants === wants && this.#order.releases === releases) {
+      if (this.#taken) this.#order.heaps.get(this.#taken.staying.group)?.push(this.#taken);
+    } else {
+      const heaps = new Map<SpreadGroup, Heap<Candidate>>();
+      for (const [group, members] of Map.groupBy(this.#candidates, (candidate) => candidate.staying.group)) {
+        heaps.set(group, new Heap((a, b) => this.#compare(a, b, request), members));
+      }
+      this.#order = { wants, releases, heaps, isEmpty: false };
+    }
+    this.#taken = undefined;
+    return this.#order;
+  }
+
+  #compare(a: Candidate, b: Candidate, request: PlacementRequest): number {
+    const { resources: requested } = request;
+    return (
+      this.#compareSpread(a, b, request) ||
+      leftOver(a, requested) - leftOver(b, requested) ||
+      a.use.instances - b.use.instances ||
+      tieOf(a.use, this.#seed) - tieOf(b.use, this.#seed)
+    );
+  }
+
+  #compareSpread(a: Candidate, b: Candidate, request: PlacementRequest): number {
+    return (
+      Number(a.isUnfit) - Number(b.isUnfit) ||
+      (this.#hasFixedPorts ? portRisksOf(a.use, request) - portRisksOf(b.use, request) : 0) ||
+      a.staying.group.count - b.staying.group.count ||
+      b.score - a.score ||
+      a.staying.count - b.staying.count
+    );
+  }
+
+  /** The filter that refuses each node, by node; undefined if the node fits. For messages only. */
+  refusals(request: PlacementRequest): Map<string, PlacementFilter | undefined> {
+    const candidates = new Map(this.#candidates.map((candidate) => [candidate.use.view.id, candidate]));
+    return new Map(
+      this.#fleet.uses.map(({ view: { id } }, at) => {
+        const candidate = candidates.get(id);
+        return [id, candidate ? refusalOf(candidate, request) : this.#excluded[at]];
+      }),
+    );
+  }
+
+  #refused(request: PlacementRequest): Placement {
+    const refusals = this.refusals(request);
+    const refused = Map.groupBy(this.#fleet.uses, ({ view }) => refusals.get(view.id));
+    const lacks = filterNames.flatMap((name) => {
+      const nodes = refused.get(name);
+      return nodes ? [`${nodes.length} ${nodes.length === 1 ? 'does' : 'do'} not ${filters[name].lack(request, nodes)}`] : [];
+    });
+    const faulty = refused.get('active')?.find(({ view }) => isFaulty(view, request.driver))?.view.id;
+    const reason = explain('no_node', { nodes: this.#fleet.uses.length, lacks, faulty });
+    return { ok: false, reason, lacksPorts: refused.has('ports') };
+  }
+}
+
+function refusalOf({ instancesOnNode, use }: Candidate, request: PlacementRequest): PlacementFilter | undefined {
+  return refusedBy('instance', use, request, instancesOnNode);
+}
+
+function hasFixedPorts(request: PlacementRequest): boolean {
+  return hostPortsOf(request).length + machinePortsOf(request.run).length > 0;
+}
+
+/** Counts the signs that a fixed port will not be available on a node. Only its agent can refuse it: a machine may have more addresses. */
+function portRisksOf({ node, ports }: NodeUse, request: PlacementRequest): number {
+  const isAvoided = Number(hostPortsOf(request).some((port) => ports.isAvoided(port)));
+  const published = machinePortsOf(request.run);
+  if (published.length === 0) return isAvoided;
+  return (
+    isAvoided +
+    Number(published.some(({ port }) => ports.isAvoided(port) || (routePorts.includes(port) && node.roles?.includes(ingressRole)))) +
+    2 * Number(published.some(({ addr }) => addressKindOf(addr) === 'unicast' && addr !== normalizedIp(node.ip)))
+  );
+}
+
+/** Depends on the service, not on the slot, so that the order of nodes stays the same for all slots. */
+function tieOf(use: NodeUse, seed: number): number {
+  return Math.imul(use.tie ^ seed, 0x9e3779b1) >>> 0;
+}
+
+/** Share of the node that stays free, 0 to 2. Unknown capacity is the worst fit; without requested resources, all nodes are equal. */
+function leftOver({ cpu, memory, use }: Candidate, requested: Resources): number {
+  let left = 0;
+  if (requested.cpu_millicores !== undefined) left += cpu ? (cpu - use.cpu - requested.cpu_millicores) / cpu : 1;
+  if (requested.memory_bytes !== undefined) left += memory ? (memory - use.memory - requested.memory_bytes) / memory : 1;
+  return left;
+}

@@ -1,0 +1,112 @@
+// What the `placement` of a service says about a node: its constraints, its affinity to other services, and its preferences.
+// Guarantees: a node on which an expression fails gets no instance, and loses none. Affinity never moves a running instance, so two
+// services cannot chase each other. A service of a stack keeps no service of another stack from a node.
+import { parseConstraint } from '#model/constraints.ts';
+import { type NodeTest, nodeTestOf, type Verdict } from '#model/expressions.ts';
+import type { Node, Service } from '#model/generated.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+
+export type PlacementSpec = NonNullable<Service['placement']>;
+
+/** A service that a node must run, or must not. */
+export interface Affinity {
+  service: string;
+  isNegated: boolean;
+}
+
+/** The instances on a node, by service. */
+type Neighbours = Pick<ReadonlyMap<string, unknown>, 'has'>;
+
+interface Rules {
+  constraints: { text: string; test: NodeTest }[];
+  affinities: Affinity[];
+  preferences: { weight: number; rule: NodeTest | Affinity }[];
+}
+
+const compiled = new WeakMap<PlacementSpec, Rules>();
+const noRules: Rules = { constraints: [], affinities: [], preferences: [] };
+
+function ruleOf(text: string): NodeTest | Affinity {
+  const constraint = parseConstraint(text);
+  if (!constraint) return () => ({ problem: 'it is not a constraint' });
+  return constraint.form === 'affinity' ? constraint : nodeTestOf(constraint);
+}
+
+function rulesOf(placement: PlacementSpec | undefined): Rules {
+  if (!placement?.constraints && !placement?.preferences) return noRules;
+  let rules = compiled.get(placement);
+  if (rules) return rules;
+  const preferences = (placement.preferences ?? []).map(({ constraint, weight }) => ({ weight, rule: ruleOf(constraint) }));
+  rules = { constraints: [], affinities: [], preferences };
+  for (const text of placement.constraints ?? []) {
+    const rule = ruleOf(text);
+    if (typeof rule === 'function') rules.constraints.push({ text, test: rule });
+    else rules.affinities.push(rule);
+  }
+  compiled.set(placement, rules);
+  return rules;
+}
+
+/** The first constraint that a node does not meet; otherwise the first that fails there, with its problem. */
+export function unmetConstraint(placement: PlacementSpec | undefined, node: Node): { text: string; problem?: string } | undefined {
+  let failed: { text: string; problem: string } | undefined;
+  for (const { test, text } of rulesOf(placement).constraints) {
+    const verdict: Verdict = test(node);
+    if (verdict === false) return { text };
+    if (verdict !== true) failed ??= { text, ...verdict };
+  }
+  return failed;
+}
+
+export function hasRoles({ roles }: PlacementSpec, node: Node): boolean {
+  return roles?.every((role) => node.roles?.includes(role)) ?? true;
+}
+
+/** Whether the roles and constraints of a service allow new instances on a node. */
+export function allows(placement: PlacementSpec, node: Node): boolean {
+  return hasRoles(placement, node) && !unmetConstraint(placement, node);
+}
+
+/** Whether it is certain that they do not: only then an instance leaves. */
+export function excludes(placement: PlacementSpec, node: Node): boolean {
+  const unmet = unmetConstraint(placement, node);
+  return !hasRoles(placement, node) || (unmet !== undefined && unmet.problem === undefined);
+}
+
+/** The sum of the weights of the preferences that a node meets. */
+export function scoreOf(placement: PlacementSpec, node: Node, neighbours: Neighbours): number {
+  let score = 0;
+  for (const { rule, weight } of rulesOf(placement).preferences)
+    if (typeof rule === 'function' ? rule(node) === true : isMet(rule, neighbours)) score += weight;
+  return score;
+}
+
+export function isMet({ isNegated, service }: Affinity, neighbours: Neighbours): boolean {
+  return neighbours.has(service) !== isNegated;
+}
+
+/** The affinities that a service itself requires. */
+export function ownAffinities({ placement }: Pick<Service, 'placement'>): readonly Affinity[] {
+  return rulesOf(placement).affinities;
+}
+
+/** By service, what other services require of it: `not beside` holds for both, whichever starts first. */
+export function imposedAffinities({ invalid, services }: ClusterTables): Map<string, Affinity[]> {
+  const imposed = new Map<string, Affinity[]>();
+  const frozen = [...invalid.values()].flatMap(({ service }) => service ?? []);
+  for (const record of [...services.values()].map((entry) => entry.record).concat(frozen))
+    for (const { isNegated, service } of ownAffinities(record)) {
+      const mayImpose = record.stack === undefined || record.stack === services.get(service)?.record.stack;
+      if (isNegated && mayImpose) imposed.set(service, [...(imposed.get(service) ?? []), { service: record.name, isNegated }]);
+    }
+  for (const list of imposed.values()) list.sort((a, b) => (a.service < b.service ? -1 : 1));
+  return imposed;
+}
+
+/** A 64-bit machine also runs the images of its 32-bit predecessor. */
+const predecessors: ReadonlyMap<string, string> = new Map(Object.entries({ amd64: '386', arm64: 'arm' }));
+
+/** Whether an image is known to have no architecture that a node runs. */
+export function lacksArchitecture({ arch }: Pick<Node, 'arch'>, ofImage: readonly string[] | undefined): boolean {
+  return arch !== undefined && ofImage !== undefined && !ofImage.some((one) => one === arch || one === predecessors.get(arch));
+}

@@ -1,0 +1,46 @@
+// Keeps the usage of the cluster from one plan to the next. It reverts the changes of the last plan and updates only services that have
+// changed, so that the cost of a placement does not depend on the size of the cluster.
+// Guarantees: the usage is the same as if all records were evaluated. It is not kept while a port is avoided, or is in use on an unknown
+// node.
+import { ClusterUsage } from './cluster-usage.ts';
+import type { Fleet } from './node-usage.ts';
+import type { NodeViews } from '#plan/nodes/node-health.ts';
+import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
+
+/** The usage of the cluster from the last plan. */
+export class UsageCache {
+  #usage: ClusterUsage | undefined;
+  /** `touched` of the tables that the usage is based on. */
+  #seen: ReadonlyMap<string, number> = new Map();
+
+  forget(): void {
+    this.#usage = undefined;
+    this.#seen = new Map();
+  }
+
+  /** The usage for one plan, which may change it. */
+  take(snapshot: ClusterSnapshot, nodes: NodeViews): Fleet {
+    const isAvoiding = snapshot.memory.avoidedPorts.size > 0;
+    const usage = (isAvoiding ? undefined : this.#followed(snapshot, nodes)) ?? new ClusterUsage(snapshot, nodes);
+    if (isAvoiding || !usage.placed) this.forget();
+    else {
+      this.#usage = usage;
+      this.#seen = new Map(snapshot.tables.touched);
+      usage.begin();
+    }
+    return usage.fleet;
+  }
+
+  /** The updated usage of the last plan; undefined if it can't be updated. */
+  #followed(snapshot: ClusterSnapshot, nodes: NodeViews): ClusterUsage | undefined {
+    const usage = this.#usage;
+    usage?.restore();
+    if (!usage?.follow(nodes)) return undefined;
+    const changed = [...snapshot.tables.touched].filter(([name, count]) => this.#seen.get(name) !== count);
+    usage.renew(
+      snapshot,
+      changed.map(([name]) => name),
+    );
+    return usage;
+  }
+}

@@ -1,0 +1,71 @@
+// What the reboot of a node interrupts, and what forbids it. Pure.
+import { desiredOf } from '#model/defaults.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { Node, ServiceInstance } from '#model/generated.ts';
+import { holderOf, type LeftOver } from '#plan/placement/drain.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { compareVersions } from '#plan/install/upgrade/upgrade.ts';
+import { forbidsReboot } from './record.ts';
+
+/** One machine, with the consequences that the operator has accepted. */
+export interface RebootStep {
+  node_id: string;
+  /** The boot that ends. If the machine has another one, the step is done. */
+  boot_id: string;
+  /** Services that have no ready instance meanwhile. */
+  down: string[];
+  /** The store has no quorum meanwhile. */
+  stops_store: boolean;
+}
+
+/** A member of the store with a vote. `hosts`: of its URLs. */
+export interface Voter {
+  hosts: string[];
+  isHealthy: boolean;
+}
+
+export function runsOn({ hosts }: Voter, { hostname = '', ip }: Node): boolean {
+  return hosts.includes(ip) || hosts.includes(hostname);
+}
+
+export function stopsStore(voters: readonly Voter[], node: Node): boolean {
+  const others = voters.filter((voter) => !runsOn(voter, node));
+  return others.length < voters.length && others.filter(({ isHealthy }) => isHealthy).length <= voters.length / 2;
+}
+
+/** The instances of a service that get calls. */
+export function readyOf({ instances, liveness }: ClusterTables, service: string): ServiceInstance[] {
+  return [...(instances.get(service)?.values() ?? [])].flatMap(({ record }) =>
+    record.state === 'ready' && desiredOf(record) === 'running' && !record.job && liveness.has(record.node_id) ? record : [],
+  );
+}
+
+/** The services whose ready instances are all among these. */
+export function downWithout(tables: ClusterTables, stopped: readonly LeftOver[]): string[] {
+  return [...Map.groupBy(stopped, ({ service }) => service)].flatMap(([service, own]) => {
+    const ready = readyOf(tables, service);
+    return ready.length > 0 && ready.every(({ instance_id: id }) => own.some(({ instance }) => instance === id)) ? service : [];
+  });
+}
+
+/** Those of the instances on a draining node that the controller does not move. A global one leaves only after all others. */
+export function stayingOf(tables: ClusterTables, left: readonly LeftOver[]): LeftOver[] {
+  const having = (...codes: string[]): LeftOver[] => left.filter((one) => codes.includes(holderOf(tables, one).reason));
+  const held = having('bound', 'no_node', 'unmanaged');
+  return held.length === 0 ? [] : [...held, ...having('leaves_last')];
+}
+
+/** Why the reboot of a node can't begin; undefined if it can. */
+export function rebootRefusal({ controllers, liveness, nodes }: ClusterTables, node: Node): PhotonError | undefined {
+  const { machine_id: machine, node_id: id, policy } = node;
+  const refusal = (code: 'conflict' | 'policy_refused' | 'unsupported', problem: string, next: string): PhotonError =>
+    new PhotonError(code, `could not reboot node/${id}: ${problem}`, { next });
+  if (policy?.reboot === false) return refusal('policy_refused', forbidsReboot, 'Reboot it by hand, or change its node-agent.toml');
+  const agent = liveness.get(id)?.record;
+  if (!agent) return refusal('conflict', 'it has no running agent', `For the reason: photoncloud-ctl why node/${id}`);
+  const programs = [agent, ...[...controllers.values()].map(({ record }) => record)];
+  if (programs.some(({ version }) => compareVersions(version, '1.1') < 0))
+    return refusal('unsupported', 'its agent or a controller is older than 1.1.0', 'Upgrade first: photoncloud-ctl upgrade FILE');
+  const twin = [...nodes.values()].find(({ record }) => machine !== undefined && record.machine_id === machine && record.node_id !== id);
+  return twin && refusal('unsupported', `node/${twin.record.node_id} runs on the same machine`, 'Drain both, and reboot it by hand');
+}

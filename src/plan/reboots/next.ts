@@ -1,0 +1,95 @@
+// Decides what the reboot of one node does next. Pure.
+// Guarantees: one node at a time. No reboot is ordered while an instance can still leave, or if it stops a service that the operator has
+// not accepted. A step is done only when its services have as many ready instances as before.
+import { count } from '#model/count.ts';
+import { isGlobal, replicasOf } from '#model/defaults.ts';
+import type { Node } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import { adviceOn } from '#model/reasons/advice.ts';
+import { holderOf, leftOnNodes } from '#plan/placement/drain.ts';
+import { faultsOf } from '#plan/nodes/faults.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { downWithout, readyOf, rebootRefusal, type RebootStep, stayingOf } from './impact.ts';
+import { isRebooting, type Reboot } from './record.ts';
+
+/** `act`: what the caller must do now. */
+export interface RebootProgress {
+  state: 'waiting' | 'done' | 'failed';
+  text: string;
+  advice?: string;
+  act?: { drain: NonNullable<Reboot['ready']> } | { order: Node } | { cancel: true };
+}
+
+const waiting = (text: string, advice?: string): RebootProgress => ({ state: 'waiting', text, ...(advice !== undefined && { advice }) });
+const done: RebootProgress = { state: 'done', text: 'rebooted' };
+
+/** The reboot in the node's record, if it is that of the step. */
+export function rebootOf({ reboot }: Node, step: RebootStep): Reboot | undefined {
+  return reboot?.boot_id === step.boot_id ? reboot : undefined;
+}
+
+/** `hasBegun`: the caller has seen the reboot in the node's record. */
+export function nextOfReboot(tables: ClusterTables, step: RebootStep, hasBegun: boolean): RebootProgress {
+  const { node_id: id } = step;
+  const node = tables.nodes.get(id)?.record;
+  if (!node) {
+    const isInvalid = tables.invalid.has(keyOf(tables.clusterId, 'node', id));
+    return isInvalid ? waiting('its record is invalid: fix it to continue') : { state: 'failed', text: 'it has no record' };
+  }
+  const other = [...tables.nodes.values()].find(({ record }) => record !== node && isRebooting(record))?.record.node_id;
+  const reboot = rebootOf(node, step);
+  // If the next machine has begun, this one was ready.
+  if (reboot?.phase === 'returned') return other === undefined ? afterReturn(tables, node, reboot) : done;
+  if (reboot && isRebooting(node) && reboot.phase === 'ordered') return afterOrder(node, reboot);
+  if (!reboot || !isRebooting(node)) {
+    if (hasBegun) return { state: 'failed', text: 'its reboot was cancelled' };
+    const bootId = tables.liveness.get(id)?.record.boot_id;
+    if (bootId === undefined) return waiting('waiting for its agent');
+    if (bootId !== step.boot_id) return done;
+  }
+  if (other !== undefined) return waiting(`waiting for the reboot of ${other}`, `to cancel that: photoncloud-ctl node uncordon ${other}`);
+  return reboot && isRebooting(node) ? whileDraining(tables, node, step) : begin(tables, node);
+}
+
+function begin(tables: ClusterTables, node: Node): RebootProgress {
+  const refusal = rebootRefusal(tables, node);
+  if (refusal) return { state: 'failed', text: refusal.explain() };
+  const ready = [...tables.instances.keys()].flatMap((service) => {
+    const all = readyOf(tables, service);
+    return tables.services.has(service) && all.some(({ node_id: id }) => id === node.node_id) ? [[service, all.length] as const] : [];
+  });
+  return { ...waiting('draining'), act: { drain: Object.fromEntries(ready) } };
+}
+
+function whileDraining(tables: ClusterTables, node: Node, { down: accepted, node_id: id }: RebootStep): RebootProgress {
+  if (!node.conditions?.some(({ type }) => type === 'draining')) return waiting('draining');
+  if (!tables.liveness.has(id)) return waiting('waiting for its agent');
+  const left = leftOnNodes(tables, new Set([id])).get(id) ?? [];
+  const staying = stayingOf(tables, left);
+  const leaving = left.filter((one) => !staying.includes(one));
+  const [first] = leaving;
+  if (first) return waiting(`draining, ${count(leaving.length, 'instance')} left: ${first.instance}: ${holderOf(tables, first).message}`);
+  const down = downWithout(tables, staying).filter((service) => !accepted.includes(service));
+  if (down.length === 0) return { ...waiting('rebooting'), act: { order: node } };
+  const advice = 'make room on another node, or run the command again and accept that';
+  return { state: 'failed', text: `not rebooted: ${down.join(', ')} can't move, and would be down`, advice };
+}
+
+function afterOrder(node: Node, { requested_at: at }: Reboot): RebootProgress {
+  const refusal = node.conditions?.find(({ details, type }) => type === 'reboot_refused' && details?.['requested_at'] === at);
+  if (refusal) return { state: 'failed', text: refusal.message, advice: adviceOn('reboot_refused'), act: { cancel: true } };
+  return waiting('rebooting', adviceOn('reboot_ordered', { node: node.node_id }));
+}
+
+function afterReturn(tables: ClusterTables, node: Node, { intent, ready = {} }: Reboot): RebootProgress {
+  if (!tables.liveness.has(node.node_id)) return waiting('waiting for its agent');
+  const fault = faultsOf(node)[0]?.condition ?? node.conditions?.find(({ type }) => type === 'reboot_routes');
+  if (fault) return waiting(`returned, but ${fault.message}`);
+  const missing = Object.entries(ready).flatMap(([name, before]) => {
+    const [service, now] = [tables.services.get(name)?.record, readyOf(tables, name)];
+    if (!service) return [];
+    if (isGlobal(service)) return intent === 'draining' || now.some(({ node_id: id }) => id === node.node_id) ? [] : name;
+    return now.length >= Math.min(before, service.run ? replicasOf(service) : (tables.instances.get(name)?.size ?? 0)) ? [] : name;
+  });
+  return missing.length === 0 ? done : waiting(`returned; waiting for ${missing.join(', ')}`, `photoncloud-ctl why ${missing[0]}`);
+}

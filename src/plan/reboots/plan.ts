@@ -1,0 +1,134 @@
+// Decides which machines `node reboot` reboots, in which order, and what the operator must accept for that. Pure.
+// Guarantees: refuses before the first machine changes. A run that was interrupted continues, and reboots no machine twice.
+import { isGlobal } from '#model/defaults.ts';
+import { driverOfRun } from '#model/drivers.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { Node } from '#model/generated.ts';
+import { parseTimestamp } from '#model/time.ts';
+import { createContext, type PlanContext } from '#plan/core/cluster/context.ts';
+import { ingressRole } from '#plan/ingress/cluster/ingress.ts';
+import { type LeftOver, leftOnNodes } from '#plan/placement/drain.ts';
+import { isPlaceable } from '#plan/nodes/node-health.ts';
+import { lacksDriver, lacksImage } from '#plan/placement/filters.ts';
+import { allows } from '#plan/placement/rules.ts';
+import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
+import { isKnown, type Known } from '#plan/explain/doctor/finding.ts';
+import { type OsFacts, rebootCauses } from '#plan/explain/doctor/os.ts';
+import { massLossRefusal } from '#plan/explain/problems/refusals.ts';
+import { tiesOf } from '#plan/volumes/placement.ts';
+import { downWithout, rebootRefusal, type RebootStep, runsOn, stayingOf, stopsStore, type Voter } from './impact.ts';
+import { isRebooting } from './record.ts';
+
+export interface RebootPlan {
+  steps: RebootStep[];
+  /** Sentences about nodes that are skipped, or were begun before. */
+  notes: string[];
+  /** What the operator must accept. */
+  warnings: string[];
+}
+
+export interface RebootRequest {
+  nodes: readonly Node[];
+  /** The operator has not named them: those that can never reboot are skipped. */
+  isAll: boolean;
+  /** Only the nodes that need it reboot. */
+  systems: ReadonlyMap<string, Known<OsFacts>> | undefined;
+  /** Undefined if they are unknown. */
+  voters: readonly Voter[] | undefined;
+  /** Id of the machine that runs the command. */
+  machine: string | undefined;
+}
+
+/** A later run is a new one. */
+const continuesMs = 12 * 3_600_000;
+
+/** Throws `conflict`, `policy_refused` and `unsupported`. */
+export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): RebootPlan {
+  const { nowMs, tables } = snapshot;
+  const all = [...tables.nodes.values()].map(({ record }) => record);
+  const other = all.find((node) => isRebooting(node) && !request.nodes.includes(node))?.node_id;
+  if (other !== undefined)
+    throw new PhotonError('conflict', `the reboot of node/${other} has not ended`, {
+      next: `Name that node too, or cancel its reboot: photoncloud-ctl node uncordon ${other}`,
+    });
+  const hasReturned = ({ reboot }: Node): boolean =>
+    reboot?.phase === 'returned' && nowMs - (parseTimestamp(reboot.requested_at) ?? 0) < continuesMs;
+  const begun = [...request.nodes.filter(hasReturned), ...request.nodes.filter(isRebooting)];
+  const notes = begun.map(
+    (node) => `${node.node_id} ${isRebooting(node) ? 'continues its reboot from' : 'has rebooted already in'} an interrupted run`,
+  );
+  // The member of a machine that reboots now is awaited before the next one.
+  const voters = (request.voters ?? []).map((one) => ({ ...one, isHealthy: one.isHealthy || begun.some((node) => runsOn(one, node)) }));
+  const isOwn = (node: Node): boolean => request.machine !== undefined && node.machine_id === request.machine;
+  const rank = (node: Node): number => (isOwn(node) ? 2 : Number(voters.some((voter) => runsOn(voter, node))));
+  const fresh = request.nodes.filter((node) => {
+    if (begun.includes(node)) return false;
+    const skip = whySkipped(snapshot, request, node);
+    if (skip !== undefined) notes.push(`${node.node_id} is skipped: ${skip}`);
+    return skip === undefined;
+  });
+  const loss = fresh.length > 0 && massLossRefusal('reboot a node', all);
+  if (loss) throw loss;
+  const nodes = [...begun, ...fresh.toSorted((one, another) => rank(one) - rank(another))];
+  const context = createContext(snapshot);
+  const left = leftOnNodes(tables, new Set(nodes.map(({ node_id: id }) => id)));
+  const warnings: string[] = [];
+  const steps = nodes.map((node): RebootStep => {
+    const { node_id: id, reboot } = node;
+    const bootId = (begun.includes(node) ? reboot : tables.liveness.get(id)?.record)?.boot_id ?? '';
+    if (begun.includes(node) && reboot?.phase !== 'draining') return { node_id: id, boot_id: bootId, down: [], stops_store: false };
+    const here = left.get(id) ?? [];
+    const staying = [...here.filter((one) => !canMove(context, one)), ...(isRebooting(node) ? stayingOf(tables, here) : [])];
+    const step = { node_id: id, boot_id: bootId, down: downWithout(tables, staying).sort(), stops_store: stopsStore(voters, node) };
+    warnings.push(...consequencesOf(node, step, isOwn(node)).map((text) => `while ${id} reboots, ${text}`));
+    return step;
+  });
+  return { steps, notes, warnings: [...warnings, ...(fresh.length > 0 ? doubtsAbout(request.voters, all) : [])] };
+}
+
+/** Throws if the node should reboot, but can't. */
+function whySkipped({ tables }: ClusterSnapshot, { isAll, systems }: RebootRequest, node: Node): string | undefined {
+  const { node_id: id, state = 'pending' } = node;
+  if (isAll && state === 'pending' && !tables.liveness.has(id)) return 'it has no agent yet';
+  const refusal = rebootRefusal(tables, node);
+  if (isAll && refusal?.code === 'policy_refused') return 'its policy allows no reboot';
+  const system = systems?.get(id);
+  if (system && isKnown(system) && rebootCauses(system.value).length === 0) return 'it needs no reboot';
+  if (refusal) throw refusal;
+  if (system && !isKnown(system))
+    throw new PhotonError('conflict', `could not check whether a node needs a reboot: ${system.unknown}`, {
+      next: 'Repair it, or name only the other nodes',
+    });
+  return undefined;
+}
+
+/** Only the drain shows whether another node has room: the reboot stops then, unless the operator has accepted the service as down. */
+function canMove(context: PlanContext, { instance, record, service }: LeftOver): boolean {
+  const { assignments, services } = context.snapshot.tables;
+  const desired = services.get(service)?.record;
+  if (!record || !desired?.run || isGlobal(desired) || record.pinned) return false;
+  const assignment = assignments.get(service)?.get(context.key('assignment', record.node_id, service, instance));
+  if (tiesOf(context, assignment?.record).length > 0) return false;
+  const { placement = {}, run } = desired;
+  return context.nodes.known.some((view) => {
+    const node = view.entry?.record;
+    if (!node || view.id === record.node_id || !(isPlaceable(view) || (isRebooting(node) && node.reboot?.intent === 'active')))
+      return false;
+    return allows(placement, node) && !lacksDriver(node, driverOfRun(run)) && !lacksImage(node, run);
+  });
+}
+
+function consequencesOf({ ip, roles }: Node, { down, stops_store: stops }: RebootStep, isOwn: boolean): string[] {
+  return [
+    down.length > 0 && `these services are down, because their instances can't move: ${down.join(', ')}`,
+    roles?.includes(ingressRole) === true && `its routes do not answer at ${ip}`,
+    stops && 'the store has no quorum: apps continue, but nothing can be changed or replaced',
+    isOwn && 'this command ends, because it runs there. The controller ends the drain; to check the services, run the command again',
+  ].filter((text) => text !== false);
+}
+
+function doubtsAbout(voters: readonly Voter[] | undefined, nodes: readonly Node[]): string[] {
+  if (!voters) return ['the members of the store are unknown, so a reboot may stop it'];
+  const hosts = voters.filter((voter) => !nodes.some((node) => runsOn(voter, node))).map((voter) => voter.hosts[0] ?? 'an unknown address');
+  return hosts.length === 0 ? [] : [`no node has the address of the store at ${hosts.join(', ')}; if it runs on one, a reboot may stop it`];
+}

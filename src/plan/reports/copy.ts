@@ -1,0 +1,96 @@
+// What a node may state about itself and its instances, and how that changes their records. Pure.
+// Guarantees: changes only fields that agents observe. The state of an instance never goes back, except among ready, unhealthy and completed.
+import type { InstanceReport, Node, NodeReport, ServiceInstance } from '#model/generated.ts';
+import { timestamp } from '#model/time.ts';
+import { isUnfit } from '#plan/nodes/faults.ts';
+import { controllerConditions } from '#plan/loops/cluster/node-status.ts';
+import { mergeConditions } from '#plan/core/conditions.ts';
+import { sameJson } from '#model/json.ts';
+import { observedPart, withListeningPorts } from '#plan/core/observed-instance.ts';
+
+const stage = { starting: 0, ready: 1, unhealthy: 1, completed: 1, draining: 2, gone: 3 } as const satisfies Record<
+  ServiceInstance['state'],
+  number
+>;
+
+/** The record with the report; the same object if nothing changes. */
+export function withInstanceReport(record: ServiceInstance, report: InstanceReport): ServiceInstance {
+  const seen = observedPart(report);
+  const isBack = stage[seen.state] < stage[record.state];
+  if (record.state === 'gone' || (isBack && record.state !== 'unhealthy')) return record;
+  const { reason: _reason, reason_code: _code, reason_details: _details, ...rest } = record;
+  // The controller marked it as unhealthy before it was ever ready.
+  const next = { ...rest, ...seen, ...withListeningPorts(record, seen.listening_ports), ...(isBack && { state: record.state }) };
+  return sameJson(next, record) ? record : next;
+}
+
+/** The record with the report, except for its address; the same object if nothing changes. `isTaken`: whether a node has this machine id. */
+export function withNodeReport(record: Node, report: NodeReport, isTaken: (machineId: string) => boolean, nowMs: number): Node {
+  const {
+    api_port,
+    arch,
+    caddy,
+    capacity,
+    conditions = [],
+    devices,
+    drivers,
+    hostname,
+    images,
+    ingress_revision,
+    machine_id,
+    policy,
+    system,
+    trusted_cas,
+  } = report;
+  const {
+    api_port: _port,
+    caddy: _caddy,
+    container_engine: _engine,
+    devices: _devices,
+    system: _system,
+    drivers: _drivers,
+    images: _images,
+    policy: _policy,
+    pools: _pools,
+    marked_volumes: _marked,
+    ingress_revision: _revision,
+    streams: _streams,
+    local_names: _names,
+    trusted_cas: _cas,
+    conditions: existing = [],
+    ...rest
+  } = record;
+  const isOwn = (type: string): boolean => !controllerConditions.has(type) && type !== 'address_refused';
+  // The start of a fault decides when instances move, so it must not depend on the node's clock.
+  const dated = conditions.map((one) => (isUnfit({ conditions: [one] }) ? { ...one, since: timestamp(nowMs) } : one));
+  const merged = mergeConditions(
+    existing,
+    dated.filter(({ type }) => isOwn(type)),
+    isOwn,
+  );
+  const next: Node = {
+    ...(capacity && { capacity }),
+    ...(arch !== undefined && { arch }),
+    ...(hostname !== undefined && { hostname }),
+    ...(machine_id !== undefined && { machine_id }),
+    ...rest,
+    ...(drivers && { drivers }),
+    ...(report.container_engine !== undefined && { container_engine: report.container_engine }),
+    ...(devices && { devices }),
+    ...(system !== undefined && { system }),
+    ...(images && { images }),
+    ...(policy && { policy }),
+    ...(report.marked_volumes && { marked_volumes: report.marked_volumes }),
+    ...(report.pools && { pools: report.pools }),
+    ...(api_port !== undefined && { api_port }),
+    ...(ingress_revision !== undefined && { ingress_revision }),
+    ...(caddy && { caddy: { listen: caddy.listen, features: caddy.features } }),
+    ...(report.streams && { streams: report.streams }),
+    ...(report.local_names && { local_names: report.local_names }),
+    ...(trusted_cas && { trusted_cas }),
+    ...(merged.length > 0 && { conditions: merged }),
+  };
+  // After a reinstallation the machine has a new id. With the id of another node, it could block that node's ports.
+  if (machine_id !== undefined && machine_id !== next.machine_id && !isTaken(machine_id)) next.machine_id = machine_id;
+  return sameJson(next, record) ? record : next;
+}

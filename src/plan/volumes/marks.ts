@@ -1,0 +1,40 @@
+// Decides which apps a mark on a copy of a volume stops from starting. Pure.
+// Guarantees: a mark on a directory of the machine holds for the paths below it.
+import { sha256Hex } from '#model/digest.ts';
+import type { Assignment, NodeReport } from '#model/generated.ts';
+import type { MarkState } from '#model/orders.ts';
+import { normalizePath } from '#model/path.ts';
+import { type Reason, reasonOf } from '#model/reasons.ts';
+import { mountsOf, usesCopy } from './mounts.ts';
+
+/** The marks of a node by `markName`. `source` is absent if the file of the mark is damaged. */
+export type MarkViews = ReadonlyMap<string, { state: MarkState; source?: string; is_diverged?: true }>;
+
+/** Names the file of a mark, so that the mark holds even if its content is lost. */
+export function markName(source: string): string {
+  return sha256Hex(source.startsWith('/') ? normalizePath(source) : source);
+}
+
+/** Why an app may not start; undefined if none of its volumes has a mark. */
+export function whyMarked({ marks }: { marks?: MarkViews }, assignment: Assignment): Reason | undefined {
+  for (const [name, { source, state }] of marks ?? []) {
+    const volume = source ?? mountsOf(assignment).find((one) => markName(one) === name);
+    if (volume !== undefined && usesCopy(assignment, volume)) return reasonOf('copy_marked', { volume, state });
+  }
+  return undefined;
+}
+
+/** For the report of the node. Placement only avoids these copies, so a part of them is better than none. */
+export function reportedMarks({ marks }: { marks?: MarkViews }): Pick<NodeReport, 'marked_volumes'> {
+  const sources = [...(marks?.values() ?? [])].flatMap(({ source }) => source ?? []);
+  return sources.length > 0 ? { marked_volumes: sources.sort().slice(0, 256) } : {};
+}
+
+/** Returns a reason for each of the first diverged copies. The others appear as an operator resolves these. */
+export function divergedCopies({ marks, nodeId: node }: { marks?: MarkViews; nodeId: string }): Reason[] {
+  const sources = [...(marks?.values() ?? [])].flatMap(({ is_diverged: isDiverged, source }) => (isDiverged && source) || []);
+  return sources
+    .sort()
+    .slice(0, 16)
+    .map((volume) => reasonOf('copy_diverged', { volume, node }));
+}

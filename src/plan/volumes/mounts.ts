@@ -1,0 +1,18 @@
+// Which copies of volumes an app mounts on its node.
+import { mountedVolumes, runOfSlot } from '#model/defaults.ts';
+import { isImageVolume } from '#model/slot-volumes.ts';
+import type { Assignment } from '#model/generated.ts';
+import { normalizePath } from '#model/path.ts';
+import { isWithin } from '#plan/grants/host-access.ts';
+
+type Mounting = Pick<Assignment, 'run' | 'slot'>;
+
+export function mountsOf({ run, slot }: Mounting): string[] {
+  return mountedVolumes(runOfSlot(run, slot));
+}
+
+/** Whether an app mounts a copy, or a path below it. */
+export function usesCopy(assignment: Mounting, source: string): boolean {
+  if (!source.startsWith('/')) return isImageVolume(source, assignment) || mountsOf(assignment).includes(source);
+  return mountsOf(assignment).some((one) => one.startsWith('/') && isWithin(normalizePath(one), normalizePath(source)));
+}

@@ -1,0 +1,136 @@
+// Reads the record of a move, and its progress from its orders. Pure.
+import { sha256Hex } from '#model/digest.ts';
+import type { Entry } from '#model/entry.ts';
+import type { Move, VolumeOrder } from '#model/generated.ts';
+import { statusOfStep } from '#model/orders.ts';
+import { type Explained, explain } from '#model/reasons.ts';
+import { parseTimestamp, timestamp } from '#model/time.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import type { SlotId } from './holds.ts';
+
+export type MovePhase = NonNullable<Move['phase']>;
+type Tables = Pick<ClusterTables, 'orders'>;
+
+export function slotName({ service, slot }: SlotId): string {
+  return `${service}/${slot}`;
+}
+
+export function hasEnded({ phase }: Move): boolean {
+  return phase === 'done' || phase === 'failed' || phase === 'cancelled';
+}
+
+/** Whether it can still fail or be cancelled. */
+export function isBeforeSwitch(move: Move): boolean {
+  return !hasEnded(move) && move.phase !== 'starting';
+}
+
+/** Returns whether it copies nothing, and makes the marked copy on its target current. */
+export function usesOldCopy({ trigger }: Move): boolean {
+  return trigger === 'revert' || trigger === 'choose';
+}
+
+export function concerns(move: Move, slot: SlotId): boolean {
+  return [move, ...(move.slots ?? [])].some((one) => one.service === slot.service && one.slot === slot.slot);
+}
+
+/** `seed`: makes its id unique. */
+export function newMove(request: Omit<Move, 'created_at' | 'move_id'>, seed: string, nowMs: number): Move {
+  const id = `${request.service.slice(0, 40).replace(/-+$/, '')}-${sha256Hex(`${seed}/${slotName(request)}`).slice(0, 8)}`;
+  return { ...request, move_id: id, created_at: timestamp(nowMs) };
+}
+
+/** The oldest first. */
+export function movesOf({ moves }: Pick<ClusterTables, 'moves'>): Entry<Move>[] {
+  return [...moves.values()].sort((a, b) => a.createRevision - b.createRevision || (a.key < b.key ? -1 : 1));
+}
+
+/** The move that is under way for a slot. */
+export function moveOf(tables: Pick<ClusterTables, 'moves'>, slot: SlotId): Move | undefined {
+  return movesOf(tables).find(({ record }) => !hasEnded(record) && concerns(record, slot))?.record;
+}
+
+/** The failed moves that no later one has followed, and that no operator has cancelled since. */
+export function failedMoves(moves: readonly Move[]): Move[] {
+  const isLast = (move: Move): boolean => !moves.some((other) => other.created_at > move.created_at && concerns(other, move));
+  return moves.filter((move) => move.phase === 'failed' && move.desired !== 'cancelled' && isLast(move));
+}
+
+export function ownerOf({ move_id: id, service }: Move): string {
+  return `move/${service}/${id}`;
+}
+
+/** A restore has an order for each of its parts. */
+export function orderIdOf({ move_id: id }: Move, part: number): string {
+  return part === 0 ? id : `${id}-${part}`;
+}
+
+/** Its orders, that of the source first. */
+export function ordersOf({ orders }: Tables, move: Move): Entry<VolumeOrder>[] {
+  const ids = move.restore?.parts.map((_, at) => orderIdOf(move, at)) ?? [move.move_id];
+  const found = [...new Set([move.from ?? move.to, move.to])].flatMap((node) => ids.flatMap((id) => orders.get(node)?.get(id) ?? []));
+  return found.filter(({ record }) => record.owner === ownerOf(move));
+}
+
+/** A move with what its agents report. */
+export interface MoveView extends Move {
+  phase: MovePhase;
+  /** While it copies. */
+  copied_bytes?: number;
+  /** From the second one, `bytes` is what has changed since the previous one. */
+  pass?: number;
+  bytes_per_s?: number;
+  /** From the stop of the services until they were ready. */
+  stop_s?: number;
+  /** Its state in words. */
+  message: string;
+}
+
+export function viewMove(tables: Tables, move: Move): MoveView {
+  return { ...move, ...figuresOf(tables, move), phase: move.phase ?? 'pending', message: explainMove(tables, move).message };
+}
+
+function figuresOf(tables: Tables, move: Move): Partial<MoveView> {
+  const [stoppedMs, readyMs] = [parseTimestamp(move.stopped_at ?? ''), parseTimestamp(move.ready_at ?? '')];
+  if (stoppedMs !== undefined && readyMs !== undefined) return { stop_s: Math.round((readyMs - stoppedMs) / 100) / 10 };
+  if (hasEnded(move)) return {};
+  const orders = ordersOf(tables, move).map(({ record }) => record);
+  const { bytes, bytes_per_s: rate, expected_stop_s: stopS, pass, total_bytes: total } = (orders[0] && statusOfStep(orders[0])) ?? {};
+  const problem = move.problem ?? orders.map(problemOf).find((text) => text !== undefined);
+  const isCopying = move.phase === 'copying' || move.phase === 'preparing';
+  return {
+    ...(total !== undefined && isCopying && { bytes: total }),
+    ...(bytes !== undefined && isCopying && { copied_bytes: bytes }),
+    ...(pass !== undefined && isCopying && { pass }),
+    ...(rate !== undefined && isCopying && { bytes_per_s: rate }),
+    ...(stopS !== undefined && isCopying && { expected_stop_s: stopS }),
+    ...(problem !== undefined && { problem }),
+  };
+}
+
+/** Why an agent has failed, waits or retries. */
+export function problemOf(order: VolumeOrder): string | undefined {
+  const { problem, state } = statusOfStep(order) ?? {};
+  return state === 'failed' || (state === 'running' && problem) ? `node ${order.node_id}: ${problem ?? 'its order failed'}` : undefined;
+}
+
+/** The state of a move as a reason. */
+export function explainMove(tables: Tables, move: Move): Explained {
+  const view = { ...move, ...figuresOf(tables, move) };
+  const { bytes, bytes_per_s, copied_bytes, expected_stop_s, from, pass, phase = 'pending', problem, stop_s, to } = view;
+  const about = { volume: slotName(move), from, to };
+  if (move.copy_as !== undefined) return explain('cloning', { volume: move.volumes?.[0] ?? '', name: move.copy_as, to, phase, problem });
+  if (move.restore) {
+    const { as, held_revision: held, holds, revision, snapshot } = move.restore;
+    const own = { volume: about.volume, to, volumes: as === undefined ? undefined : move.volumes };
+    // After the loss of all machines, no previous data stays.
+    const keptOn = move.restore.needs_all ? undefined : from;
+    if (phase === 'done') return explain('restore_done', { ...own, from: keptOn, backup_at: snapshot?.at, bytes, problem });
+    if (phase === 'failed' || phase === 'cancelled') return explain('restore_failed', { ...own, problem });
+    const awaited = phase === 'starting' && holds && held !== undefined ? revision : undefined;
+    return explain('restoring', { ...own, phase, bytes, copied_bytes, problem, revision: awaited });
+  }
+  if (phase === 'done') return explain('move_done', { ...about, bytes, stop_s });
+  if (phase === 'failed' || phase === 'cancelled') return explain(`move_${phase}`, { ...about, problem });
+  if (usesOldCopy(move) && phase === 'preparing') return explain('moving', { ...about, phase: 'checking', problem });
+  return explain('moving', { ...about, phase, pass, bytes, copied_bytes, bytes_per_s, expected_stop_s, problem });
+}

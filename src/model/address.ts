@@ -1,15 +1,16 @@
 // IP addresses, and services with their ports, as text. Without I/O.
 
-const octet = /^(0|[1-9][0-9]{0,2})$/;
+const octet = '(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])';
+const ipv4 = new RegExp(`^${octet}\\.${octet}\\.${octet}\\.${octet}$`);
 
 function isIpv4(text: string): boolean {
-  const parts = text.split('.');
-  return parts.length === 4 && parts.every((part) => octet.test(part) && Number(part) <= 255);
+  return ipv4.test(text);
 }
 
 /** An IPv4 address as a number; NaN if the text is not one. */
 export function numberOfAddress(text: string): number {
-  return isIpv4(text) ? text.split('.').reduce((number, part) => number * 256 + Number(part), 0) : Number.NaN;
+  const parts = ipv4.exec(text);
+  return parts ? ((Number(parts[1]) * 256 + Number(parts[2])) * 256 + Number(parts[3])) * 256 + Number(parts[4]) : Number.NaN;
 }
 
 export function addressOfNumber(number: number): string {

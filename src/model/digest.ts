@@ -1,26 +1,30 @@
 // Canonical JSON and digests of records.
 // Guarantees: values that are equal as JSON have the same canonical text, whatever the order of their keys.
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { extraPortsOf, healthOf, resolveRun } from './defaults.ts';
 import type { Run, Service } from './generated.ts';
 import { isObject } from './json.ts';
 import { inRevision } from './secrets.ts';
+import { oncePer } from './once-per.ts';
 
 /** JSON with sorted keys and without spaces. Undefined fields are dropped, as JSON.stringify does. */
 export function canonicalJson(value: unknown): string {
-  return JSON.stringify(value, (_key, part: unknown) => {
-    if (!isObject(part)) return part;
-    const source = part;
-    // No prototype, so that `__proto__` is an ordinary key.
-    const sorted: Record<string, unknown> = Object.create(null);
-    for (const key of Object.keys(source).sort()) sorted[key] = source[key];
-    return sorted;
-  });
+  return JSON.stringify(withSortedKeys(value));
+}
+
+/** Copies a value. With a replacer, JSON.stringify takes three times as long. */
+function withSortedKeys(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(withSortedKeys);
+  if (!isObject(value)) return value;
+  // Without a prototype `__proto__` is an ordinary key, but the object is slow.
+  const sorted: Record<string, unknown> = Object.hasOwn(value, '__proto__') ? Object.create(null) : {};
+  for (const key of Object.keys(value).sort()) sorted[key] = withSortedKeys(value[key]);
+  return sorted;
 }
 
 /** SHA-256 of bytes, or of UTF-8 text, in lower-case hex. */
 export function sha256Hex(content: string | Uint8Array): string {
-  return createHash('sha256').update(content).digest('hex');
+  return hash('sha256', content);
 }
 
 /**
@@ -46,14 +50,8 @@ export function revisionOf(
   return sha256Hex(canonicalJson(spec)).slice(0, 16);
 }
 
-const specIds = new WeakMap<Run, string>();
-
 /** The id of the RunSpec with this `run`, which the caller must not change later. */
-export function specIdOf(run: Run): string {
-  const id = specIds.get(run) ?? sha256Hex(canonicalJson(run)).slice(0, 32);
-  specIds.set(run, id);
-  return id;
-}
+export const specIdOf = oncePer((run: Run) => sha256Hex(canonicalJson(run)).slice(0, 32));
 
 /** One form for all run specs that mean the same: with defaults, and with sorted lists. */
 export function canonicalRun(given: Run): Run {

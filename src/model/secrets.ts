@@ -114,8 +114,9 @@ export function inRevision(use: SecretUse): SecretUse {
 
 /** The `run` of a revision with the versions that are not part of it, as the service requests them now. The same object if none differs. */
 export function withVersionsOf<R extends Run>(run: R, requested: Run | undefined): R {
+  if (!requested?.secrets) return run;
   const secrets = run.secrets?.map((use) => {
-    const same = restarts(use) ? [] : (requested?.secrets ?? []).filter((one) => one.name === use.name && !restarts(one));
+    const same = restarts(use) ? [] : (requested.secrets ?? []).filter((one) => one.name === use.name && !restarts(one));
     const { version = use.version } = same.find((one) => placeOf(one) === placeOf(use)) ?? same[0] ?? {};
     return version === undefined || version === use.version ? use : { ...use, version };
   });

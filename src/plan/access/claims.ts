@@ -4,6 +4,7 @@ import type { Service } from '#model/generated.ts';
 import { machinePortsOf } from '#model/publish.ts';
 import { streamName, streamsOf, wildcardOf } from '#model/routes.ts';
 import { volumePrefixOf } from '#model/slot-volumes.ts';
+import { oncePer } from '#model/once-per.ts';
 
 export interface Claim {
   type: 'host name' | 'port' | 'volume' | 'network' | 'name';
@@ -14,14 +15,12 @@ export interface Claim {
   isReadOnly?: boolean;
 }
 
-const known = new WeakMap<Service, Claim[]>();
-
 /** Paths and external volumes are no claims: they need a grant. */
-export function claimsOf(service: Service): readonly Claim[] {
-  const claims = known.get(service) ?? [...portClaims(service), ...volumeClaims(service), ...networkClaims(service)];
-  known.set(service, claims);
-  return claims;
-}
+export const claimsOf = oncePer((service: Service): readonly Claim[] => [
+  ...portClaims(service),
+  ...volumeClaims(service),
+  ...networkClaims(service),
+]);
 
 function portClaims(service: Service): Claim[] {
   const ports = [

@@ -15,6 +15,7 @@ import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 import { confirmedNowMs } from '#plan/nodes/clock-skew.ts';
 import { remove, replace } from '#plan/core/cluster/context.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { oncePer } from '#model/once-per.ts';
 
 /** Records are kept for this long after expiry: clocks differ, and an operator may ask why a certificate is refused. */
 const expiredMs = 3_600_000;
@@ -72,19 +73,10 @@ export function nodesOf({ assignments, invalid }: ClusterTables, service: string
   return nodes;
 }
 
-/** Cached for each record: there are thousands, and few are due. */
-const ends = new WeakMap<Entry<CertificateBinding> | Entry<IssuedCertificate>, number>();
-
-/** When the last certificate in the record expires. */
-function endOf(entry: Entry<CertificateBinding> | Entry<IssuedCertificate>): number {
-  let end = ends.get(entry);
-  if (end === undefined) {
-    const { expires_at, previous = [] } = entry.record;
-    end = Math.max(...[expires_at, ...previous.map((one) => one.expires_at)].map((at) => parseTimestamp(at) ?? 0));
-    ends.set(entry, end);
-  }
-  return end;
-}
+/** Returns when the last certificate in the record expires. There are thousands of records, and few are due. */
+const endOf = oncePer(({ record: { expires_at, previous = [] } }: Entry<CertificateBinding> | Entry<IssuedCertificate>) =>
+  Math.max(...[expires_at, ...previous.map((one) => one.expires_at)].map((at) => parseTimestamp(at) ?? 0)),
+);
 
 interface Ownerless {
   reason: typeof nodeDeleted | 'service_removed';

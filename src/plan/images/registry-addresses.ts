@@ -38,7 +38,7 @@ export function isLoopbackRegistry(registry: string): boolean {
 
 /** The loopback port that a registry names; undefined if it is elsewhere, or names no port. */
 export function loopbackPortOf(registry: string): number | undefined {
-  return isLoopbackRegistry(registry) ? partsOf(registry).port : undefined;
+  return registry.includes(':') && isLoopbackRegistry(registry) ? partsOf(registry).port : undefined;
 }
 
 /** The local ports that a registry's name opens. */

@@ -15,6 +15,7 @@ const ofNode = ['certificate_pending', 'network_pending', 'sidecar_pending', 'si
 
 /** When the instance must leave (wall clock, ms), and what its node suffers from; undefined if it stays. */
 export function evictionOf(managed: ManagedService, view: InstanceView, node: Node): { atMs: number; problem: string } | undefined {
+  if (!isUnfit(node)) return undefined;
   const { assignment, record } = view;
   const { run = {} } = assignment?.record ?? {};
   const isHindered = !view.mayServe && (record.container_id === undefined || ofNode.some((code) => hasReason(record, code)));

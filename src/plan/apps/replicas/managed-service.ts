@@ -20,6 +20,7 @@ import { exists, type InstanceView, partsOf, type ServiceParts } from '#plan/app
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
 import { imageOfRevision, loginWait, type RevisionImage } from '#plan/apps/rollouts/revision-image.ts';
 import { decideRollout, type RolloutDecision } from '#plan/apps/rollouts/rollout.ts';
+import { oncePer } from '#model/once-per.ts';
 
 /** The result of `observeService`. */
 export interface ManagedService {
@@ -129,17 +130,7 @@ function once<T>(evaluate: () => T): () => T {
   return () => (found ??= { value: evaluate() }).value;
 }
 
-const revisions = new WeakMap<Entry<Service>, string>();
-
-/** Digest of the service's revision, computed once per entry. */
-function revisionOfEntry(entry: Entry<Service>): string {
-  let revision = revisions.get(entry);
-  if (revision === undefined) {
-    revision = revisionOf(entry.record) ?? '';
-    revisions.set(entry, revision);
-  }
-  return revision;
-}
+const revisionOfEntry = oncePer(({ record }: Entry<Service>) => revisionOf(record) ?? '');
 
 function isComplete(running: readonly InstanceView[], revision: string, replicas: number, maxUnavailable: number): boolean {
   const slots = new Set<number>();

@@ -36,6 +36,7 @@ import {
   type SharedPorts,
   sharedPorts,
 } from '#plan/placement/node-usage.ts';
+import { oncePer } from '#model/once-per.ts';
 
 export type RevisionSpec = ServiceRevision['spec'];
 
@@ -129,10 +130,13 @@ export function appAddressOf(use: Pick<NodeUse, 'node'>, meshMode: 'agent' | 'no
   return meshMode === 'none' ? use.node.ip : appAddrOf(use.node);
 }
 
+/** Resolves the `run` that all new instances of a revision share. */
+const runOfNew = oncePer(({ service, spec }: InstanceSpec) => resolveRun(withVersionsOf(spec.run, service.run)));
+
 /** The managed assignment of a new instance that has its node, ports, slot and revision. */
 export function managedAssignment(use: NodeUse, from: InstanceSpec, instance: ServiceInstance): Assignment {
   const { service, spec } = from;
-  const run = resolveRun(withVersionsOf(spec.run, service.run));
+  const run = runOfNew(from);
   const protocol = calledProtocolOf(spec);
   const containerPort = abilitiesOf(run).hasOwnNetwork ? spec.ports[spec.protocol] : undefined;
   return {

@@ -4,7 +4,7 @@ import { desiredOf } from '#model/defaults.ts';
 import { driverOfRun } from '#model/drivers.ts';
 import { sha256Hex } from '#model/digest.ts';
 import type { Entry, InvalidRecord } from '#model/entry.ts';
-import type { Assignment, Node, ServiceInstance } from '#model/generated.ts';
+import type { Assignment, Node, Service, ServiceInstance } from '#model/generated.ts';
 import { parseTimestamp } from '#model/time.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import { heldUntilMs } from '#plan/nodes/disconnect.ts';
@@ -61,44 +61,50 @@ export function partsOf(context: PlanContext, name: string, minReadyMs: number):
   const row = tables.instances.get(name);
   const assigned = tables.assignments.get(name);
   const instances: InstanceView[] = [];
-  const claimed = new Set<string>();
+  const shared = { assigned, invalid, minReadyMs, service: tables.services.get(name)?.record };
   for (const id of row ? [...row.keys()].sort() : []) {
     const entry = row?.get(id);
-    if (!entry) continue;
-    const view = viewInstance(context, entry, minReadyMs, invalid);
-    if (view.assignment) claimed.add(view.assignment.key);
-    instances.push(view);
+    if (entry) instances.push(viewInstance(context, entry, shared));
   }
   const broken = invalid.filter((record) => record.kind === 'instance');
   const orphans: Entry<Assignment>[] = [];
-  if (assigned && claimed.size < assigned.size) {
+  const claimed = instances.filter((view) => view.assignment);
+  if (assigned && claimed.length < assigned.size) {
+    const known = new Set(claimed.map((view) => view.assignment));
     const unreadable = new Set(broken.map((record) => record.ids['instance_id']));
     for (const key of [...assigned.keys()].sort()) {
       const entry = assigned.get(key);
-      if (entry && !claimed.has(key) && !unreadable.has(entry.record.instance_id)) orphans.push(entry);
+      if (entry && !known.has(entry) && !unreadable.has(entry.record.instance_id)) orphans.push(entry);
     }
   }
   return { name, instances, orphans, broken };
 }
 
+/** What the views of all instances of a service read. */
+interface Shared {
+  service: Service | undefined;
+  assigned: ReadonlyMap<string, Entry<Assignment>> | undefined;
+  invalid: readonly InvalidRecord[];
+  minReadyMs: number;
+}
+
 function viewInstance(
   context: PlanContext,
   entry: Entry<ServiceInstance>,
-  minReadyMs: number,
-  invalid: readonly InvalidRecord[],
+  { assigned, invalid, minReadyMs, service }: Shared,
 ): InstanceView {
   const { record } = entry;
-  const { memory, monotonicMs, tables } = context.snapshot;
+  const { memory, monotonicMs } = context.snapshot;
   const key = assignmentKeyOf(context, entry);
   const node = context.nodes.get(record.node_id);
-  const heldUntil = heldUntilMs(tables.services.get(record.service)?.record, node, context.snapshot);
+  const heldUntil = heldUntilMs(service, node, context.snapshot);
   const failedWithNode = node.health === 'failed' && heldUntil === undefined;
   const completed = record.state === 'completed' && !failedWithNode;
   const ready = completed || isReady(record, node);
   const slow = isSlow(record);
-  const assignment = tables.assignments.get(record.service)?.get(key);
+  const assignment = assigned?.get(key);
   const restored = assignment?.record.restored_at !== undefined;
-  const readyForMs = monotonicMs - (memory.readySinceMs.get(entry.key) ?? monotonicMs);
+  const isSteady = minReadyMs === 0 || monotonicMs - (memory.readySinceMs.get(entry.key) ?? monotonicMs) >= minReadyMs;
   return {
     id: record.instance_id,
     entry,
@@ -114,7 +120,7 @@ function viewInstance(
     stranded: isStranded(context.snapshot, node.entry?.record, assignment?.record, record),
     heldUntilMs: heldUntil,
     ready,
-    available: completed || (ready && readyForMs >= minReadyMs),
+    available: completed || (ready && isSteady),
     mayServe: ready || (node.health === 'alive' && (slow || hasReason(record, 'node_lost'))),
     slow,
   };

@@ -5,6 +5,7 @@ import { jobOf, resolveRun } from '#model/defaults.ts';
 import type { Assignment, Run, Service } from '#model/generated.ts';
 import { type Explained, explain } from '#model/reasons.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { oncePer } from '#model/once-per.ts';
 
 const mostBytes = { service: 32 * 1024 * 1024, stack: 64 * 1024 * 1024 };
 /** During a rollout, the instances of two revisions exist. */
@@ -20,7 +21,7 @@ interface Usage {
   bytes: number;
 }
 
-const runBytes = new WeakMap<Run, number>();
+const runBytes = oncePer((run: Run) => Buffer.byteLength(JSON.stringify(resolveRun(run))));
 
 /** The size of the fields that can change without a new instance. The record of the instance has the upstreams too. */
 function inPlaceBytes({ after, after_started, backup = {}, health, mesh, pre_stop, upstreams = mesh?.upstreams }: Sized): number {
@@ -29,11 +30,7 @@ function inPlaceBytes({ after, after_started, backup = {}, health, mesh, pre_sto
 }
 
 function instanceBytes(sized: Sized): number {
-  const { run } = sized;
-  if (!run) return 0;
-  const bytes = runBytes.get(run) ?? Buffer.byteLength(JSON.stringify(resolveRun(run)));
-  runBytes.set(run, bytes);
-  return bytes + inPlaceBytes(sized);
+  return sized.run ? runBytes(sized.run) + inPlaceBytes(sized) : 0;
 }
 
 /** What these services request. A global service counts once, as does one without replicas, and a job with one run. */
@@ -115,9 +112,7 @@ function scopesOf({ name, stack }: Service): [Scope, string][] {
   return stack === undefined ? [own] : [own, ['stack', stack]];
 }
 
-function startBytes({ service, spec }: Start): number {
-  return instanceBytes({ ...service, ...spec });
-}
+const startBytes = oncePer(({ service, spec }: Start) => instanceBytes({ ...service, ...spec }));
 
 function count(usage: Usage, bytes: number): void {
   usage.instances++;

@@ -30,6 +30,7 @@ import { secretWait } from './secrets.ts';
 
 interface Checked {
   service: Entry<Service>;
+  instance: InstanceView['entry'];
   ip: string;
   appAddr: string | undefined;
   digest: string | undefined;
@@ -55,26 +56,29 @@ export function keepUpToDate(
 function refresh(context: PlanContext, entry: Entry<Service>, view: InstanceView, assignment: Entry<Assignment>): void {
   const { record } = assignment;
   const node = view.node.entry?.record;
-  if (!node || record.mesh.mode !== meshModeOf(entry.record)) return;
+  if (!node) return;
   const digest = record.revision === undefined ? undefined : digestOf(context, entry.record.name, record.revision);
   const avoided = context.snapshot.memory.avoidedPorts.get(view.node.machine);
   const before = current.get(assignment);
   if (
     before?.service === entry &&
+    before.instance === view.entry &&
     before.ip === node.ip &&
     before.appAddr === node.app_addr &&
     before.digest === digest &&
     before.avoided === avoided
-  ) {
-    notePorts(context, view, record);
+  )
     return;
-  }
+  if (record.mesh.mode !== meshModeOf(entry.record)) return;
   const desired = desiredAssignment(context, entry, view, assignment, digest);
   const next = desired && withinGrant(context, desired, record);
   if (!next || sameJson(next, record)) {
+    const writes = portsWrite(view, record);
+    // An operator may have written the record without its local ports.
+    if (writes.length > 0) planAction(context, 'instance_ports', view.entry.key, 'its assignment has these ports', writes);
     // What the grant holds back is due when the grant changes.
-    if (next === desired) current.set(assignment, { service: entry, ip: node.ip, appAddr: node.app_addr, digest, avoided });
-    notePorts(context, view, record);
+    else if (next === desired)
+      current.set(assignment, { service: entry, instance: view.entry, ip: node.ip, appAddr: node.app_addr, digest, avoided });
     return;
   }
   // `recover` relies on the limit that a lost agent knows.
@@ -129,12 +133,6 @@ function withinGrant(context: PlanContext, desired: Assignment, { backup, health
 function portsWrite(view: InstanceView, assignment: Assignment): RecordWrite[] {
   const noted = withLocalPorts(view.record, assignment);
   return noted === view.record ? [] : [replace(view.entry, noted)];
-}
-
-/** Adds the local ports to a record that an operator wrote without them. */
-function notePorts(context: PlanContext, view: InstanceView, assignment: Assignment): void {
-  const writes = portsWrite(view, assignment);
-  if (writes.length > 0) planAction(context, 'instance_ports', view.entry.key, 'its assignment has these ports', writes);
 }
 
 /** The updated assignment; undefined if a cheap test shows that it is up to date. */

@@ -1,8 +1,7 @@
 // The state of one plan: the snapshot, what follows from it, and the actions so far.
 // Guarantees: the usage of the nodes is evaluated at most once, and only if something is placed or allocated.
 import type { Prune } from '#model/backups.ts';
-import type { Timings } from '#model/defaults.ts';
-import { timingsOf } from '#model/defaults.ts';
+import { type Timings, timingsOf } from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
 import { keyOf } from '#model/keys.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
@@ -19,7 +18,7 @@ import type { Blocked } from '#plan/core/plan.ts';
 import type { PlanCache } from '#plan/loops/cluster/plan-cache.ts';
 import { findUnaddressed } from '#plan/network/names/facts.ts';
 import type { ClusterSnapshot, ImageQuestion } from './snapshot.ts';
-import { type Reserved } from '#plan/grants/reserved.ts';
+import type { Reserved } from '#plan/grants/reserved.ts';
 import type { Move, Service } from '#model/generated.ts';
 import { joinGroupsOf } from '#plan/placement/join-groups.ts';
 import type { RebalanceStep } from '#plan/volumes/rebalance-step.ts';
@@ -28,11 +27,13 @@ import type { AgentAddress } from '#plan/nodes/address.ts';
 import { StackQuotas } from '#plan/apps/services/quotas.ts';
 import { reservedIn } from '#plan/grants/cluster-reserved.ts';
 import { InstanceSizes } from '#plan/apps/services/sizes.ts';
+import { type ServiceRange, serviceRangeOf } from '#model/service-range.ts';
 
 /** Shared by all parts of the cluster planner, which add their actions to it. */
 export interface PlanContext {
   snapshot: ClusterSnapshot;
   timings: Timings;
+  serviceRange: ServiceRange;
   invalid: InvalidIndex;
   nodes: NodeViews;
   /** Services without a virtual address, and why. */
@@ -78,6 +79,7 @@ export function createContext(snapshot: ClusterSnapshot, cache?: PlanCache): Pla
   const context: PlanContext = {
     snapshot,
     timings,
+    serviceRange: serviceRangeOf(snapshot.tables.meta?.record),
     invalid,
     nodes,
     unaddressed: findUnaddressed(snapshot),

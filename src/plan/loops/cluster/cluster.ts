@@ -18,7 +18,6 @@ import { sizeWait } from '#plan/apps/services/sizes.ts';
 import { type IngressPlan, planIngress } from '#plan/ingress/cluster/ingress.ts';
 import { hasRuns, planPreviousJob, planJob } from '#plan/jobs/jobs.ts';
 import { planManaged } from '#plan/apps/replicas/reconcile.ts';
-import { isUnfit } from '#plan/nodes/faults.ts';
 import { planNodes } from './node-status.ts';
 import { forgetPeers } from '#plan/network/wireguard/peers.ts';
 import { placementConditions } from '#plan/placement/conditions.ts';
@@ -137,12 +136,7 @@ function isSimple(context: PlanContext, name: string): boolean {
   const service = context.snapshot.tables.services.get(name)?.record;
   if (service?.run === undefined || service.kind === 'job' || dependenciesOf(service).length > 0 || hasRuns(context, name)) return false;
   if (service.mode === 'global' || context.joinedWith(name).length > 0 || context.rebalancing.has(name)) return false;
-  if (ownAffinities(service).length > 0) return false;
-  // An instance on a node with a fault may move when another node changes.
-  const instances = [...(context.snapshot.tables.instances.get(name)?.values() ?? [])];
-  const nodes = instances.map(({ record }) => context.nodes.get(record.node_id));
-  // On a draining node, its status depends on moves.
-  return !nodes.some(({ entry, intent }) => isUnfit(entry?.record ?? {}) || intent === 'draining');
+  return ownAffinities(service).length === 0;
 }
 
 /** Undefined if its record is deleted. */

@@ -4,7 +4,7 @@ import type { Entry } from '#model/entry.ts';
 import type { Condition, Node, ServiceInstance } from '#model/generated.ts';
 import { awaitsDecision } from '#plan/apps/services/registrations.ts';
 import { explain, reasonFields, reasonOf } from '#model/reasons.ts';
-import { isInServiceRange, serviceRangeOf } from '#model/service-range.ts';
+import { isInServiceRange } from '#model/service-range.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 import { mergeConditions } from '#plan/core/conditions.ts';
 import { advanceReboot } from '#plan/reboots/record.ts';
@@ -121,8 +121,7 @@ function ownConditions(context: PlanContext, node: NodeView, entry: Entry<Node>,
   if (suspension) conditions.push(suspension);
   const clock = clockCondition(entry.record, context.snapshot.memory.clockOffMs.get(node.id));
   if (clock) conditions.push(clock);
-  const range = serviceRangeOf(context.snapshot.tables.meta?.record);
-  if (isInServiceRange(range, entry.record.ip))
+  if (isInServiceRange(context.serviceRange, entry.record.ip))
     conditions.push({ type: 'in_service_range', ...explain('in_service_range', { address: entry.record.ip }) });
   if (node.intent === 'draining') {
     const isDone = left === 0 && !context.moves.underWay.some(({ from }) => from === node.id);

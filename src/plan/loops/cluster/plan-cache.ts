@@ -10,6 +10,7 @@ import { UsageCache } from '#plan/placement/usage-cache.ts';
 import type { NodeView, NodeViews } from '#plan/nodes/node-health.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { Reserved } from '#plan/grants/reserved.ts';
+import { isUnfit } from '#plan/nodes/faults.ts';
 
 interface SeenNode {
   entry: Entry<Node> | undefined;
@@ -86,8 +87,12 @@ export class PlanCache {
     const nodes = new Set<string>();
     for (const { record } of tables.instances.get(name)?.values() ?? []) nodes.add(record.node_id);
     for (const { record } of tables.assignments.get(name)?.values() ?? []) nodes.add(record.node_id);
-    // The cache does not follow the health of a node without a record.
-    for (const id of nodes) if (!tables.nodes.has(id)) return;
+    for (const id of nodes) {
+      const { entry, intent } = this.#nodes.get(id) ?? {};
+      // The cache does not follow the health of a node without a record. An instance on a node with a fault may move when another node
+      // changes, and on a draining node its status depends on moves.
+      if (!entry || isUnfit(entry.record) || intent === 'draining') return;
+    }
     if (this.#usable) this.#services.set(name, { touched: tables.touched.get(name), nodes });
   }
 

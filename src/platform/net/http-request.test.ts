@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { createServer, type RequestListener } from 'node:http';
+import { Agent as PlainAgent, createServer, type RequestListener } from 'node:http';
 import { Agent } from 'node:https';
 import { type AddressInfo, createServer as createTcpServer } from 'node:net';
 import { test } from 'node:test';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
-import { exchange, type HttpRequest, openResponse } from './http-request.ts';
+import { exchange, type HttpRequest, openResponse, readBody } from './http-request.ts';
 
 test('returns a whole response, or the reason: no response, a slow one, or one over the limit', async () => {
   let answer: RequestListener = (_, response) => response.writeHead(201).end('hello');
@@ -49,4 +49,24 @@ test('the deadline covers a name lookup, a TLS handshake and a proxy that never 
   await Promise.all(asked.map((one) => assert.rejects(one, { code: 'ETIMEDOUT' })));
   await waitFor('all connections', () => closed.length === 4);
   await Promise.all(closed);
+});
+
+test('a request on an idle connection that the server closes is repeated on a new one, and no other request is', async (context) => {
+  const used = new WeakSet<object>();
+  let resetsAll = false;
+  const server = createServer(({ socket }, response) => {
+    if (resetsAll || used.has(socket)) socket.resetAndDestroy();
+    else response.end('hello');
+    used.add(socket);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const agent = new PlainAgent({ keepAlive: true });
+  context.after(() => server.close());
+  const ask = async (): Promise<string> => {
+    const { response } = await openResponse({ host: '127.0.0.1', port: (server.address() as AddressInfo).port, agent }, patienceMs);
+    return readBody(response, { timeoutMs: patienceMs, largestAnswer: 100 });
+  };
+  assert.deepEqual([await ask(), await ask()], ['hello', 'hello']);
+  resetsAll = true;
+  await assert.rejects(ask(), { code: 'ECONNRESET' });
 });

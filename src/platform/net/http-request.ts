@@ -42,10 +42,16 @@ export async function exchange(options: HttpRequest, { timeoutMs, largestAnswer 
   return within(timeoutMs, request, answer);
 }
 
-/** For streams and upgrades: the deadline ends with the head. Rejects as `exchange`. Callers must read or destroy the response. */
+/**
+ * Sends a request, and returns when the head of the response has arrived: for streams and upgrades. Rejects as `exchange`. Callers must
+ * read or destroy the response. The request is repeated if a reused connection was reset: servers close idle ones at any moment.
+ */
 export async function openResponse(options: HttpRequest, timeoutMs: number, body?: string): Promise<OpenResponse> {
   const request = send(options, timeoutMs, body);
-  return within(timeoutMs, request, headOf(request));
+  return within(timeoutMs, request, headOf(request)).catch((thrown: NodeJS.ErrnoException) => {
+    if (!request.reusedSocket || !['ECONNRESET', 'EPIPE'].includes(thrown.code ?? '')) throw thrown;
+    return openResponse(options, timeoutMs, body);
+  });
 }
 
 /** The body of a response from `openResponse`. Rejects as `exchange`. */

@@ -1,9 +1,9 @@
 // Finds code that depends on a driver's name, or on its folder, instead of its row in the table of drivers (ADR 11).
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
-import { driverNames } from '#model/drivers.ts';
+import { driverNames } from '#model/core/drivers.ts';
 
-const table = 'src/model/drivers.ts';
+const table = 'src/model/core/drivers.ts';
 const list = 'agent/drivers/index.ts';
 const name = `(?:${driverNames.join('|')})`;
 
@@ -30,7 +30,7 @@ const otherMeanings = [
 ];
 
 /** Tests, and the simulated machines, may name the driver that they test. */
-const mayName = new RegExp(`\\.test\\.ts$|/testing/|^agent/drivers/${name}/|^(?:${table}|${list}|src/model/generated.ts)$`);
+const mayName = new RegExp(`\\.test\\.ts$|/testing/|^agent/drivers/${name}/|^(?:${table}|${list}|src/model/core/generated.ts)$`);
 
 const folders = ['src', 'agent', 'controller', 'mesh-agent'];
 const files = execFileSync('git', ['ls-files', '-co', '--exclude-standard', ...folders], { encoding: 'utf8' }).split('\n');

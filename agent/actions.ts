@@ -1,6 +1,6 @@
 // Runs the actions of each plan with the handlers of apply.ts.
 import { createExecutor, type Executor } from '#loop/executor.ts';
-import { failureOf } from '#model/reasons/of-error.ts';
+import { failureOf } from '#model/explain/of-error.ts';
 import { eventsOfOutcome } from '#plan/loops/node/events.ts';
 import { type NodeAction, waitName } from '#plan/core/node/snapshot.ts';
 import { backoffFor } from '#plan/core/backoff.ts';

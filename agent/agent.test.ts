@@ -1,11 +1,11 @@
 // Tests the real agent with a simulated machine and store.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { adviceOn } from '#model/reasons/advice.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { Log } from '#platform/ports.ts';
-import type { Run, ServiceInstance } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import type { Run, ServiceInstance } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { cluster, joined, perService, withBed } from './testing/testbed.ts';
 
 test('an assignment becomes a ready instance with network, certificate, sidecar and probe', () =>

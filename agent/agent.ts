@@ -3,7 +3,7 @@
 // store. If another living agent has this node id, this one exits. `stop` changes neither its lease nor containers, sidecar and Caddy.
 import type { Registry } from 'prom-client';
 import { createRunner, type Pass, type Runner } from '#loop/runner.ts';
-import type { PhotonError } from '#model/errors.ts';
+import type { PhotonError } from '#model/core/errors.ts';
 import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 import { planAgainInMs, planNode } from '#plan/loops/node/node.ts';
 import { isShutDown } from '#plan/apps/instances/shutdown.ts';

@@ -2,11 +2,11 @@
 // Guarantees: each handler may run again after a crash at any point. Handlers decide nothing; the planner does.
 import type { Handlers } from '#loop/executor.ts';
 import type { AskLogin, ClusterLogin, MayUseImage, CaddyAdmin, Engine, ImageStore, Signer } from '#platform/ports.ts';
-import { drainOf } from '#model/defaults.ts';
-import { PhotonError } from '#model/errors.ts';
+import { drainOf } from '#model/apps/defaults.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { LoginUser } from '#api/protocol.ts';
-import type { DriverName, VolumeOrder } from '#model/generated.ts';
-import type { OrderImage } from '#model/orders.ts';
+import type { DriverName, VolumeOrder } from '#model/core/generated.ts';
+import type { OrderImage } from '#model/volumes/orders.ts';
 import { policyRefusal } from '#plan/grants/node-policy.ts';
 import { caddyServerPath } from '#plan/ingress/node/caddy.ts';
 import type { NodeAction } from '#plan/core/node/snapshot.ts';

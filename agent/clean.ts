@@ -1,7 +1,7 @@
 // photoncloud-agent clean, for `photoncloud-ctl uninstall`: removes what a stopped agent has left on its machine.
 // Guarantees: touches only what belongs to this node. The packet filter protects apps until they have ended. Volumes stay unless named.
 import { existsSync } from 'node:fs';
-import { defaultServiceRange } from '#model/service-range.ts';
+import { defaultServiceRange } from '#model/network/service-range.ts';
 import { hostsAfter } from '#plan/network/firewall/hosts-file.ts';
 import { tableOf } from '#plan/network/firewall/packet-filter.ts';
 import { pullTableOf } from '#plan/network/firewall/pulls.ts';

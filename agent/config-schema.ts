@@ -1,8 +1,8 @@
 // The JSON Schema of node-agent.toml. config-validator.ts is generated from it.
-import { containerEngines } from '#model/container-engines.ts';
-import { defaultNetworkPool } from '#model/defaults.ts';
-import { driverNames } from '#model/drivers.ts';
-import type { DriverName } from '#model/generated.ts';
+import { containerEngines } from '#model/nodes/container-engines.ts';
+import { defaultNetworkPool } from '#model/apps/defaults.ts';
+import { driverNames } from '#model/core/drivers.ts';
+import type { DriverName } from '#model/core/generated.ts';
 import { clusterSection, type ConfigSchema, healthSection, listenAddress, logSection } from '#platform/config.ts';
 
 const path = { type: 'string', pattern: '^/', description: 'a path that begins with /' } as const;

@@ -1,14 +1,14 @@
 // Reads node-agent.toml, checks it and applies defaults.
 import { managedCaddyUser } from './config-schema.ts';
 import { type ClusterSection, type HealthSection, type LogSection, parseConfig, readConfig } from '#platform/config.ts';
-import type { ContainerEngineName } from '#model/container-engines.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { DriverName, NodePolicy } from '#model/generated.ts';
+import type { ContainerEngineName } from '#model/nodes/container-engines.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { DriverName, NodePolicy } from '#model/core/generated.ts';
 import type { ImageSettings } from '#plan/images/unused-images.ts';
 import type { UidRange } from '#plan/grants/process-users.ts';
 import { validate } from './config-validator.ts';
 
-export { type AgentPaths, defaultConfigFile, pathsOf } from '#model/node-files.ts';
+export { type AgentPaths, defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
 
 /** The content of node-agent.toml with its defaults. Each driver has a section. */
 export interface AgentConfig extends Partial<Record<DriverName, { enabled: boolean }>> {

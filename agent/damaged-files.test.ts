@@ -1,8 +1,8 @@
 // Damages every state file of an agent in every way, and checks that only the content of that file is lost.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Event } from '#model/generated.ts';
-import { reportedKeyOf } from '#model/keys.ts';
+import type { Event } from '#model/core/generated.ts';
+import { reportedKeyOf } from '#model/core/keys.ts';
 import { type Bed, cluster, joined, type Run, withBed } from './testing/testbed.ts';
 
 const dataDir = '/data/node-1';

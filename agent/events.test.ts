@@ -1,8 +1,8 @@
 // Tests the events of an agent with a simulated machine and store.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Event } from '#model/generated.ts';
-import { clusterPrefix, reportsPrefix } from '#model/keys.ts';
+import type { Event } from '#model/core/generated.ts';
+import { clusterPrefix, reportsPrefix } from '#model/core/keys.ts';
 import { type Bed, cluster, withBed } from './testing/testbed.ts';
 
 async function events(bed: Bed): Promise<Event[]> {

@@ -5,8 +5,8 @@ import { parseCommandLine } from '#platform/command-line.ts';
 import { logSection } from '#platform/config.ts';
 import type { LogFormat, LogLevel } from '#platform/log.ts';
 import { version } from '#platform/version.ts';
-import { PhotonError } from '#model/errors.ts';
-import { isIp } from '#model/address.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { isIp } from '#model/core/address.ts';
 import { defaultConfigFile } from './config.ts';
 import type { JoinOptions } from './join/join.ts';
 

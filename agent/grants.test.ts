@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { cluster, withBed } from './testing/testbed.ts';
 
 test('without a controller, a deleted grant prevents the restart of an app until it is granted again', () =>

@@ -1,8 +1,8 @@
 // Tests tasks of jobs: each starts once, and its result and output are reported in spite of failures of agents and engines.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Assignment, JobOutput, JobRun, ServiceInstance } from '#model/generated.ts';
-import { keyOf, reportedKeyOf } from '#model/keys.ts';
+import type { Assignment, JobOutput, JobRun, ServiceInstance } from '#model/core/generated.ts';
+import { keyOf, reportedKeyOf } from '#model/core/keys.ts';
 import { type Bed, cluster, withBed } from './testing/testbed.ts';
 
 const task = { run_id: 'run-1', index: 0, attempt: 1 };

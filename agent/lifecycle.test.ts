@@ -2,8 +2,8 @@
 // reinstalled machine.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Event } from '#model/generated.ts';
-import { keyOf, reportedKeyOf } from '#model/keys.ts';
+import type { Event } from '#model/core/generated.ts';
+import { keyOf, reportedKeyOf } from '#model/core/keys.ts';
 import { type Bed, cluster, withBed } from './testing/testbed.ts';
 
 const hook = { pre_stop: { path: '/bye', timeout_s: 20 } };

@@ -9,7 +9,7 @@ import { type RunningEtcd, startStore } from '#e2e/harness/servers/etcd.ts';
 import { commandOf } from '#e2e/harness/programs.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 
 const cluster = 'demo';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { garbage } from '#model/testing/malformed-records.ts';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { type Bed, cluster, type Run, withBed } from './testing/testbed.ts';
 
 const node = 'node-1';

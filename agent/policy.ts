@@ -2,8 +2,8 @@
 // Guarantees: no record of the store changes it.
 import { createPublicKey, type KeyObject } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { PhotonError } from '#model/errors.ts';
-import type { NodePolicy } from '#model/generated.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { NodePolicy } from '#model/core/generated.ts';
 import type { MissingSignature } from '#model/access/reasons.ts';
 import { checkSignatures } from '#registry/cosign.ts';
 import type { PolicyRefusal } from '#plan/grants/node-policy.ts';

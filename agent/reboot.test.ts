@@ -1,8 +1,8 @@
 // Tests the shutdown and the boot of a machine, with and without the store.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Assignment } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import type { Assignment } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { type Bed, cluster, type Run, withBed } from './testing/testbed.ts';
 
 const running = (bed: Bed): string[] => bed.units().flatMap((unit) => (unit.endsWith(' running') ? unit.split(' ', 1) : []));

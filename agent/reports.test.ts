@@ -1,8 +1,8 @@
 // Tests what an agent reports with and without a controller. The test bed copies the reports, like a controller.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { InstanceReport } from '#model/generated.ts';
-import { clusterPrefix, keyOf, reportsPrefix } from '#model/keys.ts';
+import type { InstanceReport } from '#model/core/generated.ts';
+import { clusterPrefix, keyOf, reportsPrefix } from '#model/core/keys.ts';
 import { type Bed, cluster, withBed } from './testing/testbed.ts';
 
 const reportOf = (bed: Bed) => bed.read<InstanceReport>(keyOf(cluster, 'instance-report', 'node-1', 'web', 'web-0'));

@@ -1,7 +1,7 @@
 // Apps that exit by themselves, with `run.restart_policy`.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Assignment } from '#model/generated.ts';
+import type { Assignment } from '#model/core/generated.ts';
 import { type Bed, type Run, withBed } from './testing/testbed.ts';
 
 async function running(bed: Bed, policy: 'on-failure' | 'never', more: Partial<Assignment> = {}): Promise<Run> {

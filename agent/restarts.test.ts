@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '#platform/silent-log.ts';
 import type { Log } from '#platform/ports.ts';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import type { NodeActionKind } from '#plan/core/node/snapshot.ts';
 import type { AgentConfig } from './config.ts';
 import type { Life } from './testing/simulated/gate.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { specIdOf } from '#model/digest.ts';
-import type { Run } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import { specIdOf } from '#model/core/digest.ts';
+import type { Run } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { assignmentOf, type Bed, cluster, withBed } from './testing/testbed.ts';
 
 /** Writes a run spec and the assignments that name it. Returns the key of the run spec. */

@@ -1,8 +1,8 @@
 // Tests a store that is unreachable, emptied, restored or foreign, sessions, and an agent that is killed at each step.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { StoreHistory } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import type { StoreHistory } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { withNewMark } from '#plan/store/store-history.ts';
 import { type Bed, cluster, perService, withBed } from './testing/testbed.ts';
 

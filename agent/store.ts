@@ -1,7 +1,7 @@
 // Connects the agent to the store, with the node's own certificate and the store's current endpoints.
 import { diskFiles } from '#platform/system/files.ts';
 import { systemClock } from '#platform/time/clock.ts';
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import { systemRandom } from '#platform/random.ts';
 import { askStoreEndpoints, createSigner, type Credentials, type SignerOptions } from '#api/signer-client.ts';
 import { openEtcd } from '#store/etcd/client.ts';

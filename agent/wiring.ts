@@ -1,5 +1,5 @@
 // Connects the parts of the agent that call each other. A part that only needs the `Wiring` is created in the list of agent.ts.
-import type { PhotonError } from '#model/errors.ts';
+import type { PhotonError } from '#model/core/errors.ts';
 import type { Guard } from '#platform/ports.ts';
 import { createEventRecorder } from '#store/events.ts';
 import { Actions } from './actions.ts';

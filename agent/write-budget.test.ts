@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyOf, reportedKeyOf } from '#model/keys.ts';
+import { keyOf, reportedKeyOf } from '#model/core/keys.ts';
 import { ShareUsages } from '#plan/store/share-usage.ts';
 import type { Guard, Store } from '#platform/ports.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';

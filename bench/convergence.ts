@@ -11,7 +11,7 @@ import { startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
 import { benchImage, ensureImages } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { openEtcd } from '#store/etcd/client.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { type Nomad, nomadName, runJob, withNomad } from './nomad.ts';
 import { type Figure, median } from './report.ts';
 import { type Seen, type Timeline, timelineOf, timelineText } from './timeline.ts';

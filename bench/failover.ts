@@ -8,7 +8,7 @@ import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/server
 import { benchImage, ensureImages } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import type { Instance } from '#e2e/scenarios/support.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { addNodes, raw, withoutProxy } from './convergence.ts';
 import { type Figure, median } from './report.ts';

@@ -8,7 +8,7 @@ import { addDatabaseImages } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import * as moving from '#e2e/machines/moving.ts';
 import { trustSsh } from '#e2e/machines/packages.ts';
-import type { Move } from '#model/generated.ts';
+import type { Move } from '#model/core/generated.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { Figure } from './report.ts';
 

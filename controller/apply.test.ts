@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseKey } from '#model/keys.ts';
+import { parseKey } from '#model/core/keys.ts';
 import { ModelCluster, clusterId, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { seededRandom } from '#platform/random.ts';
 import { silentLog } from '#platform/silent-log.ts';

@@ -5,9 +5,9 @@ import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import { seededRandom } from '#platform/random.ts';
-import type { ServiceInstance } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import { reasonFields, type ReasonFields, reasonOf } from '#model/reasons.ts';
+import type { ServiceInstance } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { reasonFields, type ReasonFields, reasonOf } from '#model/explain/reasons.ts';
 import { ClusterView } from './cluster-view.ts';
 
 const clusterId = 'test';

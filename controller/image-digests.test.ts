@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { PhotonError } from '#model/errors.ts';
-import type { Assignment, ServiceRevision } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
-import type { Kind } from '#model/kinds.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Assignment, ServiceRevision } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
+import type { Kind } from '#model/core/kinds.ts';
 import type { ImageQuestion } from '#plan/core/cluster/snapshot.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { Files } from '#platform/ports.ts';

@@ -3,7 +3,7 @@
 // minute. An answer belongs to one revision: another one asks again, because the tag may have moved. A refusal is asked again
 // after a minute, and stays until the registry accepts the login.
 import PQueue from 'p-queue';
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import type { ImageAnswer, ImageQuestion } from '#plan/core/cluster/snapshot.ts';
 import { registryHostOf } from '#plan/images/reference.ts';
 import type { Clock, ClusterLogin, Registries } from '#platform/ports.ts';

@@ -13,7 +13,7 @@ import type { Log } from '#platform/ports.ts';
 import { systemRandom } from '#platform/random.ts';
 import { RegistryClient } from '#registry/client.ts';
 import { createRegistry, serveHealth } from '#platform/net/health-server.ts';
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import { type CaDirectory, openCaDirectory } from '#pki/ca/ca-directory.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
 import { auditKey, openAuditChain } from '#store/audit/chain.ts';

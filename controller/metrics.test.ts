@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Registry } from 'prom-client';
-import { parseEntry } from '#model/entry.ts';
-import { keyOf } from '#model/keys.ts';
-import type { Kind } from '#model/kinds.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import { keyOf } from '#model/core/keys.ts';
+import type { Kind } from '#model/core/kinds.ts';
 import { emptyTables, putParsed } from '#plan/core/cluster/snapshot.ts';
 import type { Controller } from './controller.ts';
 import { createControllerMetrics } from './metrics.ts';

@@ -5,8 +5,8 @@ import { SimulatedClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { Files } from '#platform/ports.ts';
 import { seededRandom } from '#platform/random.ts';
-import type { ServiceAddress } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import type { ServiceAddress } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { createController } from './controller.ts';
 

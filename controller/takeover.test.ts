@@ -7,8 +7,8 @@ import { commandOf } from '#e2e/harness/programs.ts';
 import { type RunningEtcd, startStore } from '#e2e/harness/servers/etcd.ts';
 import { createScratch, freePort, type Program, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
 import type { Store } from '#platform/ports.ts';
-import type { ServiceInstance } from '#model/generated.ts';
-import { clusterPrefix, keyOf, leaderKey } from '#model/keys.ts';
+import type { ServiceInstance } from '#model/core/generated.ts';
+import { clusterPrefix, keyOf, leaderKey } from '#model/core/keys.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { putWithLease } from '#store/testing/helpers.ts';
 

@@ -7,7 +7,7 @@ import { parseAllDocuments } from 'yaml';
 import { readLocal } from '#cli/compose-bundle.ts';
 import { packBundle } from '#compose/bundle.ts';
 import { describeFinding } from '#compose/file/findings.ts';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { type Consent, GrantNeeded } from '#ops/grants/requests.ts';
 import * as ops from '#ops/index.ts';
 import type { Written } from '#ops/records/written.ts';

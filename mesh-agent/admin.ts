@@ -3,7 +3,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { containEach } from '#platform/exceptions.ts';
 import type { Launch } from '#platform/ports.ts';
-import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#model/sidecar-view.ts';
+import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#model/network/sidecar-view.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import { type CallCount, sumOfCalls } from '#plan/explain/usage/calls.ts';
 import { listenAtPath } from './io/listen.ts';

@@ -4,9 +4,9 @@
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Log, Random, Store } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
-import { calledName, parseCalledName } from '#model/address.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#model/sidecar-view.ts';
+import { calledName, parseCalledName } from '#model/core/address.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#model/network/sidecar-view.ts';
 import type { ModeSettings } from '#plan/network/policies/mtls-policy.ts';
 import { anyService } from '#plan/network/policies/policy-order.ts';
 import { type Refusal, Refusals } from '#plan/network/policies/refusal-counts.ts';

@@ -14,7 +14,7 @@ import { leavingTitle } from '#platform/system/procfs.ts';
 import { systemRandom } from '#platform/random.ts';
 import { createRegistry, serveHealth, type ServeOptions } from '#platform/net/health-server.ts';
 import { version } from '#platform/version.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { MeshMode } from '#plan/network/policies/mtls-policy.ts';
 import { type StoreOptions, storeOptions, logContact } from '#store/options.ts';
 import { TlsPin } from '#store/tls-pin.ts';

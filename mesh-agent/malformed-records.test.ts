@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import { callService } from '#client/index.ts';
 import { garbage } from '#model/testing/malformed-records.ts';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import type { MeshAgent } from './agent.ts';
 import { clusterId, Mesh } from './testing/fixture.ts';
 

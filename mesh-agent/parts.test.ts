@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import { SimulatedClock } from '#platform/time/clock.ts';
-import type { PhotonError } from '#model/errors.ts';
+import type { PhotonError } from '#model/core/errors.ts';
 import { parseServiceConfig } from './config/config.ts';
 import { ConfigSource } from './config/config-watch.ts';
 import { classify, detect } from './io/protocol-detect.ts';

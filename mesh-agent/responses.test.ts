@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { after, before, describe, it } from 'node:test';
 import { freePort, patienceMs } from '#e2e/harness/scratch.ts';
-import type { Service } from '#model/generated.ts';
+import type { Service } from '#model/core/generated.ts';
 import { answer, apps, type Protocol, request, seen } from './testing/apps.ts';
 import { clients } from './testing/clients.ts';
 import { Mesh, MeshClock } from './testing/fixture.ts';

@@ -5,11 +5,11 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Log, Random } from '#platform/ports.ts';
-import { trafficOf } from '#model/defaults.ts';
-import { calledName } from '#model/address.ts';
-import { asPhotonError } from '#model/errors.ts';
+import { trafficOf } from '#model/apps/defaults.ts';
+import { calledName } from '#model/core/address.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
-import type { ConnectionView, PairView, CallPathView } from '#model/sidecar-view.ts';
+import type { ConnectionView, PairView, CallPathView } from '#model/network/sidecar-view.ts';
 import {
   admits,
   type Caller,

@@ -5,7 +5,7 @@ import { createServer, type Server } from 'node:http';
 import { after, before, test, type TestContext } from 'node:test';
 import { type RunningEtcd, startEtcd } from '#e2e/harness/servers/etcd.ts';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { callService } from '#client/index.ts';
 import type { ServedService } from './admin.ts';
 import { clusterId, Mesh } from './testing/fixture.ts';

@@ -1,9 +1,9 @@
 // Generates docs/records.md from the schemas in this directory, and docs/metrics.md from the programs; with --check it only compares.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { abilitiesOf, driverFields, driverNames } from '#model/drivers.ts';
-import type { DriverName } from '#model/generated.ts';
-import { rootOf } from '#model/keys.ts';
-import { type Kind, type KindInfo, kinds } from '#model/kinds.ts';
+import { abilitiesOf, driverFields, driverNames } from '#model/core/drivers.ts';
+import type { DriverName } from '#model/core/generated.ts';
+import { rootOf } from '#model/core/keys.ts';
+import { type Kind, type KindInfo, kinds } from '#model/core/kinds.ts';
 import { resolveSchema, type Schema, schemaOf } from '#model/validation/schema.ts';
 import { metricsPage } from './metrics.ts';
 

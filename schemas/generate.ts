@@ -37,7 +37,7 @@ const source = await compile(
     unreachableDefinitions: true,
   },
 );
-emit('src/model/generated.ts', source);
+emit('src/model/core/generated.ts', source);
 const operations = describeOperations(files, Object.keys(shared));
 emit('schemas/api/operations.json', operations.schemas);
 emit('schemas/api/rules.json', operations.rules);

@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { refuse } from '#api/clients/gate.ts';
 import type { PushRequest } from '#api/image-protocol.ts';
-import type { ClientCertificate, NodePolicy } from '#model/generated.ts';
+import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { functionRefusal } from '#plan/access/api-access.ts';
 import type { PushedImages } from '#agent/images/pushed-images.ts';
 import { receiveArchive } from './archives.ts';

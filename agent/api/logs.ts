@@ -6,7 +6,7 @@ import type { ServerResponse } from 'node:http';
 import { Slices } from '#platform/time/time-slices.ts';
 import { type GoneInstance, type LogItem, type LogLine, type LogQuery, ownPrograms } from '#api/agent-protocol.ts';
 import { refuse } from '#api/clients/gate.ts';
-import type { ClientCertificate, NodePolicy } from '#model/generated.ts';
+import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { functionRefusal } from '#plan/access/api-access.ts';
 
 export interface LogRequest {

@@ -5,7 +5,7 @@ import PQueue from 'p-queue';
 import { readOs } from '#agent/machine/os.ts';
 import { tryPath } from '#agent/machine/paths.ts';
 import type { NodeAddress } from '#api/protocol.ts';
-import type { ClientCertificate, NodePolicy } from '#model/generated.ts';
+import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { answerLines } from './usage.ts';
 
 export interface MachineSource {

@@ -3,10 +3,10 @@
 // The caller must: call `close`.
 import type { Clock, Log, Random, Store } from '#platform/ports.ts';
 import { systemClock } from '#platform/time/clock.ts';
-import { parseEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { ClusterMeta, MTLSPolicy } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { ClusterMeta, MTLSPolicy } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { peopleCaller } from '#model/validation/rules.ts';
 import { accessOf, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import type { Change } from '#store/follow.ts';

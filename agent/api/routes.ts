@@ -22,7 +22,7 @@ import { type ClientGate, refuse } from '#api/clients/gate.ts';
 import { parseDebugPath } from '#api/debug-protocol.ts';
 import { parseImagePath } from '#api/image-protocol.ts';
 import { parseTunnelPath } from '#api/tunnel-protocol.ts';
-import type { ClientCertificate } from '#model/generated.ts';
+import type { ClientCertificate } from '#model/core/generated.ts';
 import { answerArchive, type ArchiveSink } from './archives.ts';
 import { answerImages, type ImageSource } from './images.ts';
 import { answerGone, answerLogs, type LogSource } from './logs.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
-import { type ErrorCode, PhotonError } from '#model/errors.ts';
+import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import { continueAfterRemoval } from './sources.ts';
 
 async function* lines(positions: string[], code?: ErrorCode): AsyncGenerator<LogItem[]> {

@@ -1,9 +1,9 @@
 // The output of this node's own programs, of the instances of all drivers, and of those that are gone.
 import type { Clock, Log, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
-import { asPhotonError } from '#model/errors.ts';
-import { appProcessPrefix } from '#model/unit-names.ts';
-import { timestamp } from '#model/time.ts';
+import { asPhotonError } from '#model/core/errors.ts';
+import { appProcessPrefix } from '#model/apps/unit-names.ts';
+import { timestamp } from '#model/core/time.ts';
 import { type GoneInstance, type LogItem, type LogQuery, ownPrograms } from '#api/agent-protocol.ts';
 import { type AgentConfig, pathsOf } from '#agent/config.ts';
 import type { Driver } from '#agent/drivers/driver.ts';

@@ -1,6 +1,6 @@
 // Sends the usage of this node and its instances.
 import type { ServerResponse } from 'node:http';
-import type { ClientCertificate, NodePolicy } from '#model/generated.ts';
+import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { refuse } from '#api/clients/gate.ts';
 import { functionRefusal } from '#plan/access/api-access.ts';
 import type { SidecarAdmin } from '#platform/ports.ts';

@@ -1,6 +1,6 @@
 // Lists the volumes of this node, deletes one, and finds the data of other programs.
 import type { ServerResponse } from 'node:http';
-import type { ClientCertificate, NodePolicy } from '#model/generated.ts';
+import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { refuse } from '#api/clients/gate.ts';
 import { functionRefusal } from '#plan/access/api-access.ts';
 import type { DataQuery } from '#plan/volumes/foreign.ts';

@@ -2,9 +2,9 @@
 // Guarantees: a write replaces exactly one path of the running configuration and creates missing parents. All requests have a timeout, and
 // answers a size limit.
 import type { CaddyAdmin, Files, ProcessSpec } from '#platform/ports.ts';
-import type { CaddyFeature } from '#model/generated.ts';
-import { PhotonError } from '#model/errors.ts';
-import { nextStep } from '#model/reasons/advice.ts';
+import type { CaddyFeature } from '#model/core/generated.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { nextStep } from '#model/explain/advice.ts';
 import type { CaddySnapshot } from '#plan/core/node/snapshot.ts';
 import type { AgentConfig, AgentPaths } from '#agent/config.ts';
 import type { UserIds } from '#agent/processes/users.ts';

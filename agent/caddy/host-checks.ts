@@ -1,7 +1,7 @@
 // Observes a host name as a client does: its certificate in a handshake with this node's Caddy, and its addresses.
 import { lookup } from 'node:dns/promises';
 import { connect } from 'node:tls';
-import { installPorts } from '#model/installation.ts';
+import { installPorts } from '#model/install/installation.ts';
 
 /** No call rejects. */
 export interface HostChecks {

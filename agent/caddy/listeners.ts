@@ -2,7 +2,7 @@
 // tcp_migrate_req (Linux 5.14 or newer) it moves them to the new ones. Without it, each change under load loses about one connection.
 import { readFile, writeFile } from 'node:fs/promises';
 import type { Log } from '#platform/ports.ts';
-import { migrateFile } from '#model/node-files.ts';
+import { migrateFile } from '#model/nodes/node-files.ts';
 
 /** Enables tcp_migrate_req if the agent has the permission, and logs the result. */
 export async function handOnWaiting(log: Log): Promise<void> {

@@ -2,7 +2,7 @@
 // Guarantees: a key is in no file, argument or error. Caddy itself has accepted a certificate from a secret before the agent uses it.
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { getCACertificates } from 'node:tls';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { createCsr } from '#pki/x509/csr.ts';
 import { generateKey, writePrivateKey } from '#pki/x509/keys.ts';
 import type { RouteCertificate } from '#plan/ingress/node/route-secrets.ts';

@@ -1,7 +1,7 @@
 // Tests the routes of an ingress node with a simulated Caddy.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { assignmentOf, type Bed, cluster, withBed } from '#agent/testing/testbed.ts';
 
 const route = (id: string, host: string, path = '/') => ({

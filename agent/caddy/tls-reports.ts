@@ -1,9 +1,9 @@
 // Reports the certificate that Caddy presents for each host, and why a host has none.
 // Guarantees: an expiry comes from a handshake. What cannot be observed stays as it was reported, and an unchanged report is not written.
-import { isIp, isLoopback } from '#model/address.ts';
-import type { TlsReport } from '#model/generated.ts';
-import { sameJson } from '#model/json.ts';
-import { timestamp } from '#model/time.ts';
+import { isIp, isLoopback } from '#model/core/address.ts';
+import type { TlsReport } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { timestamp } from '#model/core/time.ts';
 import { addressesOf } from '#plan/ingress/node/caddy.ts';
 import { checkAgainInMs, type HostReport, orderResults, shortProblem, tlsReport } from '#plan/ingress/node/tls-report.ts';
 import { secureAddress } from '#plan/ingress/node/https.ts';

@@ -1,7 +1,7 @@
 // Gives a managed Caddy a user of its own, if the agent runs as root: Caddy reads requests from the network.
 // Guarantees: Caddy's files belong to its user before each start. If that user can't run the program or reach the files, Caddy runs as the
 // agent's user, as it did before.
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import type { Log } from '#platform/ports.ts';
 import { makeDirectory } from '#platform/system/files.ts';
 import { type AgentConfig, pathsOf } from '#agent/config.ts';

@@ -6,8 +6,8 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex, Writable } from 'node:stream';
 import { createWebSocketStream, type WebSocket } from 'ws';
 import { grantChannel } from '#agent/api/channel.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import type { ClientCertificate, NodePolicy } from '#model/generated.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { plainText } from '#api/agent-protocol.ts';
 import {
   type DebugEnd,

@@ -1,4 +1,4 @@
-// The interface that each driver implements. `src/model/drivers.ts` says which of its optional parts a driver must have.
+// The interface that each driver implements. `src/model/core/drivers.ts` says which of its optional parts a driver must have.
 import type { Readable } from 'node:stream';
 import type { AgentConfig } from '#agent/config.ts';
 import type { FindDebugTarget } from '#agent/debug/sessions.ts';

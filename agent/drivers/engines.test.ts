@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { driverContextOf } from '#agent/testing/driver-context.ts';
-import { driverNames } from '#model/drivers.ts';
+import { driverNames } from '#model/core/drivers.ts';
 import { enginesOf, listEngines, storeOf } from './engines.ts';
 import { openDrivers } from './index.ts';
 

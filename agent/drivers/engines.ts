@@ -1,8 +1,8 @@
 // The engines of a node's enabled drivers.
 // Guarantees: at most one of them has images, one networks and one volumes, because the agent knows each of those by its name alone.
-import { driverNames } from '#model/drivers.ts';
-import type { DriverName } from '#model/generated.ts';
-import { PhotonError } from '#model/errors.ts';
+import { driverNames } from '#model/core/drivers.ts';
+import type { DriverName } from '#model/core/generated.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { Engine } from '#platform/ports.ts';
 
 /** By driver; absent if it is disabled. */

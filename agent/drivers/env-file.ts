@@ -2,7 +2,7 @@
 // Guarantees: reads the file that it has checked.
 import { createReadStream } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { Files, UnitSpec } from '#platform/ports.ts';
 import { type Ceiling, type OpenPath, withHostPath } from './host-paths.ts';
 

@@ -1,9 +1,9 @@
 // Checks a port of the machine before an app gets it.
 // Guarantees: the kernel decides, by a bind. Its table of sockets only names the program, because many listeners can hide one there.
-import { normalizedIp } from '#model/address.ts';
-import { PhotonError } from '#model/errors.ts';
-import { isSamePort, type MachinePort } from '#model/publish.ts';
-import { nextStep } from '#model/reasons/advice.ts';
+import { normalizedIp } from '#model/core/address.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { isSamePort, type MachinePort } from '#model/network/publish.ts';
+import { nextStep } from '#model/explain/advice.ts';
 import { hostPort } from '#plan/network/addresses/service-addresses.ts';
 import { listenProblem } from '#platform/net/listen.ts';
 import { boundPorts, processWithSocket } from '#platform/system/procfs.ts';

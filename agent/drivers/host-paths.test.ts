@@ -6,7 +6,7 @@ import { readdirSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import type { PhotonError } from '#model/errors.ts';
+import type { PhotonError } from '#model/core/errors.ts';
 import { mayFollow } from '#plan/grants/links.ts';
 import { readEnvFile } from './env-file.ts';
 import { type Ceiling, isRealDevice, type PathUse, withHostPath } from './host-paths.ts';

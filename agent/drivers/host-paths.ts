@@ -4,9 +4,9 @@
 import { constants, type Stats } from 'node:fs';
 import { type FileHandle, mkdir, open, readFile, readlink, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { harmlessFiles, parseAccess } from '#plan/grants/host-access.ts';
-import { normalizePath } from '#model/path.ts';
+import { normalizePath } from '#model/core/path.ts';
 import { type Directory, isSystemDirectory, mayFollow } from '#plan/grants/links.ts';
 import { mayCreate } from '#plan/grants/new-directories.ts';
 import { beyondCeiling } from '#plan/grants/node-policy.ts';

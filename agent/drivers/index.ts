@@ -1,6 +1,6 @@
 // The list of drivers: the only module that imports from their folders.
 // Guarantees: a driver of the schema does not compile without its entry.
-import type { DriverName } from '#model/generated.ts';
+import type { DriverName } from '#model/core/generated.ts';
 import { openDockerDriver } from './docker/driver.ts';
 import type { Driver, DriverContext, OpenDriver } from './driver.ts';
 import { openProcessDriver } from './process/driver.ts';

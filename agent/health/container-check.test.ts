@@ -1,7 +1,7 @@
 // Instances whose health check Docker runs in their container.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Health } from '#model/generated.ts';
+import type { Health } from '#model/core/generated.ts';
 import { type Bed, withBed } from '#agent/testing/testbed.ts';
 
 const command: Health = { type: 'command', command: ['/check'], interval_s: 5, unhealthy_after: 2, start_period_s: 10 };

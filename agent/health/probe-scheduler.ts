@@ -3,10 +3,10 @@
 // probed, and their late answers are ignored. An exception skips one probe.
 import { isLeaving, type LocalInstance } from '#plan/apps/instances/local-instances.ts';
 import type { ProbeState } from '#plan/core/node/snapshot.ts';
-import { healthOf, type ResolvedHealth } from '#model/defaults.ts';
-import { driverOf } from '#model/drivers.ts';
+import { healthOf, type ResolvedHealth } from '#model/apps/defaults.ts';
+import { driverOf } from '#model/core/drivers.ts';
 import { contain } from '#platform/exceptions.ts';
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import type { Clock, Log, Prober, ProbeResult, ProbeTarget, Random, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { afterProbe, firstProbeState, probePauseMs, runKey, sharedPauseMs } from '#plan/apps/health/health.ts';

@@ -5,9 +5,9 @@
 // The caller must: make one change at a time.
 import { X509Certificate } from 'node:crypto';
 import type { Clock, Files, SignedCertificate, Signer } from '#platform/ports.ts';
-import { sha256Hex } from '#model/digest.ts';
-import { PhotonError } from '#model/errors.ts';
-import { timestamp } from '#model/time.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { timestamp } from '#model/core/time.ts';
 import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
 import { createCsr } from '#pki/x509/csr.ts';
 import { caIdOf, generateKey, type KeyPair, readPrivateKey } from '#pki/x509/keys.ts';

@@ -12,7 +12,7 @@ import { systemClock } from '#platform/time/clock.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { createStateFiles } from '#platform/system/state-files.ts';
 import { systemRandom } from '#platform/random.ts';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { createAuthorities } from '#pki/ca/authority.ts';
 import { createCsr, readCsr } from '#pki/x509/csr.ts';
 import { issueLeaf, issueServerCertificate } from '#pki/ca/issue.ts';

@@ -4,9 +4,9 @@
 import { retryOnce } from '#platform/exceptions.ts';
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 import type { Files, Log, Store } from '#platform/ports.ts';
-import { parseEntry } from '#model/entry.ts';
-import type { Controller } from '#model/generated.ts';
-import { prefixOf } from '#model/keys.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import type { Controller } from '#model/core/generated.ts';
+import { prefixOf } from '#model/core/keys.ts';
 import { controllersToAsk, signingApis } from '#plan/certificates/controller-order.ts';
 import { type Mirror, type MirrorPorts, openMirror } from '#store/mirror.ts';
 import { type AgentConfig, pathsOf } from '#agent/config.ts';

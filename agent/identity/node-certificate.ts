@@ -3,8 +3,8 @@
 // the agent logs that once, with the fix, and saves it, so that `join` requests a new one.
 import { dirname } from 'node:path';
 import type { Clock, Files, Log, Signer } from '#platform/ports.ts';
-import { PhotonError } from '#model/errors.ts';
-import { nextStep } from '#model/reasons/advice.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { nextStep } from '#model/explain/advice.ts';
 import type { Credentials } from '#api/signer-client.ts';
 import { identityProblem } from '#plan/certificates/node-certificate.ts';
 import type { CertificateView, IdentityView } from '#plan/core/node/snapshot.ts';

@@ -1,9 +1,9 @@
 // Tests revoked certificates of a node, from the record in the store to the certificate that the sidecar serves.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { RevokedCertificate } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import type { RevokedCertificate } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import { nodeDeleted } from '#plan/certificates/revocation.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import { hasJoined } from './node-certificate.ts';

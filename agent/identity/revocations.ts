@@ -4,9 +4,9 @@
 import type { ChangeSet } from '#store/follow.ts';
 import { retryOnce } from '#platform/exceptions.ts';
 import type { Clock, Log, Random, Store } from '#platform/ports.ts';
-import { parseEntry } from '#model/entry.ts';
-import type { CertificateAuthorities, RevokedCertificate } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import type { CertificateAuthorities, RevokedCertificate } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { parseSpiffeId } from '#pki/spiffe.ts';
 import { jitterOf } from '#plan/certificates/lifetime.ts';
 import { revokedView } from '#plan/certificates/replacement.ts';

@@ -2,7 +2,7 @@
 // Guarantees: once there is a bundle, it is never empty. Its copy replaces a damaged file, because the node needs the roots to reach the
 // store and the controllers. New roots must match a published fingerprint, or come with a certificate from a controller.
 import type { Files, Signer } from '#platform/ports.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
 import { writePem } from '#pki/x509/pem.ts';
 

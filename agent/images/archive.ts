@@ -3,8 +3,8 @@
 // All file names and the only tag are the agent's. The manifest comes last, so an archive with a wrong part loads nothing.
 import { createHash } from 'node:crypto';
 import type { PushRequest } from '#api/image-protocol.ts';
-import { PhotonError } from '#model/errors.ts';
-import { isObject } from '#model/json.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { isObject } from '#model/core/json.ts';
 
 const block = 512;
 /** How gzip, bzip2, xz and zstd begin, in hex. Docker would unpack them, beyond the announced size. */

@@ -1,8 +1,8 @@
 // The agent removes old images from a simulated engine.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Event } from '#model/generated.ts';
-import { keyOf, reportsPrefix } from '#model/keys.ts';
+import type { Event } from '#model/core/generated.ts';
+import { keyOf, reportsPrefix } from '#model/core/keys.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { AgentConfig } from '#agent/config.ts';
 import { type Bed, cluster, configOf, withBed } from '#agent/testing/testbed.ts';

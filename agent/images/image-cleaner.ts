@@ -1,7 +1,7 @@
 // Finds images that the agent may remove, and remembers which ones it has pulled, and for which stacks.
 // Guarantees: an image is offered only if the engine and a controller have just answered. Without a state file, no image is the agent's own.
 // A problem here never delays a pass or a start.
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import { stillPulled, unusedImages, usedPercent } from '#plan/images/unused-images.ts';
 import type { PulledImage, UnusedImage } from '#plan/core/node/images-view.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';

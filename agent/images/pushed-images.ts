@@ -3,8 +3,8 @@
 // program removes is no longer reported. The cleaner knows each of them, and when it was last pushed.
 import type { PushRequest } from '#api/image-protocol.ts';
 import type { PushReport } from '#api/protocol.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import { sameJson } from '#model/json.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { sameJson } from '#model/core/json.ts';
 import { mostPushedImages, pushProblem, sumOf } from '#plan/images/pushes.ts';
 import type { DiskSpace } from '#plan/explain/usage/usage.ts';
 import type { Clock, Log } from '#platform/ports.ts';

@@ -1,6 +1,6 @@
 // Checks whether the agent of a configuration is already running on this machine.
 import { parseListen } from '#platform/net/health-server.ts';
-import { isUnspecified } from '#model/address.ts';
+import { isUnspecified } from '#model/core/address.ts';
 import type { AgentConfig } from '#agent/config.ts';
 import { exchange } from '#platform/net/http-request.ts';
 import { infoLine } from '#agent/metrics.ts';

@@ -5,8 +5,8 @@ import { hasDocker } from '#platform/system/docker-presence.ts';
 import { findBeside, findProgram } from '#platform/system/exec.ts';
 import { currentRelease, ownRelease } from '#platform/system/release.ts';
 import { hostSubnets } from '#platform/net/host-subnets.ts';
-import { containerEngines } from '#model/container-engines.ts';
-import { installPaths } from '#model/installation.ts';
+import { containerEngines } from '#model/nodes/container-engines.ts';
+import { installPaths } from '#model/install/installation.ts';
 import { freeRange, networkPools } from '#plan/install/ranges.ts';
 import type { ClusterFacts } from '#api/protocol.ts';
 

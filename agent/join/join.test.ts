@@ -10,7 +10,7 @@ import { after, before, beforeEach, test } from 'node:test';
 import { systemClock } from '#platform/time/clock.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { systemRandom } from '#platform/random.ts';
-import type { PhotonError } from '#model/errors.ts';
+import type { PhotonError } from '#model/core/errors.ts';
 import { createAuthorities } from '#pki/ca/authority.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { readCsr } from '#pki/x509/csr.ts';

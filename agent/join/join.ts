@@ -3,9 +3,9 @@
 // flags before it sends or writes anything. The key never leaves this machine. After an interruption the same command continues; on a
 // machine that has joined, it does nothing. If the controllers refuse the machine's certificate, it joins again with a new token.
 import type { Clock, Files, Random } from '#platform/ports.ts';
-import { normalizedIp } from '#model/address.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import { defaultDataDir } from '#model/node-files.ts';
+import { normalizedIp } from '#model/core/address.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { defaultDataDir } from '#model/nodes/node-files.ts';
 import { createCsr } from '#pki/x509/csr.ts';
 import { findRoot, type FoundRoot } from '#api/find-root.ts';
 import { askToJoin, type JoinOutcome } from '#api/join-client.ts';

@@ -8,8 +8,8 @@ import { readBootId, readMachineId } from '#platform/system/machine-id.ts';
 import { addressTowards, anywhere, hostSubnets } from '#platform/net/host-subnets.ts';
 import type { MachineAddresses, MachineFacts } from '#agent/interfaces.ts';
 import { readPlatform } from '#agent/state/platform.ts';
-import { isLoopback } from '#model/address.ts';
-import { PhotonError } from '#model/errors.ts';
+import { isLoopback } from '#model/core/address.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { wireguardTroubles } from '#plan/install/wireguard.ts';
 import { readWireguardFacts } from '#platform/system/wireguard.ts';
 

@@ -2,8 +2,8 @@
 // Guarantees: reads only the packets that `packetGuard` admits, and announces no name but the requested one.
 import type { RemoteInfo } from 'node:dgram';
 import { getResponder } from '@homebridge/ciao';
-import { sha256Hex } from '#model/digest.ts';
-import { installPorts } from '#model/installation.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { installPorts } from '#model/install/installation.ts';
 import type { Lan } from '#plan/ingress/node/lan.ts';
 import { packetGuard } from './packet-guard.ts';
 import type { Announcement, Responder } from './responder.ts';

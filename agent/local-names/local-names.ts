@@ -1,8 +1,8 @@
 // Announces the `.local` names of routes while the node's table says so, and observes the result.
 // Guarantees: does nothing on a node without such routes. A name in conflict, and a responder that has failed, are tried again.
-import type { NodeReport } from '#model/generated.ts';
-import { sameJson } from '#model/json.ts';
-import { isLocalName } from '#model/local-names.ts';
+import type { NodeReport } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { isLocalName } from '#model/ingress/local-names.ts';
 import { addressesOf } from '#plan/ingress/node/caddy.ts';
 import { chooseLan, type Lan } from '#plan/ingress/node/lan.ts';
 import type { Timer } from '#platform/ports.ts';

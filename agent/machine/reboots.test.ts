@@ -1,8 +1,8 @@
 // The real agent on a simulated machine.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Node } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import type { Node } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import type { Reboot } from '#plan/reboots/record.ts';
 import { type Bed, cluster, withBed } from '#agent/testing/testbed.ts';
 

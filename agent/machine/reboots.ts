@@ -2,9 +2,9 @@
 // Guarantees: an order names one boot, so it never reboots a later one. It counts only while the store is trusted.
 import type { AgentInterfaces } from '#agent/interfaces.ts';
 import type { Part, PassResult } from '#agent/part.ts';
-import { asPhotonError } from '#model/errors.ts';
-import type { Node } from '#model/generated.ts';
-import { explain } from '#model/reasons.ts';
+import { asPhotonError } from '#model/core/errors.ts';
+import type { Node } from '#model/core/generated.ts';
+import { explain } from '#model/explain/reasons.ts';
 import { appliedRevision } from '#plan/ingress/node/caddy.ts';
 import { forbidsReboot, orderFor } from '#plan/reboots/record.ts';
 import type { ConditionView } from '#plan/core/conditions.ts';

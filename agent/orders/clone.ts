@@ -1,6 +1,6 @@
 // The task `clone`: copies a marked copy into a new volume, which a service may mount.
 // Guarantees: the marked copy does not change. No app starts on the new volume before it is complete, and no existing files are replaced.
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { requireSpace } from './backups/scratch.ts';
 import type { Copies } from './copies.ts';

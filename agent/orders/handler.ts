@@ -1,7 +1,7 @@
 // What the handler of a task gets and does. handlers.ts has the table of them.
 import type { OrderApp } from '#plan/backups/dumps.ts';
-import type { Grant, VolumeOrder } from '#model/generated.ts';
-import type { OrderImage, OrderStatus } from '#model/orders.ts';
+import type { Grant, VolumeOrder } from '#model/core/generated.ts';
+import type { OrderImage, OrderStatus } from '#model/volumes/orders.ts';
 import type { Unit } from '#platform/ports.ts';
 import type { Marks } from './marks.ts';
 

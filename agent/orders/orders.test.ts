@@ -1,9 +1,9 @@
 // The real agent on a simulated machine, with handlers that the tests end.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PhotonError } from '#model/errors.ts';
-import type { VolumeOrder } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { VolumeOrder } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { markName } from '#plan/volumes/marks.ts';
 import { type Bed, cluster, withBed } from '#agent/testing/testbed.ts';
 import type { OrderRun, OrderTools, Progress } from './handler.ts';

@@ -1,12 +1,12 @@
 // Follows this node's orders, runs the handler of each, and reports how far it is.
 // Guarantees: one handler runs for an order at a time, and orders with a common volume run in the order of their creation. A step that
 // is reported as done or failed never runs again. While the store is not trusted, running handlers continue, and no other begins.
-import { type Entry, parseEntry } from '#model/entry.ts';
-import { asPhotonError, type ErrorCode, PhotonError } from '#model/errors.ts';
-import type { VolumeOrder } from '#model/generated.ts';
-import { sameJson } from '#model/json.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
-import { type OrderStatus, statusOfStep } from '#model/orders.ts';
+import { type Entry, parseEntry } from '#model/store/entry.ts';
+import { asPhotonError, type ErrorCode, PhotonError } from '#model/core/errors.ts';
+import type { VolumeOrder } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { type OrderStatus, statusOfStep } from '#model/volumes/orders.ts';
 import { instancesUsing } from '#plan/apps/instances/local-instances.ts';
 import { markName, type MarkViews } from '#plan/volumes/marks.ts';
 import type { Clock, Log } from '#platform/ports.ts';

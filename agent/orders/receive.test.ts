@@ -6,7 +6,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import type { VolumeOrder } from '#model/generated.ts';
+import type { VolumeOrder } from '#model/core/generated.ts';
 import type { VolumeDirectories } from '#platform/ports.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';

@@ -5,7 +5,7 @@
 import { spawn } from 'node:child_process';
 import { mkdir, writeFile } from 'node:fs/promises';
 import type { Duplex } from 'node:stream';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { hasTool } from '#platform/system/exec.ts';
 import type { OpenCopy } from './copies.ts';
 

@@ -3,8 +3,8 @@
 // and the other copies are on their disk. It never writes to them again. A pass reads each file that changed since the previous one began:
 // a write through mmap may leave size and time as rsync has seen them.
 import { uptime } from 'node:os';
-import { PhotonError } from '#model/errors.ts';
-import type { OrderVolume } from '#model/orders.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { OrderVolume } from '#model/volumes/orders.ts';
 import { plainText } from '#api/agent-protocol.ts';
 import { blockBytes, firstState, isCopiedEnough, passMark, type PassState, stateForPass, writeFlags } from '#plan/moves/passes.ts';
 import { runProgram } from '#platform/system/exec.ts';

@@ -4,7 +4,7 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { cgroupPrefixOf, inCgroup } from '#plan/network/firewall/host-network.ts';
 import type { Cgroup } from '#plan/core/node/network-view.ts';
 import { runTool } from '#platform/system/exec.ts';

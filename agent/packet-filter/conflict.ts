@@ -1,8 +1,8 @@
 // Finds addresses that this machine already uses within the network of virtual addresses: as virtual ones, they would lead to itself.
 // Guarantees: sends nothing; an unreadable file shows no conflict.
 import { readFile } from 'node:fs/promises';
-import { addressOfNumber } from '#model/address.ts';
-import { isInServiceRange, parseServiceRange, type ServiceRange } from '#model/service-range.ts';
+import { addressOfNumber } from '#model/core/address.ts';
+import { isInServiceRange, parseServiceRange, type ServiceRange } from '#model/network/service-range.ts';
 import { hostSubnets } from '#platform/net/host-subnets.ts';
 
 /** A network of this machine, one of its DNS servers, or the other end of an open connection, such as the one to the store. */

@@ -9,7 +9,7 @@ import { createScratch, type Scratch, waitFor } from '#e2e/harness/scratch.ts';
 import { type PrivateDocker, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
 import { createNet, entering, type HostNet, inNet, type Net } from '#e2e/harness/net.ts';
 import { docker } from '#e2e/scenarios/support.ts';
-import { addressOfNumber, numberOfAddress } from '#model/address.ts';
+import { addressOfNumber, numberOfAddress } from '#model/core/address.ts';
 import { type FilteredBridge, tableText } from '#plan/network/firewall/rules.ts';
 
 const subnet = '10.210.0.0/26';

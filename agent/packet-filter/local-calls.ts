@@ -1,6 +1,6 @@
 // Observes the calls that stay in the kernel, for drains and suggested policies, and resets those that the rules refuse.
 // Guarantees: a call is remembered for a day, however short it was. A failure here never delays a change of the rules.
-import type { CallView } from '#model/sidecar-view.ts';
+import type { CallView } from '#model/network/sidecar-view.ts';
 import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
 import { localInbound, mayHaveLocalCalls, refusedConnections } from '#plan/network/firewall/local-calls.ts';
 import { pairsIn, seenSet } from '#plan/network/firewall/local-rules.ts';

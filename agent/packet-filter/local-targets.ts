@@ -1,9 +1,9 @@
 // Follows in the store which services of this node may call each other in the kernel, and where their instances are ready.
 // Guarantees: only a trusted store changes the result. Nothing is watched on a machine that cannot forward such calls.
-import { parseEntry } from '#model/entry.ts';
-import type { ServiceInstance } from '#model/generated.ts';
-import { sameJson } from '#model/json.ts';
-import { prefixOf } from '#model/keys.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import type { ServiceInstance } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { prefixOf } from '#model/core/keys.ts';
 import { bridgedServices, type ByTarget, callersAfter, type CallRules, readyHere } from '#plan/network/firewall/local-targets.ts';
 import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import { retryOnce } from '#platform/exceptions.ts';

@@ -4,8 +4,8 @@
 import { constants } from 'node:fs';
 import { open, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
-import { addressOfNumber } from '#model/address.ts';
-import { parseServiceRange } from '#model/service-range.ts';
+import { addressOfNumber } from '#model/core/address.ts';
+import { parseServiceRange } from '#model/network/service-range.ts';
 import { seenSet } from '#plan/network/firewall/local-rules.ts';
 import type { Cgroup, FilterView } from '#plan/core/node/network-view.ts';
 import type { PacketFilter } from '#platform/ports.ts';

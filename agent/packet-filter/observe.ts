@@ -1,10 +1,10 @@
 // Observes what the rules of the packet filter depend on: the table itself, the users of processes, and the ports for names.
 // Guarantees: once the packet filter has answered, a later failure to read it changes nothing, and no pass waits for it again.
-import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { withoutDockerChains } from '#plan/network/firewall/local-path.ts';
 import type { FilterView, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
-import type { ServiceAddress } from '#model/generated.ts';
-import { sameJson } from '#model/json.ts';
+import type { ServiceAddress } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
 import type { PacketFilter, UnitNetwork } from '#platform/ports.ts';
 import type { AgentConfig, AgentPaths } from '#agent/config.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';

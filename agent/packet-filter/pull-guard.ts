@@ -3,8 +3,8 @@
 // stay until its connections have ended. The next agent removes those of a killed one in the same way.
 import { lookup } from 'node:dns/promises';
 import PQueue from 'p-queue';
-import { isUnspecified, normalizedIp } from '#model/address.ts';
-import { type ContainerEngineName, containerEngines } from '#model/container-engines.ts';
+import { isUnspecified, normalizedIp } from '#model/core/address.ts';
+import { type ContainerEngineName, containerEngines } from '#model/nodes/container-engines.ts';
 import { hostNameOf, isLocalAddress, type LocalPort, localPortsOf } from '#plan/images/registry-addresses.ts';
 import { mayStillPull, pullRules, pullTableOf } from '#plan/network/firewall/pulls.ts';
 import type { Clock, Log } from '#platform/ports.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { cluster, withBed } from '#agent/testing/testbed.ts';
 
 const path = '/data/node-1/resolv.conf';

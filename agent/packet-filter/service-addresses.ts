@@ -1,9 +1,9 @@
 // Follows the virtual addresses of all services in the store.
 // The caller must: call close().
-import { calledName } from '#model/address.ts';
-import { parseEntry } from '#model/entry.ts';
-import type { ServiceAddress } from '#model/generated.ts';
-import { prefixOf } from '#model/keys.ts';
+import { calledName } from '#model/core/address.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import type { ServiceAddress } from '#model/core/generated.ts';
+import { prefixOf } from '#model/core/keys.ts';
 import { retryOnce } from '#platform/exceptions.ts';
 import type { Clock, Log, Random, Store } from '#platform/ports.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';

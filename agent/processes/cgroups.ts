@@ -5,8 +5,8 @@ import { type ChildProcess, spawn, type SpawnOptions } from 'node:child_process'
 import { accessSync, constants, existsSync, mkdirSync, openSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Writable } from 'node:stream';
-import { PhotonError } from '#model/errors.ts';
-import { nextStep } from '#model/reasons/advice.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { nextStep } from '#model/explain/advice.ts';
 import { inheritableDescriptors } from '#platform/system/procfs.ts';
 
 /** Of a process together with its descendants; absent: no limit. */

@@ -3,8 +3,8 @@
 // caller. Its `journalctl` ends with the reader, and with the agent.
 import { spawn } from 'node:child_process';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
-import { PhotonError } from '#model/errors.ts';
-import { timestamp } from '#model/time.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { timestamp } from '#model/core/time.ts';
 import { LineSplitter } from '#plan/explain/logs/lines.ts';
 import type { Clock, Output } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';

@@ -3,7 +3,7 @@
 // take effect only after the last helper: they also change other programs, such as LD_PRELOAD. They are in no argument list.
 import { accessSync, constants, statSync } from 'node:fs';
 import { delimiter, dirname, isAbsolute, join, normalize } from 'node:path';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { Launch, ProcessSpec } from '#platform/ports.ts';
 import { closeAbstractSockets, hasSocketScopes, isVisible } from './confinement.ts';
 import { limitSockets } from './socket-families.ts';

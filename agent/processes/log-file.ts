@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { KeyedMutex } from '#platform/keyed-mutex.ts';
 import type { Clock } from '#platform/ports.ts';
-import { timestamp } from '#model/time.ts';
+import { timestamp } from '#model/core/time.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { LineSplitter, type SplitLine } from '#plan/explain/logs/lines.ts';
 

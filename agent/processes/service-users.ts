@@ -1,6 +1,6 @@
 // Gives the processes of each service a user of their own, if the agent runs as root.
 // Guarantees: a service keeps its user when the agent restarts. A full disk changes nothing else.
-import type { Assignment } from '#model/generated.ts';
+import type { Assignment } from '#model/core/generated.ts';
 import { servicesWithoutUser, type UidRange, uidsAfter } from '#plan/grants/process-users.ts';
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 import type { AgentConfig } from '#agent/config.ts';

@@ -2,7 +2,7 @@
 // Guarantees: a process creates only unix sockets, those for TCP, UDP and ping, and netlink sockets for routes. The other ways to a socket
 // are closed: io_uring, and the system calls of another architecture, such as `socketcall`. So are the kernel's keyrings: all processes
 // would share that of the agent, and a missing key makes the kernel start a program as root.
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 
 /** `audit`: how the kernel names the architecture. The others are numbers of system calls. */
 type Calls = Record<'audit' | 'pivotRoot' | 'seccomp' | 'socket' | 'socketpair', number> & { keys: number[] };

@@ -16,8 +16,8 @@ import { closeSync, existsSync, fchownSync, lstatSync, mkdirSync, openSync, read
 import { constants as osConstants } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import { appJournal } from '#model/installation.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { appJournal } from '#model/install/installation.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Launch, ObservedProcess, OpenVolume, Output, ProcessSpec, ProcessStarter, Timer } from '#platform/ports.ts';

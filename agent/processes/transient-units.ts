@@ -6,9 +6,9 @@ import { existsSync, mkdirSync, readFileSync, rmSync, statSync, watch, writeFile
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { commandLine } from '#agent/debug/command-line.ts';
-import { sha256Hex } from '#model/digest.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import { appJournal } from '#model/installation.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { appJournal } from '#model/install/installation.ts';
 import type { Clock, Launch, ProcessSpec } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { kernelProcess } from '#platform/system/procfs.ts';

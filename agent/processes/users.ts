@@ -1,6 +1,6 @@
 // Finds the users of processes, and gives them access.
 import { chmod, stat } from 'node:fs/promises';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
 

@@ -4,10 +4,10 @@
 import type { Part, PassResult } from '#agent/part.ts';
 import type { AgentPaths } from '#agent/config.ts';
 import type { LocalPolicy } from '#agent/policy.ts';
-import { sha256Hex } from '#model/digest.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { SecretValue } from '#model/generated.ts';
-import { secretTitle, type SecretVersionId } from '#model/secrets.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { SecretValue } from '#model/core/generated.ts';
+import { secretTitle, type SecretVersionId } from '#model/secrets/secrets.ts';
 import { type MasterKey, masterKeyOf } from '#pki/ca/master-keys.ts';
 import { keptSecrets } from '#plan/apps/instances/secrets.ts';
 import type { Log } from '#platform/ports.ts';

@@ -4,8 +4,8 @@
 import { constants, existsSync, ftruncateSync, statfsSync, writeSync } from 'node:fs';
 import { chmod, type FileHandle, lstat, mkdir, open, rename, rm, statfs, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { sha256Hex } from '#model/digest.ts';
-import { PhotonError } from '#model/errors.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { hasRoom } from '#plan/secrets/contents.ts';
 import type { MemoryFile, MemoryFiles } from '#platform/ports.ts';
 import { asFileError, diskFiles } from '#platform/system/files.ts';

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { AgentConfig } from '#agent/config.ts';
 import { type Bed, cluster, withBed } from '#agent/testing/testbed.ts';
-import { sha256Hex } from '#model/digest.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Assignment, Run, SecretUse } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Assignment, Run, SecretUse } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 
 const key = keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0');
 const directory = '/run/memory/node-1/web_web-0';

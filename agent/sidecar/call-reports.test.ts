@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseEntry } from '#model/entry.ts';
-import type { SeenCalls } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import type { SeenCalls } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { withBed } from '#agent/testing/testbed.ts';
 
 test('a new caller is reported within minutes, an unchanged report is not written, and a restart of agent and sidecar loses none', () =>

@@ -3,7 +3,7 @@
 // answer, nothing is reported, as its callers are unknown; sidecars remember them for a day.
 import type { Clock, Log, Random, SidecarAdmin, Timer } from '#platform/ports.ts';
 import { repeatSpread } from '#platform/time/periodic.ts';
-import type { CallView } from '#model/sidecar-view.ts';
+import type { CallView } from '#model/network/sidecar-view.ts';
 import { nextReport } from '#plan/network/policies/seen-calls.ts';
 import type { Part } from '#agent/part.ts';
 import { OwnReport, type OwnReportOptions } from '#agent/state/own-report.ts';

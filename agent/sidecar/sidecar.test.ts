@@ -5,7 +5,7 @@ import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { createCsr } from '#pki/x509/csr.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { adminSocket, createSidecarAdmin, MeshStore, sidecarProcess } from './sidecar.ts';

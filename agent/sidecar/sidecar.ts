@@ -2,9 +2,9 @@
 // The caller must: run one action at a time per service.
 import type { Clock, Files, ProcessSpec, SidecarAdmin, Signer } from '#platform/ports.ts';
 import { parseCallCount } from '#plan/explain/usage/calls.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { CallView } from '#model/sidecar-view.ts';
-import { sha256Hex } from '#model/digest.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { CallView } from '#model/network/sidecar-view.ts';
+import { sha256Hex } from '#model/core/digest.ts';
 import { type CertificateView, meshProcessOf } from '#plan/core/node/snapshot.ts';
 import { Certificates } from '#agent/identity/certificate-store.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';

@@ -3,7 +3,7 @@
 // the program, the sidecars run as the agent's user.
 import { chmod, chown, lchown, lstat, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import { tableOf } from '#plan/network/firewall/packet-filter.ts';
 import type { Files, Log, ObservedProcess } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';

@@ -1,5 +1,5 @@
 // Identifies this agent to other agents that might use its node id.
-import type { Liveness } from '#model/generated.ts';
+import type { Liveness } from '#model/core/generated.ts';
 import type { AgentPaths } from '#agent/config.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
 import type { Part } from '#agent/part.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import { sha256Hex } from '#model/digest.ts';
+import { sha256Hex } from '#model/core/digest.ts';
 import { Archives } from './archives.ts';
 
 test('an agent keeps only a plain archive with the announced hash, and only for its volume', async (t) => {

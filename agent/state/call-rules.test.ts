@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ClusterMeta } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import type { ClusterMeta } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import { CallRulesReader } from './call-rules.ts';
 

@@ -1,8 +1,8 @@
 // Reads the policies of the cluster, for calls that stay in the kernel.
 // Guarantees: an unreadable policy keeps its last valid version. The result is the same object until a record changes.
-import { parseEntry } from '#model/entry.ts';
-import type { ClusterMeta, MTLSPolicy } from '#model/generated.ts';
-import { prefixOf } from '#model/keys.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import type { ClusterMeta, MTLSPolicy } from '#model/core/generated.ts';
+import { prefixOf } from '#model/core/keys.ts';
 import type { CallRules } from '#plan/network/firewall/local-targets.ts';
 import { meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import type { KeyValue } from '#platform/ports.ts';

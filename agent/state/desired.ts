@@ -3,16 +3,16 @@
 // of the agent. After a boot it counts once the store has had time to answer. An unreadable record keeps its last valid version.
 import type { ConditionView } from '#plan/core/conditions.ts';
 import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
-import { parseEntry, type ParsedEntry } from '#model/entry.ts';
-import { appAddrOf, timingsOf } from '#model/defaults.ts';
-import type { Assignment, ClusterMeta, DriverName, Grant, IngressTable, Node } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
-import { explain, reasonOf, sentenceOf } from '#model/reasons.ts';
-import { withRunSpec } from '#model/run-specs.ts';
-import { defaultServiceRange } from '#model/service-range.ts';
+import { parseEntry, type ParsedEntry } from '#model/store/entry.ts';
+import { appAddrOf, timingsOf } from '#model/apps/defaults.ts';
+import type { Assignment, ClusterMeta, DriverName, Grant, IngressTable, Node } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { explain, reasonOf, sentenceOf } from '#model/explain/reasons.ts';
+import { withRunSpec } from '#model/apps/run-specs.ts';
+import { defaultServiceRange } from '#model/network/service-range.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import type { Clock, KeyValue, Log } from '#platform/ports.ts';
-import { sameJson } from '#model/json.ts';
+import { sameJson } from '#model/core/json.ts';
 import { streamAccessOf } from '#plan/grants/host-access.ts';
 import {
   afterBoot,

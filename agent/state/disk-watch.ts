@@ -1,6 +1,6 @@
 // Notices a disk to which the agent or an engine can't write, before an action fails on it.
 // Guarantees: a disk that hangs delays no pass.
-import { sameJson } from '#model/json.ts';
+import { sameJson } from '#model/core/json.ts';
 import type { UnusableDisk } from '#plan/core/node/snapshot.ts';
 import { keepRunning } from '#platform/time/periodic.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';

@@ -4,11 +4,11 @@
 // saved within 30 s, the agent logs a warning and the task ends without it.
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Guard, Log, Output, Store, Timer } from '#platform/ports.ts';
-import { encodeRecord, parseEntry } from '#model/entry.ts';
-import { driverOf } from '#model/drivers.ts';
-import type { Assignment, JobOutput } from '#model/generated.ts';
-import { reportedKeyOf } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { driverOf } from '#model/core/drivers.ts';
+import type { Assignment, JobOutput } from '#model/core/generated.ts';
+import { reportedKeyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import type { Engines } from '#agent/drivers/engines.ts';
 import { commit } from '#store/commit.ts';
 import type { Part, PassResult } from '#agent/part.ts';

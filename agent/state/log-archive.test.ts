@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { silentLog } from '#platform/silent-log.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';
-import { timestamp } from '#model/time.ts';
+import { timestamp } from '#model/core/time.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { LogArchive } from './log-archive.ts';
 

@@ -12,7 +12,7 @@ import PQueue from 'p-queue';
 import type { Clock, Log } from '#platform/ports.ts';
 import { makeDirectory } from '#platform/system/files.ts';
 import { Slices } from '#platform/time/time-slices.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import type { GoneInstance, LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { isBefore } from '#plan/explain/logs/docker-frames.ts';
 import { type ArchivedFile, filesToDelete } from '#plan/explain/logs/archive.ts';

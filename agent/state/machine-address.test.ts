@@ -1,7 +1,7 @@
 // Tests a machine that loses the address in its node's record.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import type { AgentConfig } from '#agent/config.ts';
 import { machineAddresses } from '#agent/join/machine-info.ts';
 import { type Bed, cluster, configOf, withBed } from '#agent/testing/testbed.ts';

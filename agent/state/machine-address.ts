@@ -1,7 +1,7 @@
 // Checks whether this machine still has the address in its node's record, and finds the current one.
 // Guarantees: asks only the kernel, at most every ten seconds.
 import type { Clock } from '#platform/ports.ts';
-import { isIp } from '#model/address.ts';
+import { isIp } from '#model/core/address.ts';
 import type { AddressView } from '#plan/nodes/machine-address.ts';
 import type { MachineAddresses } from '#agent/interfaces.ts';
 

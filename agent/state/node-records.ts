@@ -1,6 +1,6 @@
 // Follows this node's records in the store: its assignments, orders, ingress table, node and liveness, the cluster's record, grants and policies.
-import { PhotonError } from '#model/errors.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { retryOnce } from '#platform/exceptions.ts';
 import type { Clock, KeyValue, Log, Random, Store } from '#platform/ports.ts';
 import type { ChangeSet } from '#store/follow.ts';

@@ -1,9 +1,9 @@
 // Offers each pass to the reporter, with the facts and conditions of the node.
 // Guarantees: offers nothing unless the store is trusted.
-import { reportedEngineOf } from '#model/container-engines.ts';
-import { parseEntry } from '#model/entry.ts';
-import type { Assignment, Node, NodeReport } from '#model/generated.ts';
-import { explain } from '#model/reasons.ts';
+import { reportedEngineOf } from '#model/nodes/container-engines.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import type { Assignment, Node, NodeReport } from '#model/core/generated.ts';
+import { explain } from '#model/explain/reasons.ts';
 import { eventsOfInstance, eventsOfNode } from '#plan/loops/node/events.ts';
 import { addressProblem } from '#plan/nodes/machine-address.ts';
 import type { Platform } from '#plan/apps/instances/report.ts';
@@ -11,7 +11,7 @@ import type { ConditionView } from '#plan/core/conditions.ts';
 import { ignoredLimits } from '#plan/apps/instances/engine-limits.ts';
 import type { Pool } from '#plan/volumes/pools.ts';
 import { namedVolumesOf, reportableVolumes } from '#plan/volumes/unrecorded.ts';
-import { sameJson } from '#model/json.ts';
+import { sameJson } from '#model/core/json.ts';
 import { storeOf } from '#agent/drivers/engines.ts';
 import type { EventRecorder } from '#store/events.ts';
 import type { ApplyContext } from '#agent/apply.ts';

@@ -1,9 +1,9 @@
 // Keeps a session while the node exists in a trusted store.
 // Guarantees: without a session no reading counts as trusted, as another agent may have this node id. Closing keeps the lease for the next
 // run; only the deletion of the node revokes it.
-import type { PhotonError } from '#model/errors.ts';
-import { keyOf } from '#model/keys.ts';
-import { explain } from '#model/reasons.ts';
+import type { PhotonError } from '#model/core/errors.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { explain } from '#model/explain/reasons.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import type { EventRecorder } from '#store/events.ts';
 import type { AgentPaths } from '#agent/config.ts';

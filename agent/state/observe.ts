@@ -3,9 +3,9 @@
 // unknown. Caddy delays a pass only briefly, and its late answer starts another pass. Sidecars delay only the first pass: later ones use
 // the last answer while the next request runs, and a changed answer starts another pass.
 import type { CaddyAdmin, Clock, ObservedProcess, ProcessStarter, SidecarAdmin, Unit, UnitNetwork } from '#platform/ports.ts';
-import { asPhotonError } from '#model/errors.ts';
-import type { CaddyFeature, DriverName } from '#model/generated.ts';
-import { failureOf } from '#model/reasons/of-error.ts';
+import { asPhotonError } from '#model/core/errors.ts';
+import type { CaddyFeature, DriverName } from '#model/core/generated.ts';
+import { failureOf } from '#model/explain/of-error.ts';
 import type { NodeSnapshot, Observed, ServedView } from '#plan/core/node/snapshot.ts';
 import { type Engines, listEngines } from '#agent/drivers/engines.ts';
 

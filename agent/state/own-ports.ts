@@ -1,13 +1,13 @@
 // Lists the ports of the cluster's programs on this machine, from the agent's settings: these programs may be stopped at the moment.
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import type { IngressTable } from '#model/generated.ts';
-import { installPorts } from '#model/installation.ts';
+import type { IngressTable } from '#model/core/generated.ts';
+import { installPorts } from '#model/install/installation.ts';
 import { addressesOf } from '#plan/ingress/node/caddy.ts';
 import type { AgentConfig } from '#agent/config.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
 import { namesPortRange } from '#agent/packet-filter/names-ports.ts';
-import { wireguardPort } from '#model/wireguard.ts';
+import { wireguardPort } from '#model/network/wireguard.ts';
 
 /** The default: the agent does not know the settings of a controller. */
 const controllerHealth = `:${installPorts.controllerHealth}`;

@@ -1,8 +1,8 @@
 // One record below the node's reports that only this agent writes.
 // Guarantees: writes only with the own session, and reads the record again after each write that did not succeed.
-import { encodeRecord, parseEntry } from '#model/entry.ts';
-import { keyOf } from '#model/keys.ts';
-import type { RecordByKind } from '#model/kinds.ts';
+import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { keyOf } from '#model/core/keys.ts';
+import type { RecordByKind } from '#model/core/kinds.ts';
 import type { Guard, Store } from '#platform/ports.ts';
 import { commit } from '#store/commit.ts';
 

@@ -2,9 +2,9 @@
 // Guarantees: a file with unreadable content counts as missing.
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 import type { Files, Random } from '#platform/ports.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Assignment, ClusterMeta, Run } from '#model/generated.ts';
-import { isObject } from '#model/json.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Assignment, ClusterMeta, Run } from '#model/core/generated.ts';
+import { isObject } from '#model/core/json.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import type { DesiredState } from '#plan/apps/instances/memory.ts';
 import { parseStoreMemory, type StoreMemory } from '#plan/store/store-trust.ts';

@@ -3,7 +3,7 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { machine } from 'node:os';
 import { join } from 'node:path';
-import { architectures } from '#model/installation.ts';
+import { architectures } from '#model/install/installation.ts';
 import type { Platform } from '#plan/apps/instances/report.ts';
 
 /** The names of the devices that apps use, by directory. */

@@ -1,6 +1,6 @@
 // Measures the pools of this node for its report.
 // Guarantees: a disk that hangs delays no pass. Free space changes the report at most once a minute; a mount does at once.
-import { sameJson } from '#model/json.ts';
+import { sameJson } from '#model/core/json.ts';
 import { type Pool, steadyPools } from '#plan/volumes/pools.ts';
 import type { Clock } from '#platform/ports.ts';
 import { keepRunning } from '#platform/time/periodic.ts';

@@ -6,15 +6,15 @@ import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
 import { imageKey } from '#plan/core/node/images-view.ts';
 import { secretVersionsOf } from '#plan/apps/instances/secrets.ts';
 import { hasMeshPorts } from '#plan/network/sidecars/sidecars.ts';
-import { encodeRecord, parseEntry } from '#model/entry.ts';
-import type { Condition, InstanceReport, Node, NodeReport, ServiceInstance } from '#model/generated.ts';
-import { keyOf, parseKey } from '#model/keys.ts';
-import type { RecordByKind } from '#model/kinds.ts';
-import { isImageVolume } from '#model/slot-volumes.ts';
+import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import type { Condition, InstanceReport, Node, NodeReport, ServiceInstance } from '#model/core/generated.ts';
+import { keyOf, parseKey } from '#model/core/keys.ts';
+import type { RecordByKind } from '#model/core/kinds.ts';
+import { isImageVolume } from '#model/volumes/slot-volumes.ts';
 import type { Clock, Guard, KeyValue, Log, Random, Store, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { type Seen, steadyConditions } from '#plan/core/conditions.ts';
-import { sameJson } from '#model/json.ts';
+import { sameJson } from '#model/core/json.ts';
 import {
   conditionsOf,
   instanceAfter,

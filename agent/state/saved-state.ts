@@ -1,7 +1,7 @@
 // Keeps on disk what a restarted agent needs during an outage of the store: the desired state, and the outage's length.
 // Guarantees: a failed write fails no pass. A full disk becomes a condition of the node.
-import { asPhotonError } from '#model/errors.ts';
-import { explain } from '#model/reasons.ts';
+import { asPhotonError } from '#model/core/errors.ts';
+import { explain } from '#model/explain/reasons.ts';
 import type { ConditionView } from '#plan/core/conditions.ts';
 import type { Log } from '#platform/ports.ts';
 import type { Part, PassResult } from '#agent/part.ts';

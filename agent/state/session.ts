@@ -3,8 +3,8 @@
 // (same uid and machine) is claimed, and taken over unless its run is still alive. An unreadable record never ends an agent: it is reported
 // with its key, and replaced when no living agent can own it. A lost lease ends the session, and the next lease begins a new one.
 import type { Clock, Files, Guard, KeyValue, Log, Random, Store } from '#platform/ports.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import type { Liveness } from '#model/generated.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { Liveness } from '#model/core/generated.ts';
 import { show } from '#model/validation/problem.ts';
 import { type Claimant, claimLiveness, claimMs, type Holder } from '#plan/store/liveness-claim.ts';
 import { holdLease, type LeaseHolder } from '#store/lease.ts';

@@ -2,11 +2,11 @@
 // Guarantees: if an action was running when the observation began, its key counts as busy.
 import { isEnding, localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 import type { Executor } from '#loop/executor.ts';
-import type { Assignment } from '#model/generated.ts';
-import { failureOf } from '#model/reasons/of-error.ts';
+import type { Assignment } from '#model/core/generated.ts';
+import { failureOf } from '#model/explain/of-error.ts';
 import type { ObservedProcess } from '#platform/ports.ts';
 import { afterFailure, type Backoff, processBackoff } from '#plan/core/backoff.ts';
-import { sameJson } from '#model/json.ts';
+import { sameJson } from '#model/core/json.ts';
 import { appliedRevision } from '#plan/ingress/node/caddy.ts';
 import { newPortsOf } from '#plan/network/sidecars/new-ports.ts';
 import { needsMesh, portOf } from '#plan/network/addresses/service-addresses.ts';
@@ -40,7 +40,7 @@ import type { Machine, Observer } from './observe.ts';
 import { ownPortsOf } from './own-ports.ts';
 import type { Revocations } from '#agent/identity/revocations.ts';
 import { adminSocket, namesFlagsOf, sidecarLabels, sidecarProcess } from '#agent/sidecar/sidecar.ts';
-import { secretKey } from '#model/secrets.ts';
+import { secretKey } from '#model/secrets/secrets.ts';
 import { usedRouteSecrets } from '#plan/ingress/node/route-secrets.ts';
 
 const takenAfterMs = 10_000;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { volumeAt } from '#model/slot-volumes.ts';
+import { volumeAt } from '#model/volumes/slot-volumes.ts';
 import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
 import type { VolumeStore } from '#platform/ports.ts';
 import { silentLog } from '#platform/silent-log.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { CaddyAdmin } from '#platform/ports.ts';
-import type { PhotonError } from '#model/errors.ts';
+import type { PhotonError } from '#model/core/errors.ts';
 
 export interface CaddyUnderTest {
   admin(): CaddyAdmin;

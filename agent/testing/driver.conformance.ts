@@ -4,9 +4,9 @@ import { afterEach, describe, it, type TestContext } from 'node:test';
 import type { Driver } from '#agent/drivers/driver.ts';
 import type { Engine, Unit, UnitSpec } from '#platform/ports.ts';
 import type { CheckFailure } from '#plan/core/unit.ts';
-import type { PhotonError } from '#model/errors.ts';
-import { abilitiesOf } from '#model/drivers.ts';
-import type { DriverName } from '#model/generated.ts';
+import type { PhotonError } from '#model/core/errors.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import type { DriverName } from '#model/core/generated.ts';
 
 /** What the suite needs from the test of an engine. */
 export interface EngineUnderTest {

@@ -1,6 +1,6 @@
 // The usage of a real container and a real process, from the kernel, and from the engine as if it were on another machine.
 import assert from 'node:assert/strict';
-import type { DriverName } from '#model/generated.ts';
+import type { DriverName } from '#model/core/generated.ts';
 import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { after, before, test } from 'node:test';

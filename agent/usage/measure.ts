@@ -2,7 +2,7 @@
 // Guarantees: never rejects; what can't be read is absent.
 import { constants } from 'node:fs';
 import { access, stat, statfs } from 'node:fs/promises';
-import type { DriverName } from '#model/generated.ts';
+import type { DriverName } from '#model/core/generated.ts';
 import type { Driver, StorageDirectories } from '#agent/drivers/driver.ts';
 import { isFull } from '#plan/volumes/disks.ts';
 import type { UnusableDisk } from '#plan/core/node/snapshot.ts';

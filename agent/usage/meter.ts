@@ -1,8 +1,8 @@
 // The usage of this node and its instances.
 // Guarantees: measures once a minute while an instance runs, and for readers at most every two seconds. The number of instances and the
 // history are limited.
-import type { Resources } from '#model/generated.ts';
-import { driverOf } from '#model/drivers.ts';
+import type { Resources } from '#model/core/generated.ts';
+import { driverOf } from '#model/core/drivers.ts';
 import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
 import { continueReading, type InstanceReading, type NodeLoad, nodeLoadBetween, type Sample } from '#plan/explain/usage/usage.ts';
 import { type History, historyStepMs, historySteps, usageByService } from '#plan/explain/usage/history.ts';

@@ -1,9 +1,9 @@
 // The volumes of this node: those that its agent has created, and those that its instances use.
 // Guarantees: reads and deletes nothing else. Each deletion is in the audit before it happens.
 import { lstat } from 'node:fs/promises';
-import { mountedVolumes, shareableVolumes, runOfSlot } from '#model/defaults.ts';
-import { PhotonError } from '#model/errors.ts';
-import { timestamp } from '#model/time.ts';
+import { mountedVolumes, shareableVolumes, runOfSlot } from '#model/apps/defaults.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { timestamp } from '#model/core/time.ts';
 import type { VolumeReport } from '#api/protocol.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 import type { Clock, EngineVolume, VolumeStore } from '#platform/ports.ts';

@@ -3,12 +3,12 @@
 import type { AgentConfig } from '#agent/config.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
 import type { Part, PassResult } from '#agent/part.ts';
-import { parseEntry } from '#model/entry.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import { sameJson } from '#model/json.ts';
-import { prefixOf } from '#model/keys.ts';
-import { type AgentPaths, pathsOf } from '#model/node-files.ts';
-import { explain } from '#model/reasons.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { sameJson } from '#model/core/json.ts';
+import { prefixOf } from '#model/core/keys.ts';
+import { type AgentPaths, pathsOf } from '#model/nodes/node-files.ts';
+import { explain } from '#model/explain/reasons.ts';
 import { listeningStreams } from '#plan/ingress/node/streams.ts';
 import type { ConditionView } from '#plan/core/conditions.ts';
 import { hostsOf, type Peers, peersIn } from '#plan/network/wireguard/addresses.ts';

@@ -7,7 +7,7 @@ import { setFlagsFromString } from 'node:v8';
 import { blockFigure, clusterId, longestBlock, type RunningApi, withApi } from '#bench/controller-api.ts';
 import { residentMiB } from '#bench/processes.ts';
 import { type Figure, median } from '#bench/report.ts';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { createAuthorities } from '#pki/ca/authority.ts';
 import { collectAll } from '#platform/idle-gc.ts';
 import type { Step } from './clients.ts';

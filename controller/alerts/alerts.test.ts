@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { parseEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import { covers, keyOf } from '#model/keys.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { covers, keyOf } from '#model/core/keys.ts';
 import { addAlertChannel, deleteAlertChannel, testAlertChannel } from '#ops/alerts.ts';
 import { collect, opContext, putAs, settle } from '#ops/testing/context.ts';
 import { vaultOf } from '#ops/testing/secrets.ts';

@@ -2,12 +2,12 @@
 // Guarantees: an alert is in the store before it is sent, so the next leader repeats an unconfirmed one with the same id. Only while the
 // store is full or frozen does the state stay in memory. A slow channel delays no other. Without a channel, no record is parsed.
 // Callers must: call `close`.
-import { encodeRecord, type ParsedEntry, parseEntry } from '#model/entry.ts';
-import { asPhotonError } from '#model/errors.ts';
-import type { AlertChannel, AlertState } from '#model/generated.ts';
-import { sameJson } from '#model/json.ts';
-import { clusterPrefix, keyOf, prefixOf } from '#model/keys.ts';
-import { alertSecret } from '#model/secrets.ts';
+import { encodeRecord, type ParsedEntry, parseEntry } from '#model/store/entry.ts';
+import { asPhotonError } from '#model/core/errors.ts';
+import type { AlertChannel, AlertState } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { clusterPrefix, keyOf, prefixOf } from '#model/core/keys.ts';
+import { alertSecret } from '#model/secrets/secrets.ts';
 import {
   afterAttempt,
   type Alert,

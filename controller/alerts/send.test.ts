@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { SMTPServer } from 'smtp-server';
-import type { AlertChannel } from '#model/generated.ts';
+import type { AlertChannel } from '#model/core/generated.ts';
 import type { Alert } from '#plan/explain/problems/alerts.ts';
 import { sendAlert } from './send.ts';
 

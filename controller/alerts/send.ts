@@ -2,8 +2,8 @@
 // Guarantees: ends by a deadline; follows no redirect; a password goes to another machine's mail server only over TLS. The result has
 // nothing of the URL or of the receiver's answer, which may repeat the URL.
 import { urlToHttpOptions } from 'node:url';
-import { isLocalHost } from '#model/address.ts';
-import type { AlertChannel } from '#model/generated.ts';
+import { isLocalHost } from '#model/core/address.ts';
+import type { AlertChannel } from '#model/core/generated.ts';
 import { alertText, alertTitle, webhookRequest } from '#plan/explain/problems/alert-texts.ts';
 import type { Alert } from '#plan/explain/problems/alerts.ts';
 import { openResponse } from '#platform/net/http-request.ts';

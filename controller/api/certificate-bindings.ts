@@ -2,10 +2,10 @@
 // only its newest certificate now and then, and no request waits for it.
 // Guarantees: a newer certificate is never replaced by an older one; a failed write is retried.
 import type { Clock, Log, Store, Timer } from '#platform/ports.ts';
-import { encodeRecord, parseEntry } from '#model/entry.ts';
-import type { CertificateBinding } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import type { CertificateBinding } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { commit, type WriteGroup } from '#store/commit.ts';
 
 const waitMs = 500;

@@ -1,10 +1,10 @@
 // Gives a machine that joins its place in the WireGuard mesh.
 // Guarantees: the address depends on nothing that the machine states. Its record is written with the node's, or not at all.
 import type { JoinAnswer, JoinRequest } from '#api/protocol.ts';
-import { encodeRecord, parseEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
-import { isInRange } from '#model/wireguard.ts';
+import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { isInRange } from '#model/network/wireguard.ts';
 import { assignAddress, byAddress, peersIn } from '#plan/network/wireguard/addresses.ts';
 import type { Store } from '#platform/ports.ts';
 import type { Write } from '#store/commit.ts';

@@ -4,8 +4,8 @@
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
 import type { FastifyRequest } from 'fastify';
-import { senderOf } from '#model/address.ts';
-import { asPhotonError, type ErrorCode, type PhotonError } from '#model/errors.ts';
+import { senderOf } from '#model/core/address.ts';
+import { asPhotonError, type ErrorCode, type PhotonError } from '#model/core/errors.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { presentedLeaf, verifyPeer } from '#pki/verify.ts';
 import { nodeDeleted } from '#plan/certificates/revocation.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseNetworkPath } from '#api/agent-protocol.ts';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { opContext, putAs } from '#ops/testing/context.ts';
 import { readAddresses, withSource } from './node-addresses.ts';
 

@@ -1,10 +1,10 @@
 // Gives an agent the addresses of other nodes, whose records it may not read, and records where a node connects from.
 // Guarantees: only verified addresses, and only ports of the cluster's own programs there.
 import type { NodeAddress } from '#api/protocol.ts';
-import { addressKindOf, normalizedIp } from '#model/address.ts';
-import { encodeRecord, type Entry, parseEntry } from '#model/entry.ts';
-import type { Node } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import { addressKindOf, normalizedIp } from '#model/core/address.ts';
+import { encodeRecord, type Entry, parseEntry } from '#model/store/entry.ts';
+import type { Node } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import type { Store } from '#platform/ports.ts';
 
 /** `peers`: as in `AddressesRequest`. Leaves out those without an address. Throws store_*. */

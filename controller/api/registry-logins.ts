@@ -1,6 +1,6 @@
 // Tries a new login at its registry.
 // Guarantees: a deployer causes no request to a loopback or link-local address. No error quotes the login.
-import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { isLoopbackRegistry } from '#plan/images/registry-addresses.ts';
 import { isRegistryHost, passwordProblem, type RegistryPassword } from '#plan/secrets/logins.ts';
 import { RegistryClient } from '#registry/client.ts';

@@ -5,8 +5,8 @@ import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders, ServerR
 import type { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { Clock, Log, Random, Store, Timer } from '#platform/ports.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { ClientCertificate } from '#model/generated.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { ClientCertificate } from '#model/core/generated.ts';
 import { requestUpgrade } from '#api/agent-client.ts';
 import { deletionMs, parseRelayPath } from '#api/agent-protocol.ts';
 import { sessionKeyProtocol } from '#api/people-protocol.ts';

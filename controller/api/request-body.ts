@@ -1,7 +1,7 @@
 // Checks the bodies of the requests in src/api/protocol.ts.
 // Guarantees: all returned fields have the forms that records need; unknown fields are refused.
-import { isIp } from '#model/address.ts';
-import { PhotonError } from '#model/errors.ts';
+import { isIp } from '#model/core/address.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { maxCsrBytes } from '#pki/x509/csr.ts';
 import {
   type AddressesRequest,
@@ -22,10 +22,10 @@ import {
   type VolumeReport,
 } from '#api/protocol.ts';
 import { arePeers } from '#api/agent-protocol.ts';
-import { isObject } from '#model/json.ts';
-import { largestSecretBytes } from '#model/secrets.ts';
+import { isObject } from '#model/core/json.ts';
+import { largestSecretBytes } from '#model/secrets/secrets.ts';
 import type { KeyRequest } from '#plan/secrets/master-keys.ts';
-import { isWireguardKey } from '#model/wireguard.ts';
+import { isWireguardKey } from '#model/network/wireguard.ts';
 
 const longestImage = 512;
 /** For names of images. */

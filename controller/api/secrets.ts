@@ -14,12 +14,12 @@ import {
   type SecretsAnswer,
   type SecretsRequest,
 } from '#api/protocol.ts';
-import { parseEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Assignment, BackupRepository, VolumeOrder } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import { imagesOfOrder } from '#model/orders.ts';
-import { internalCa, secretTitle } from '#model/secrets.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Assignment, BackupRepository, VolumeOrder } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { imagesOfOrder } from '#model/volumes/orders.ts';
+import { internalCa, secretTitle } from '#model/secrets/secrets.ts';
 import type { StoreInspector } from '#ops/context.ts';
 import { secretsOf } from '#plan/secrets/access.ts';
 import { refusalOf } from '#plan/access/authorize.ts';

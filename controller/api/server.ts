@@ -2,9 +2,9 @@
 // Guarantees: times and connections are limited; no input ends the program.
 import { hostname } from 'node:os';
 import type { Random } from '#platform/ports.ts';
-import type { Controller } from '#model/generated.ts';
+import type { Controller } from '#model/core/generated.ts';
 import type { StoreInspector } from '#ops/context.ts';
-import { explainReason, withDetails } from '#model/reasons.ts';
+import { explainReason, withDetails } from '#model/explain/reasons.ts';
 import type { StoreRefusal } from '#plan/store/store-trust.ts';
 import { Vault } from '#store/secrets/vault.ts';
 import { AuthorityWatch } from './watch-authorities.ts';

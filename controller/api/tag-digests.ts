@@ -1,9 +1,9 @@
 // Asks registries what the tags of a stack name now, for a person who deploys it.
 // Guarantees: uses only the logins that hold for this stack. A deployer causes no request to loopback beyond the grant of a service.
 import type { DigestsRequest } from '#api/protocol.ts';
-import { parseEntry } from '#model/entry.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import { keyOf } from '#model/keys.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { refusalOf } from '#plan/access/authorize.ts';
 import { hasRole, type Person } from '#plan/access/person.ts';
 import { loopbackPortOf } from '#plan/images/registry-addresses.ts';

@@ -8,7 +8,7 @@ import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import { parseListen } from '#platform/net/health-server.ts';
 import { type HttpsListener, openHttpsListener } from '#platform/net/https-listener.ts';
 import type { Clock, Log, Random, Timer } from '#platform/ports.ts';
-import { isLoopback, isUnspecified } from '#model/address.ts';
+import { isLoopback, isUnspecified } from '#model/core/address.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { type Authority, issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';

@@ -2,11 +2,11 @@
 // Guarantees: an unreadable record is unknown, not absent: it is never overwritten, and the previous CA keeps signing, as this process last
 // read it or as the latest certificate on record shows. Without a record, this controller's CA becomes the cluster's.
 import type { Clock, KeyValue, Log, Store } from '#platform/ports.ts';
-import { encodeRecord, parseEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { CertificateAuthorities } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { CertificateAuthorities } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { firstRecord } from '#pki/ca/authority-record.ts';
 

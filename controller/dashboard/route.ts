@@ -3,7 +3,7 @@
 import { extname } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import type { FastifyInstance } from 'fastify';
-import { ownField } from '#model/json.ts';
+import { ownField } from '#model/core/json.ts';
 import { type DashboardFiles, dashboardFiles } from './bundle.ts';
 
 const policy = [

@@ -4,10 +4,10 @@
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
 import { combine, split } from 'shamir-secret-sharing';
-import { encodeRecord } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { MasterKeys } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import { encodeRecord } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { MasterKeys } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { type MasterKey, masterKeyOf } from '#pki/ca/master-keys.ts';
 import { presentedLeaf } from '#pki/verify.ts';
 import { storeUser } from '#plan/access/access-roles.ts';

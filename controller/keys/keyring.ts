@@ -3,11 +3,11 @@
 // Callers must: call `close`.
 import { callApi, refusalOf } from '#api/client.ts';
 import { paths } from '#api/protocol.ts';
-import { encodeRecord, type Entry } from '#model/entry.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import type { MasterKeys } from '#model/generated.ts';
-import { reasonOf, sentenceOf } from '#model/reasons.ts';
-import { nextStep } from '#model/reasons/advice.ts';
+import { encodeRecord, type Entry } from '#model/store/entry.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { MasterKeys } from '#model/core/generated.ts';
+import { reasonOf, sentenceOf } from '#model/explain/reasons.ts';
+import { nextStep } from '#model/explain/advice.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { type MasterKey, masterKeyOf } from '#pki/ca/master-keys.ts';
 import { isSealed, type KeyAction, neededKeys, type OwnKeys, planKeys, reportedKeys } from '#plan/secrets/master-keys.ts';

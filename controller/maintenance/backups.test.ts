@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { basename } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import type { Controller } from '#model/generated.ts';
+import type { Controller } from '#model/core/generated.ts';
 import { checkBackups } from '#plan/explain/doctor/store.ts';
 import { backupProblems, type ClusterTarget } from '#plan/install/recovery/backups.ts';
 import { silentLog } from '#platform/silent-log.ts';

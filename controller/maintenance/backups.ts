@@ -1,10 +1,10 @@
 // Writes a backup of the cluster each day and after changes, keeps the last ones, and copies the newest one to a target and by a command.
 // Guarantees: a store that this controller does not trust replaces no backup. A failed step is repeated with the next check.
 import { join } from 'node:path';
-import { PhotonError } from '#model/errors.ts';
-import type { Controller } from '#model/generated.ts';
-import { sameJson } from '#model/json.ts';
-import { timestamp } from '#model/time.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Controller } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { timestamp } from '#model/core/time.ts';
 import { readBackupKeys } from '#pki/ca/recovery-file.ts';
 import { whyReadOnly } from '#plan/backups/settings.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';

@@ -3,7 +3,7 @@
 import type { Clock, Log, Random, Store } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { repeat } from '#platform/time/periodic.ts';
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 
 export interface CompactionOptions {
   store: Store;

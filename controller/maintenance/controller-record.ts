@@ -3,9 +3,9 @@ import { hostname } from 'node:os';
 import { noteException } from '#platform/exceptions.ts';
 import type { Clock, Guard, Log, Random, Store } from '#platform/ports.ts';
 import { version } from '#platform/version.ts';
-import { encodeRecord } from '#model/entry.ts';
-import type { Controller } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import { encodeRecord } from '#model/store/entry.ts';
+import type { Controller } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { holdLease } from '#store/lease.ts';
 
 export interface PresenceOptions {

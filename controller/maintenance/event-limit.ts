@@ -5,7 +5,7 @@
 import type { ChangeSet } from '#store/follow.ts';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Guard, Log, Store, Timer } from '#platform/ports.ts';
-import { parseKey } from '#model/keys.ts';
+import { parseKey } from '#model/core/keys.ts';
 import { commit } from '#store/commit.ts';
 
 export interface EventBoundOptions {

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { createController } from '#controller/controller.ts';
-import type { Node, ServiceInstance } from '#model/generated.ts';
-import { keyOf, prefixOf, reportedKeyOf, reportsPrefix } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import type { Node, ServiceInstance } from '#model/core/generated.ts';
+import { keyOf, prefixOf, reportedKeyOf, reportsPrefix } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import { suspensionOf } from '#plan/store/suspension.ts';
 import { shareBytes, shareWindowMs } from '#plan/store/node-share.ts';
 import type { Files } from '#platform/ports.ts';

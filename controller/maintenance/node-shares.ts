@@ -4,7 +4,7 @@
 // permissions; deletions never delay a plan.
 // Callers must: apply every change set of a mirror of the cluster, in order, and call the other methods only while they lead and trust the
 // store.
-import { keyOf, prefixOf } from '#model/keys.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import type { NodeClient } from '#plan/access/access-roles.ts';
 import { ShareUsages } from '#plan/store/share-usage.ts';
 import { planSuspension, suspensionOf } from '#plan/store/suspension.ts';

@@ -4,8 +4,8 @@
 // Callers must: note every change set of the mirror, and call `mark` only while they trust the store.
 import type { Change } from '#store/follow.ts';
 import type { Clock, Guard, KeyValue, Log, Random, Store } from '#platform/ports.ts';
-import { encodeRecord, parseEntry } from '#model/entry.ts';
-import { keyOf, parseKey } from '#model/keys.ts';
+import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { keyOf, parseKey } from '#model/core/keys.ts';
 import { type HistoryMark, isDecisive, withNewMark } from '#plan/store/store-history.ts';
 
 /** If the store loses only the changes of this time, programs recognise that by the revision alone. */

@@ -1,7 +1,7 @@
 // Runs the prunes that the planner asks for, and keeps their results for it.
 // Guarantees: a prune is interrupted once a plan no longer names it.
-import { asPhotonError } from '#model/errors.ts';
-import type { Prune, PruneResult } from '#model/backups.ts';
+import { asPhotonError } from '#model/core/errors.ts';
+import type { Prune, PruneResult } from '#model/backups/backups.ts';
 import type { Repositories } from './repositories.ts';
 
 export class Prunes {

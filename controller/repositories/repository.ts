@@ -3,9 +3,9 @@
 import { createHash, randomUUID } from 'node:crypto';
 import { open, rm } from 'node:fs/promises';
 import { basename } from 'node:path';
-import { PhotonError } from '#model/errors.ts';
-import type { BackupRepository, VolumeOrder } from '#model/generated.ts';
-import { type Prune, unfinishedTag } from '#model/backups.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { BackupRepository, VolumeOrder } from '#model/core/generated.ts';
+import { type Prune, unfinishedTag } from '#model/backups/backups.ts';
 import { accessOf } from '#plan/backups/node-access.ts';
 import { contentOf, type RestRequest, type RestResponse, type RestServer } from '#platform/net/rest-relay.ts';
 import { Restic, type ResticKeys, type ResticOptions } from '#platform/system/restic.ts';

@@ -6,7 +6,7 @@
 import type { X509Certificate } from 'node:crypto';
 import { noteException } from '#platform/exceptions.ts';
 import type { Clock, Timer } from '#platform/ports.ts';
-import type { Controller } from '#model/generated.ts';
+import type { Controller } from '#model/core/generated.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import type { Authorities } from '#pki/ca/authority.ts';
 import { testHandshake } from '#store/etcd/tls-handshake.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { startChainfire } from '#chainfire/testing/subjects.ts';
-import { keyOf, leaderKey } from '#model/keys.ts';
+import { keyOf, leaderKey } from '#model/core/keys.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import { TlsPin } from '#store/tls-pin.ts';

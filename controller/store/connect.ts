@@ -8,7 +8,7 @@ import { openStoreAccess } from '#store/etcd/access.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { logContact, storeOptions } from '#store/options.ts';
 import { withFormatGuard } from '#store/format-guard.ts';
-import { prefixOf } from '#model/keys.ts';
+import { prefixOf } from '#model/core/keys.ts';
 import { TlsPin } from '#store/tls-pin.ts';
 import { storeIdentity } from './client-certificate.ts';
 import { EtcdUserSync } from './sync-etcd-users.ts';

@@ -2,7 +2,7 @@
 // Guarantees: with a file, the identity survives restarts; the controller fails at its start if it can't write that file.
 import type { HistoryMark } from '#plan/store/store-history.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { parseStoreMemory, type StoreMemory, type StoreTrust, type StoreView, trustStore } from '#plan/store/store-trust.ts';
 
 interface Kept {

@@ -2,7 +2,7 @@
 // Guarantees: never delays a plan; changes nothing while etcd's authentication is off; retries after a failure.
 // Callers must: call `sync` only while they lead and know all nodes, including those with broken records, and call `close`.
 import type { Clock, Log } from '#platform/ports.ts';
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import { clientsOf, type NodeClient } from '#plan/access/access-roles.ts';
 import type { StoreAccess } from '#store/etcd/access.ts';
 import type { NodeUsers } from '#controller/maintenance/node-shares.ts';

@@ -7,7 +7,7 @@ import { run } from '#e2e/harness/cluster.ts';
 import { commandOf } from '#e2e/harness/programs.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { digestsAt, secretApp, type SecretDigests } from '#e2e/harness/secret-app.ts';
-import { sha256Hex } from '#model/digest.ts';
+import { sha256Hex } from '#model/core/digest.ts';
 import { patienceMs, processesNaming, removeScratch, waitFor } from '#e2e/harness/scratch.ts';
 import {
   allowCalls,

@@ -1,8 +1,8 @@
 // Steps of both demos: services that call each other, how their calls are secured, and how services are changed.
 // Guarantees: a failed check ends the demo.
 import { readFileSync } from 'node:fs';
-import { abilitiesOf } from '#model/drivers.ts';
-import type { DriverName } from '#model/generated.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import type { DriverName } from '#model/core/generated.ts';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { parseAllDocuments, stringify } from 'yaml';

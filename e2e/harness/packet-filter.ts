@@ -1,7 +1,7 @@
 // Removes what agents leave in the machine's packet filter: it protects their apps while no agent runs.
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { defaultServiceRange } from '#model/service-range.ts';
+import { defaultServiceRange } from '#model/network/service-range.ts';
 import { tableOf } from '#plan/network/firewall/packet-filter.ts';
 import { findProgram } from '#platform/system/exec.ts';
 import { removeDockerRule } from '#platform/system/local-calls.ts';

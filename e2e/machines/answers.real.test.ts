@@ -4,7 +4,7 @@ import { after, afterEach, before, test } from 'node:test';
 import { readStore } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
-import type { Event, ServiceRevision } from '#model/generated.ts';
+import type { Event, ServiceRevision } from '#model/core/generated.ts';
 import type { Finding } from '#plan/explain/doctor/finding.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
 import { busyboxImage } from './images.ts';

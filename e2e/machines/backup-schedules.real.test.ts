@@ -4,7 +4,7 @@ import { after, afterEach, before, test } from 'node:test';
 import { readRecord, revokeLease } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { readyInstances } from '#e2e/scenarios/support.ts';
-import type { Backup } from '#model/generated.ts';
+import type { Backup } from '#model/core/generated.ts';
 import { type InstalledCluster, installCluster, type Person } from './cluster.ts';
 import { busyboxImage } from './images.ts';
 

@@ -9,7 +9,7 @@ import { failNodes } from '#e2e/harness/cluster.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { type Collector, type Load, type Outcome, startCollector, startLoad, tableOf } from '#e2e/load/load.ts';
 import { call, instances, type Manifest, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
-import type { EndpointsView } from '#model/sidecar-view.ts';
+import type { EndpointsView } from '#model/network/sidecar-view.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
 import { busyboxImage } from './images.ts';
 import type { Machine } from './machine.ts';

@@ -8,7 +8,7 @@ import { quote } from '#install/ssh/shell.ts';
 import { condaProgram } from '#e2e/harness/real-parts.ts';
 import { readRecord, readStore } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import type { Service } from '#model/generated.ts';
+import type { Service } from '#model/core/generated.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
 import { appOf, type DatabaseCommands, databaseCommands, postgres, psql, small, wait } from './databases.ts';
 import { addDatabaseImages } from './images.ts';

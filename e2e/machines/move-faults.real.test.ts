@@ -1,7 +1,7 @@
 // A move survives the end of each program in each phase, or returns its service to the source. No acknowledged write is lost.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import type { Move, ServiceInstance, Volume } from '#model/generated.ts';
+import type { Move, ServiceInstance, Volume } from '#model/core/generated.ts';
 import { failNodes } from '#e2e/harness/cluster.ts';
 import { readRecord, readStore, revokeLease } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';

@@ -5,7 +5,7 @@ import { databaseImages } from '#e2e/harness/database-images.ts';
 import { readRecord, readStore } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type Manifest, serviceOf } from '#e2e/scenarios/support.ts';
-import type { Move } from '#model/generated.ts';
+import type { Move } from '#model/core/generated.ts';
 import type { InstalledCluster } from './cluster.ts';
 import { busyboxImage } from './images.ts';
 import type { Machine } from './machine.ts';

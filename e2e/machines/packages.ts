@@ -4,7 +4,7 @@ import { createReadStream, existsSync, readdirSync, readFileSync } from 'node:fs
 import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { programDir } from '#e2e/harness/programs.ts';
-import { formatVersion } from '#model/format.ts';
+import { formatVersion } from '#model/store/format.ts';
 import { packDeb } from '#package/formats.ts';
 import { buildRelease } from '#package/release.ts';
 import { version as ownVersion } from '#platform/version.ts';

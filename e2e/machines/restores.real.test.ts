@@ -5,7 +5,7 @@ import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
 import { readRecord, readStore, revokeLease } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type Manifest, serviceOf } from '#e2e/scenarios/support.ts';
-import type { Backup, Node } from '#model/generated.ts';
+import type { Backup, Node } from '#model/core/generated.ts';
 import { quote } from '#install/ssh/shell.ts';
 import { clusterBackupAfter } from './backups.ts';
 import { type InstalledCluster, installCluster, installPrograms, joinCommand } from './cluster.ts';

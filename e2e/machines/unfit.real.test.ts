@@ -1,7 +1,7 @@
 // A machine that can't do its work, a flushed packet filter, and what doctor finds with real packets.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import type { Node } from '#model/generated.ts';
+import type { Node } from '#model/core/generated.ts';
 import type { Finding } from '#plan/explain/doctor/finding.ts';
 import { setTimings } from '#e2e/harness/cluster.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';

@@ -6,7 +6,7 @@ import type { Output } from '#e2e/harness/cluster.ts';
 import { readRecord } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { call, failures, serviceOf, steadyCalls } from '#e2e/scenarios/support.ts';
-import { formatVersion as format } from '#model/format.ts';
+import { formatVersion as format } from '#model/store/format.ts';
 import { version as base } from '#platform/version.ts';
 import { type InstalledCluster, installCluster, type Person } from './cluster.ts';
 import { busyboxImage } from './images.ts';

@@ -7,7 +7,7 @@ import { request } from 'node:http';
 import { join } from 'node:path';
 import type Docker from 'dockerode';
 import { dockerClient } from '#agent/drivers/docker/client.ts';
-import type { ReasonDetails } from '#model/generated.ts';
+import type { ReasonDetails } from '#model/core/generated.ts';
 import { type Cluster, type ClusterOptions, run, startCluster } from '#e2e/harness/cluster.ts';
 import type { DockerEngineHandle } from '#e2e/harness/servers/dockerd.ts';
 import { key, readRecord, readStore, type Stored } from '#e2e/harness/records.ts';

@@ -1,11 +1,11 @@
 // Checks that the cluster converged after the last fault. Each result describes a difference from the operator's desired state.
 import type { Scene } from './operations/scene.ts';
-import { targetSpecOf } from '#model/call-target.ts';
-import { sameJson } from '#model/json.ts';
-import { parseKey, keyOf } from '#model/keys.ts';
-import { abilitiesOf } from '#model/drivers.ts';
-import { revisionOf } from '#model/digest.ts';
-import type { Assignment, Service } from '#model/generated.ts';
+import { targetSpecOf } from '#model/network/call-target.ts';
+import { sameJson } from '#model/core/json.ts';
+import { parseKey, keyOf } from '#model/core/keys.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import { revisionOf } from '#model/core/digest.ts';
+import type { Assignment, Service } from '#model/core/generated.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import type { History } from './history.ts';
 import { missingOfJobs } from './operations/jobs.ts';

@@ -1,12 +1,12 @@
 // The history of the store, from its own watch, with one call per revision, in order. Guarantees: `stored` is the content of the store
 // after the last reported revision, independent of what any program believes.
 import type { Clock, WatchEvent } from '#platform/ports.ts';
-import { updateOf } from '#model/defaults.ts';
-import { parseEntry, type ParsedEntry } from '#model/entry.ts';
-import type { Assignment, Node, Service, ServiceInstance } from '#model/generated.ts';
-import { keyOf, leaderKey, parseKey, prefixOf } from '#model/keys.ts';
-import type { Kind, RecordByKind } from '#model/kinds.ts';
-import { withRunSpec } from '#model/run-specs.ts';
+import { updateOf } from '#model/apps/defaults.ts';
+import { parseEntry, type ParsedEntry } from '#model/store/entry.ts';
+import type { Assignment, Node, Service, ServiceInstance } from '#model/core/generated.ts';
+import { keyOf, leaderKey, parseKey, prefixOf } from '#model/core/keys.ts';
+import type { Kind, RecordByKind } from '#model/core/kinds.ts';
+import { withRunSpec } from '#model/apps/run-specs.ts';
 import type { MemoryStore } from '#store/testing/memory-store.ts';
 import { clusterId } from './world.ts';
 

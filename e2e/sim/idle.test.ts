@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { WatchEvent } from '#platform/ports.ts';
-import { parseKey } from '#model/keys.ts';
+import { parseKey } from '#model/core/keys.ts';
 import { missing } from './converged.ts';
 import { History } from './history.ts';
 import { pauseSchedules } from './operations/jobs.ts';

@@ -1,14 +1,14 @@
 // Laws: invariants of the records, checked after every revision of the store, whatever faults occur.
 // Each law allows for information that the writer could not have yet, because its view may be some seconds old.
 import type { WatchEvent } from '#platform/ports.ts';
-import type { Assignment, Event, Node, ServiceInstance, ServiceRevision, Volume } from '#model/generated.ts';
-import { dataVolumes, replicasOf } from '#model/defaults.ts';
-import { keyOf, leaderKey, parseKey } from '#model/keys.ts';
+import type { Assignment, Event, Node, ServiceInstance, ServiceRevision, Volume } from '#model/core/generated.ts';
+import { dataVolumes, replicasOf } from '#model/apps/defaults.ts';
+import { keyOf, leaderKey, parseKey } from '#model/core/keys.ts';
 import { validateRecord } from '#model/validation/validate.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { isStranded } from '#plan/apps/services/instances.ts';
 import { isUnfit } from '#plan/nodes/faults.ts';
-import { canonicalJson, sha256Hex } from '#model/digest.ts';
+import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
 import type { History, StoredRecord } from './history.ts';
 import { rebalanceViolations } from './operations/rebalance.ts';
 import type { Trace } from './trace.ts';

@@ -1,7 +1,7 @@
 // `.local` names on three ingress nodes of one network, with the real agents and controllers.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { localNameStates } from '#plan/explain/why/local-names.ts';
 import { History } from './history.ts';
 import { Machines } from './machines.ts';

@@ -1,6 +1,6 @@
 // Faults and checks of the machines: foreign containers must never be changed, and a node without a connection to the store must freeze.
 import type { Engine, Unit } from '#platform/ports.ts';
-import type { Assignment } from '#model/generated.ts';
+import type { Assignment } from '#model/core/generated.ts';
 import type { Partition } from '#store/testing/memory-store.ts';
 import type { Trace } from './trace.ts';
 import { clusterId, type SimulatedNode, type World } from './world.ts';

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedProcesses } from '#agent/testing/simulated/processes.ts';
-import type { JobRun, Service } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import type { JobRun, Service } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import type { Scene } from './operations/scene.ts';
 import { simulatePlay } from './play.ts';
 import { clusterId } from './world.ts';

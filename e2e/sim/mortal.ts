@@ -3,7 +3,7 @@
 // still reach the store, as in reality.
 import type { Life } from '#agent/testing/simulated/gate.ts';
 import type { Clock, Store, Timer } from '#platform/ports.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 
 const never = <T>(): Promise<T> => new Promise<T>(() => undefined);
 

@@ -1,7 +1,7 @@
 // Moves in the simulation: seeds in which moves complete and fail, and a deliberate fault for each law of the data.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { hasEnded } from '#plan/volumes/move-record.ts';
 import { moveOperations, requestMove } from './operations/moves.ts';
 import { Draw, type Scene } from './operations/scene.ts';

@@ -1,10 +1,10 @@
 // The operator of the simulated cluster: writes, edits, breaks and repairs records.
 // Guarantees: no edit writes an unchanged value; each edit is announced to the history, so that the laws can recognize it.
-import { formatVersion } from '#model/format.ts';
-import type { Node, Service, ServiceInstance } from '#model/generated.ts';
-import { abilitiesOf } from '#model/drivers.ts';
-import { keyOf } from '#model/keys.ts';
-import type { Kind } from '#model/kinds.ts';
+import { formatVersion } from '#model/store/format.ts';
+import type { Node, Service, ServiceInstance } from '#model/core/generated.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import { keyOf } from '#model/core/keys.ts';
+import type { Kind } from '#model/core/kinds.ts';
 import type { History } from './history.ts';
 import { clusterId, type World } from './world.ts';
 

@@ -1,7 +1,7 @@
 // The records of the WireGuard mesh in the simulation, with the real controllers.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import type { Scene } from './operations/scene.ts';
 import { simulate } from './simulation.ts';
 import { clusterId } from './world.ts';

@@ -1,7 +1,7 @@
 // How long a rolling update takes on the simulated clock, with the real agents and controllers.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Service } from '#model/generated.ts';
+import type { Service } from '#model/core/generated.ts';
 import { History } from './history.ts';
 import { Operator } from './operator.ts';
 import { World } from './world.ts';

@@ -2,8 +2,8 @@
 // Guarantees: the same seed and steps give the same trace. A skipped step takes the same time and does not affect the random choices of
 // others.
 import type { Scene } from './operations/scene.ts';
-import { sha256Hex } from '#model/digest.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { endFaults, operate, pauseOf } from './operations/operations.ts';
 import { History } from './history.ts';
 import { Laws, sameText } from './laws.ts';

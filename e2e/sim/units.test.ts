@@ -1,8 +1,8 @@
 // A service with `run.unit` in the simulation, with the real agents and controllers.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Service } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import type { Service } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import type { Scene } from './operations/scene.ts';
 import { simulatePlay } from './play.ts';
 import { clusterId, type SimulatedNode } from './world.ts';

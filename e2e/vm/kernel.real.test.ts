@@ -12,7 +12,7 @@ import { installPackage, trustSsh } from '#e2e/machines/packages.ts';
 import type { Shell } from '#e2e/machines/shell.ts';
 import { etcdProgram } from '#e2e/machines/systems.ts';
 import { type Manifest, serviceOf } from '#e2e/scenarios/support.ts';
-import type { Move } from '#model/generated.ts';
+import type { Move } from '#model/core/generated.ts';
 import { bootVirtualMachine, NestedMachine } from './machines.ts';
 
 let site: Site<[string]>;

@@ -5,7 +5,7 @@
 import { type FSWatcher, readFileSync, watch } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { parseServiceConfig, type ServiceConfig } from './config.ts';
 
 export interface ConfigState {

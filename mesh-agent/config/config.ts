@@ -3,10 +3,10 @@
 import { createHash } from 'node:crypto';
 import { isIPv4, isIPv6 } from 'node:net';
 import { parseConfig } from '#platform/config.ts';
-import type { CalledPort } from '#model/address.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Environment, Service } from '#model/generated.ts';
-import type { Stream } from '#model/routes.ts';
+import type { CalledPort } from '#model/core/address.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Environment, Service } from '#model/core/generated.ts';
+import type { Stream } from '#model/ingress/routes.ts';
 import type { MeshMode } from '#plan/network/policies/mtls-policy.ts';
 import { validate } from '#mesh-agent/config-validator.ts';
 

@@ -5,7 +5,7 @@
 import { constants, createHash, createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { readCertificates } from '#pki/x509/certificate.ts';
 import { type PeerVerdict, trustAnchors, verifyPeer } from '#pki/verify.ts';
 import type { IdentityFiles } from './config.ts';

@@ -6,9 +6,9 @@
 import type { Change, ChangeSet } from '#store/follow.ts';
 import { contain, noteException } from '#platform/exceptions.ts';
 import type { Clock, Log, Random, Store } from '#platform/ports.ts';
-import { parseEntry } from '#model/entry.ts';
-import { keyOf } from '#model/keys.ts';
-import type { AnyRecord, Kind } from '#model/kinds.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import { keyOf } from '#model/core/keys.ts';
+import type { AnyRecord, Kind } from '#model/core/kinds.ts';
 import {
   laterMemory,
   parseStoreMemory,

@@ -1,6 +1,6 @@
 // HTTP fields that belong to the mesh: incoming fields with these names are dropped.
 import { errorHeader } from '#client/failures.ts';
-import { stickyHeader } from '#model/route-options.ts';
+import { stickyHeader } from '#model/ingress/route-options.ts';
 import type { Dropped } from './headers.ts';
 
 /** SPIFFE id of the caller, set by the callee's mesh agent. */

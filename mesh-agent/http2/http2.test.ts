@@ -15,7 +15,7 @@ import {
 import { connect as connectTcp, createServer as createTcpServer, type Socket } from 'node:net';
 import { after, afterEach, before, describe, it } from 'node:test';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
-import type { Service } from '#model/generated.ts';
+import type { Service } from '#model/core/generated.ts';
 import { defaultLimits } from '#mesh-agent/io/limits.ts';
 import { Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';
 import { headers, preface } from '#mesh-agent/testing/frames.ts';

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { after, before, test } from 'node:test';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { preambleOf } from '#mesh-agent/io/called-port.ts';
 import { clusterId, Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';
 

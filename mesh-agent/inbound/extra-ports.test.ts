@@ -6,8 +6,8 @@ import { connect, createServer as createTcpServer, type Server } from 'node:net'
 import { after, before, test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
-import type { InstancePort } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import type { InstancePort } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { defaultLimits } from '#mesh-agent/io/limits.ts';
 import { clusterId, type ExtraPort, Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';
 

@@ -2,7 +2,7 @@
 // Guarantees: for http services, and grpc services that ask for it, requests are parsed and `x-photoncloud-peer` names the caller
 // (http.ts); other traffic passes unchanged. Each caller stays within its limits.
 import type { Duplex } from 'node:stream';
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import { Goaway } from '#mesh-agent/http2/goaway.ts';
 import { CallFailure } from '#mesh-agent/io/call-failure.ts';
 import type { Client } from '#mesh-agent/io/clients.ts';

@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 import { contain } from '#platform/exceptions.ts';
-import { senderOf } from '#model/address.ts';
+import { senderOf } from '#model/core/address.ts';
 import { anyService } from '#plan/network/policies/policy-order.ts';
 import type { Client } from '#mesh-agent/io/clients.ts';
 import { type Joined, noteCarrier, resetStream } from '#mesh-agent/io/splice.ts';

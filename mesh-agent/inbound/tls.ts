@@ -3,7 +3,7 @@
 // revocation and policy, in this order. A connection on which the port presented a revoked certificate is reset once a newer one exists.
 import type { TLSSocket } from 'node:tls';
 import { contain } from '#platform/exceptions.ts';
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import { presentedLeaf, type TlsFacts, verifyPeer } from '#pki/verify.ts';
 import type { Identity } from '#mesh-agent/config/identity.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';

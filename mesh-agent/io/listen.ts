@@ -8,7 +8,7 @@ import { contain } from '#platform/exceptions.ts';
 import { startListening } from '#platform/net/listen.ts';
 import type { Clock } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
-import { type ErrorDetails, PhotonError } from '#model/errors.ts';
+import { type ErrorDetails, PhotonError } from '#model/core/errors.ts';
 import { type Address, formatAddress, type LocalAddress } from '#mesh-agent/config/config.ts';
 import { ListeningSocket } from '#mesh-agent/processes/messages.ts';
 

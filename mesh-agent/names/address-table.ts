@@ -1,12 +1,12 @@
 // The virtual addresses of the cluster's services, as the store last returned them.
 // Guarantees: without the store, the saved addresses stay in effect, also after a restart; an address that was released leads to its
 // previous service only, whose name no longer resolves.
-import { calledName } from '#model/address.ts';
-import { joinedNetworksOf } from '#model/defaults.ts';
+import { calledName } from '#model/core/address.ts';
+import { joinedNetworksOf } from '#model/apps/defaults.ts';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';
-import type { ServiceAddress } from '#model/generated.ts';
-import { isInServiceRange, type ServiceRange } from '#model/service-range.ts';
+import type { ServiceAddress } from '#model/core/generated.ts';
+import { isInServiceRange, type ServiceRange } from '#model/network/service-range.ts';
 import type { Discovery } from '#mesh-agent/discovery/discovery.ts';
 import type { Records } from '#mesh-agent/discovery/record-watch.ts';
 

@@ -3,7 +3,7 @@
 // connections. An address that fits two services belongs to neither.
 import { isIPv4, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { numberOfAddress } from '#model/address.ts';
+import { numberOfAddress } from '#model/core/address.ts';
 import type { AddressTable } from './address-table.ts';
 import type { NamesOfCaller } from './dns-server.ts';
 

@@ -6,9 +6,16 @@ import { createSocket, type Socket as DatagramSocket } from 'node:dgram';
 import { createServer, type Server, type Socket } from 'node:net';
 import { contain, containEach } from '#platform/exceptions.ts';
 import type { Clock, Log } from '#platform/ports.ts';
-import { isLoopback } from '#model/address.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import { dnsAddressOf, dnsQueryRate, dnsQueueOf, isInServiceRange, parseServiceRange, type ServiceRange } from '#model/service-range.ts';
+import { isLoopback } from '#model/core/address.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import {
+  dnsAddressOf,
+  dnsQueryRate,
+  dnsQueueOf,
+  isInServiceRange,
+  parseServiceRange,
+  type ServiceRange,
+} from '#model/network/service-range.ts';
 import { gatewayOf, parseSubnet } from '#plan/core/subnet.ts';
 import { CallFailure, failureAnswer } from '#mesh-agent/io/call-failure.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';

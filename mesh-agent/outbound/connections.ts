@@ -3,7 +3,7 @@
 // connection is reset if policies no longer allow it, or if a certificate of either side was revoked. An instance that
 // was called with mTLS gets a confirmation when it leaves the routes.
 import type { Socket } from 'node:net';
-import { parseCalledName } from '#model/address.ts';
+import { parseCalledName } from '#model/core/address.ts';
 import type { Clock, Log } from '#platform/ports.ts';
 import type { Transport } from '#plan/network/policies/mtls-policy.ts';
 import type { Refusals } from '#plan/network/policies/refusal-counts.ts';

@@ -2,7 +2,7 @@
 // Guarantees: accepts only names of this cluster: `creditservice`, `creditservice.mesh`, `creditservice.{cluster}.mesh`. The names of the
 // caller's stack have precedence. An underscore is like a hyphen, because services of compose files may be called `my_db`.
 import { isIP } from 'node:net';
-import type { CalledPort } from '#model/address.ts';
+import type { CalledPort } from '#model/core/address.ts';
 import { CallFailure } from '#mesh-agent/io/call-failure.ts';
 import { serviceHeader } from '#mesh-agent/http1/reserved-headers.ts';
 import type { StackNames } from '#mesh-agent/names/address-table.ts';

@@ -6,7 +6,7 @@ import { BlockList, isIPv6, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { Field } from '#http2/field.ts';
 import { retryOnce } from '#platform/exceptions.ts';
-import type { CalledPort } from '#model/address.ts';
+import type { CalledPort } from '#model/core/address.ts';
 import type { Clock, Log, Random } from '#platform/ports.ts';
 import type { AccessLog, FinishedCall } from '#mesh-agent/telemetry/access-log.ts';
 import type { Calls, Carried } from './router.ts';

@@ -1,7 +1,7 @@
 // The current routes to a service: its endpoints, each with the transport that policies require.
 // Guarantees: a table is computed once and valid until discovery, policies or settings change.
-import { parseCalledName } from '#model/address.ts';
-import type { Environment } from '#model/generated.ts';
+import { parseCalledName } from '#model/core/address.ts';
+import type { Environment } from '#model/core/generated.ts';
 import {
   type Dial,
   dialOf,

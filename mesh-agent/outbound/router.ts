@@ -5,11 +5,11 @@
 import type { Duplex } from 'node:stream';
 import { retryOnce } from '#platform/exceptions.ts';
 import type { Clock, Log, Random } from '#platform/ports.ts';
-import { calledName, type CalledPort, parseCalledName } from '#model/address.ts';
-import { type ResolvedTraffic, trafficOf } from '#model/defaults.ts';
+import { calledName, type CalledPort, parseCalledName } from '#model/core/address.ts';
+import { type ResolvedTraffic, trafficOf } from '#model/apps/defaults.ts';
 import type { Field } from '#http2/field.ts';
-import type { Environment } from '#model/generated.ts';
-import type { PairView, CallPathView } from '#model/sidecar-view.ts';
+import type { Environment } from '#model/core/generated.ts';
+import type { PairView, CallPathView } from '#model/network/sidecar-view.ts';
 import { describeRule, type ModeSettings, type Transport } from '#plan/network/policies/mtls-policy.ts';
 import type { Refusals } from '#plan/network/policies/refusal-counts.ts';
 import { Balancer } from './balancer.ts';

@@ -1,9 +1,9 @@
 // Sticky sessions of routes: a cookie names the instance of a client.
 // Guarantees: all ingress nodes read the cookie alike, without shared state. It shows no name or address, and can only choose among the
 // ready instances of the called service.
-import { sha256Hex } from '#model/digest.ts';
-import { stickyHeader } from '#model/route-options.ts';
-import { parseCalledName } from '#model/address.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { stickyHeader } from '#model/ingress/route-options.ts';
+import { parseCalledName } from '#model/core/address.ts';
 import type { Fields } from '#mesh-agent/http1/headers.ts';
 import type { Route } from './route-table.ts';
 

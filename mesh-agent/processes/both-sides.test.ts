@@ -7,7 +7,7 @@ import { after, before, test } from 'node:test';
 import { Client, credentials, Metadata } from '@grpc/grpc-js';
 import { type RunningEtcd, startStore } from '#e2e/harness/servers/etcd.ts';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
-import type { ConnectionView } from '#model/sidecar-view.ts';
+import type { ConnectionView } from '#model/network/sidecar-view.ts';
 import { Mesh } from '#mesh-agent/testing/fixture.ts';
 import { Neighbours } from '#mesh-agent/testing/neighbours.ts';
 import { ask, Program } from '#mesh-agent/testing/program.ts';

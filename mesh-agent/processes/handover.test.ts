@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { type RunningEtcd, startStore } from '#e2e/harness/servers/etcd.ts';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
-import type { CallView, ConnectionView } from '#model/sidecar-view.ts';
+import type { CallView, ConnectionView } from '#model/network/sidecar-view.ts';
 import type { ServedService } from '#mesh-agent/admin.ts';
 import { lookUp } from '#mesh-agent/names/testing/dns.ts';
 import { defaultConfigDir, Mesh } from '#mesh-agent/testing/fixture.ts';

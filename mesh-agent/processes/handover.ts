@@ -3,8 +3,8 @@
 // serve in time, it is ended, and this one continues; the admin socket reports both until this one has ended.
 import { type ChildProcess, spawn } from 'node:child_process';
 import type { Clock, Launch } from '#platform/ports.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { CallView, ConnectionView } from '#model/sidecar-view.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { CallView, ConnectionView } from '#model/network/sidecar-view.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import { latestCalls } from '#plan/network/policies/seen-calls.ts';
 import { type AdminAnswers, countedTogether, type InboundCount, type ServedService } from '#mesh-agent/admin.ts';

@@ -5,7 +5,7 @@ import { Agent, createServer } from 'node:http';
 import { after, before, test } from 'node:test';
 import { type RunningEtcd, startStore } from '#e2e/harness/servers/etcd.ts';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
-import type { EndpointsView } from '#model/sidecar-view.ts';
+import type { EndpointsView } from '#model/network/sidecar-view.ts';
 import type { ServedService } from '#mesh-agent/admin.ts';
 import { Mesh } from '#mesh-agent/testing/fixture.ts';
 import { ask, Program } from '#mesh-agent/testing/program.ts';

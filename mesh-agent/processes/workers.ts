@@ -6,7 +6,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { AggregatorRegistry, type Registry } from 'prom-client';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Log } from '#platform/ports.ts';
-import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#model/sidecar-view.ts';
+import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#model/network/sidecar-view.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import { countedTogether, type InboundCount, type ServedService } from '#mesh-agent/admin.ts';
 import type { MeshAgent } from '#mesh-agent/agent.ts';

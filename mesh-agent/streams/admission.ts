@@ -2,7 +2,7 @@
 // Guarantees: one sender gets only a part of a route, and all routes together leave half of the connections of `ingress` to Caddy.
 import type { Duplex } from 'node:stream';
 import type { Clock } from '#platform/ports.ts';
-import { senderOf } from '#model/address.ts';
+import { senderOf } from '#model/core/address.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
 
 /** A whole share can be opened once in this time. */

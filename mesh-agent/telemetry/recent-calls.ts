@@ -1,6 +1,6 @@
 // Remembers which services called the instances of this node, for suggested policies, and which ones tried, for `why`.
 // Guarantees: memory is bounded, whatever callers do: the longest unseen pair is forgotten first, and each after a day.
-import type { CallView } from '#model/sidecar-view.ts';
+import type { CallView } from '#model/network/sidecar-view.ts';
 import { dayMs, mostCalls } from '#plan/network/policies/seen-calls.ts';
 
 export class RecentCalls {

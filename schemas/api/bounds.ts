@@ -1,6 +1,6 @@
 // The limits of the input of operations, which their TypeScript types can't express.
 // Guarantees: each string, number, list and map has a limit, also those of a new operation.
-import { longestDurationMs } from '#model/duration.ts';
+import { longestDurationMs } from '#model/core/duration.ts';
 
 type Bounds = Readonly<Record<string, unknown>>;
 

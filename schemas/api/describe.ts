@@ -79,7 +79,7 @@ class Describer {
     const path = symbol?.declarations[0]?.path ?? '';
     const isNamed = /^[A-Z]/.test(symbol?.name ?? '') && !path.includes('/node_modules/') && type.getAliasTypeArguments().length === 0;
     if (!symbol || !isNamed) return this.#shape(type, field);
-    const record = path.endsWith('/model/generated.ts') ? this.#records.get(symbol.name.replace(/\d+$/, '')) : undefined;
+    const record = path.endsWith('/model/core/generated.ts') ? this.#records.get(symbol.name.replace(/\d+$/, '')) : undefined;
     // The operation validates a whole record, and has better messages.
     if (record) return field !== undefined && !record.includes('#') ? { type: 'object', maxProperties: maxEntries } : { $ref: record };
     if (field !== undefined) return this.#shape(type, field);

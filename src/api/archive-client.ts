@@ -1,7 +1,7 @@
 // Sends the files of a new volume, or an image, to an agent. Reads no faster than the agent takes.
 import { on } from 'node:events';
 import type { WebSocket } from 'ws';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { fieldsOf } from './agent-client.ts';
 import { plainText } from './agent-protocol.ts';
 

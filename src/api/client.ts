@@ -3,7 +3,7 @@
 // a missing response is `api_unreachable` with advice; errors never contain what was sent.
 import { urlToHttpOptions } from 'node:url';
 import { exchange, type HttpRequest } from '#platform/net/http-request.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 
 const maxAnswerBytes = 65_536;
 

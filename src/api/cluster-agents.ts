@@ -1,8 +1,8 @@
 // Finds the agents of nodes through the store, and authenticates to them. Implements the port `Agents` of operations, which describes
 // each request. Guarantees: if a node can't be reached from here, a controller passes the request on.
 import type { WebSocket } from 'ws';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import type { ServiceInstance } from '#model/generated.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { ServiceInstance } from '#model/core/generated.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
 import { type OsFacts, parseOsFacts } from '#plan/explain/doctor/os.ts';
 import { type PathFacts, parsePathFacts } from '#plan/explain/doctor/pairs.ts';

@@ -1,7 +1,7 @@
 // Asks a controller about secrets, with the person's certificate. Implements the port `Secrets` of operations, which describes each request.
 // Guarantees: a value goes only to a server with a certificate of the cluster's CA.
-import { type ErrorCode, PhotonError } from '#model/errors.ts';
-import { internalCa, largestSecretBytes, type SecretContent, type SecretId, secretTitle } from '#model/secrets.ts';
+import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
+import { internalCa, largestSecretBytes, type SecretContent, type SecretId, secretTitle } from '#model/secrets/secrets.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceTag } from '#plan/secrets/logins.ts';
 import type { KeyAnswer, KeyRequest } from '#plan/secrets/master-keys.ts';

@@ -1,14 +1,14 @@
 // Finds root certificates by their fingerprints, before the caller trusts any.
 // Guarantees: the caller sends nothing beyond the handshake until the server's chain contains a requested root; otherwise it fails with
 // `certificate_invalid`.
-import type { CertificateAuthorities, Controller } from '#model/generated.ts';
+import type { CertificateAuthorities, Controller } from '#model/core/generated.ts';
 import { trustedRoots } from '#plan/certificates/ca-record.ts';
 import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { connect, type TLSSocket } from 'node:tls';
 import { systemClock } from '#platform/time/clock.ts';
 import { timeoutError } from '#platform/time/deadline.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { callApi, unreachable } from './client.ts';
 import { clusterOf } from '#pki/ca/authority.ts';
 import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';

@@ -3,7 +3,7 @@
 //   GET /v1/images/{id}?name=NAME&sizes=N,N,… → a websocket. The client sends the image's configuration and then its uncompressed layers,
 //     with these sizes. The agent sends ArchiveAnswers, and fails at once if a part is wrong.
 // There are no file names and no tags: the agent writes the archive for its engine itself. 409: the node has no room.
-import { imageReference } from '#model/validation/startable.ts';
+import { imageReference } from '#model/apps/startable.ts';
 import { isImageId } from '#plan/images/reference.ts';
 
 /** An image on the person's machine. */

@@ -2,7 +2,7 @@
 // Guarantees: trusts only that root; checks the new certificate like any other. Fails with `api_unreachable` (a retry may succeed) or
 // `api_denied`.
 import type { Clock, SignedCertificate } from '#platform/ports.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { type ApiAnswer, callApi, refusalOf } from './client.ts';
 import { type ClusterFacts, type JoinAnswer, type JoinRequest, paths } from './protocol.ts';
 import { readCertificateAnswer } from './signer-client.ts';

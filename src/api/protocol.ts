@@ -22,7 +22,7 @@
 // revoked certificate.
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceTag } from '#plan/secrets/logins.ts';
-import type { Peer } from '#model/generated.ts';
+import type { Peer } from '#model/core/generated.ts';
 
 export const paths = {
   health: '/v1/health',

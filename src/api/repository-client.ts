@@ -4,7 +4,7 @@ import { Agent } from 'node:http';
 import type { Socket } from 'node:net';
 import { urlToHttpOptions } from 'node:url';
 import { callbackify } from 'node:util';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { openResponse, readBody } from '#platform/net/http-request.ts';
 import { contentOf, type RestServer, sendRest } from '#platform/net/rest-relay.ts';
 import { fieldsOf, refusalOf, unreachable } from './client.ts';

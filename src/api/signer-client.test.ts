@@ -8,7 +8,7 @@ import { after, before, describe, test } from 'node:test';
 import type { TLSSocket } from 'node:tls';
 import { patienceMs } from '#e2e/harness/scratch.ts';
 import { systemClock } from '#platform/time/clock.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { createAuthorities } from '#pki/ca/authority.ts';
 import { createCsr, readCsr } from '#pki/x509/csr.ts';
 import { issueLeaf, issueServerCertificate } from '#pki/ca/issue.ts';

@@ -4,7 +4,7 @@
 // node must join again.
 import { X509Certificate } from 'node:crypto';
 import type { Clock, ClusterLogin, SignedCertificate, Signer } from '#platform/ports.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { type ApiAnswer, callApi, refusalOf } from './client.ts';
 import { readCertificates } from '#pki/x509/certificate.ts';
 import { readCsr } from '#pki/x509/csr.ts';

@@ -1,7 +1,7 @@
 // What each client uses of the server, over all its connections: a client is a certificate's user at an address, or an address.
 // Guarantees: a client that reaches a limit is refused, and others are not affected.
 import { systemClock } from '#platform/time/clock.ts';
-import { senderOf } from '#model/address.ts';
+import { senderOf } from '#model/core/address.ts';
 import { Backlog } from '#http2/backlog.ts';
 
 export interface ClientLimits {

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { open } from 'lmdb';
 import { createScratch, freePort, patienceMs, type Program, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import { readSettings } from './settings.ts';
 import type { Client } from './testing/client.ts';
 import { answering, mainFile, startChainfireProgram } from './testing/subjects.ts';

@@ -7,7 +7,7 @@ import { fileError } from '#platform/system/files.ts';
 import { startListening } from '#platform/net/listen.ts';
 import type { Log } from '#platform/ports.ts';
 import { peerUser } from '#platform/system/procfs.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { Revocations } from './auth/revocations.ts';
 import type { ClientLimits } from './clients.ts';
 import { SharedPort } from './shared-port.ts';

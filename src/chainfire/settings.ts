@@ -6,7 +6,7 @@ import { parseCommandLine } from '#platform/command-line.ts';
 import type { LogFormat, LogLevel } from '#platform/log.ts';
 import { parseListen } from '#platform/net/health-server.ts';
 import { version } from '#platform/version.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { exposedEndpoint, exposure, storeFiles, storeFilesDir } from '#plan/store/store-tls.ts';
 import { type ClientLimits, defaultLimits } from './clients.ts';
 import type { Address, TlsFiles } from './server.ts';

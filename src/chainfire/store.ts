@@ -2,8 +2,8 @@
 // Guarantees: an answered write is on disk; after a disk failure the request fails, and the state in memory matches the disk.
 import { randomBytes } from 'node:crypto';
 import { statSync } from 'node:fs';
-import { PhotonError } from '#model/errors.ts';
-import { reportsPrefix } from '#model/keys.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { reportsPrefix } from '#model/core/keys.ts';
 import { isNodeUser } from '#plan/access/access-roles.ts';
 import { embeddedLimit, type Share, type ShareUsage, versionBytes } from '#plan/store/node-share.ts';
 import { type Data, followFormat, openDatabase } from './data/database.ts';

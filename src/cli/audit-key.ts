@@ -2,7 +2,7 @@
 // Guarantees: opens the key and the chain only for the first write. If the key file can't be used, still records the write, in a separate
 // chain.
 import { join } from 'node:path';
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import type { AuditChain, AuditChainOptions } from '#store/audit/chain.ts';
 import { type Environment, stateDirectory } from './options.ts';
 

@@ -4,9 +4,9 @@ import { chown, mkdir, mkdtemp, readdir, readFile, rm, stat } from 'node:fs/prom
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import type { AuditRecord, CertificateAuthorities } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
-import type { AnyRecord, Kind } from '#model/kinds.ts';
+import type { AuditRecord, CertificateAuthorities } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
+import type { AnyRecord, Kind } from '#model/core/kinds.ts';
 import { isRotating, nextCa, signingCa } from '#plan/certificates/ca-record.ts';
 import { createAuthorities, listGenerations, loadAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { MasterKeyFiles } from '#pki/ca/master-keys.ts';

@@ -1,9 +1,9 @@
 // Shared parts of the command line definitions.
 import { Argument, InvalidArgumentError, Option } from '@commander-js/extra-typings';
 import type { ClusterSection } from '#platform/config.ts';
-import type { Kind } from '#model/kinds.ts';
+import type { Kind } from '#model/core/kinds.ts';
 import type { Context, DirectContext, StoreContext } from './context.ts';
-import { parseDuration } from '#model/duration.ts';
+import { parseDuration } from '#model/core/duration.ts';
 import { idOf } from '#ops/records/kinds.ts';
 
 const defaultWait = '5m';

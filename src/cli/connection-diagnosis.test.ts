@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { explainRefusal } from './connection-diagnosis.ts';
 
 test('if access is denied, the error names the requested cluster; other errors are unchanged', async () => {

@@ -1,7 +1,7 @@
 // Finds the wrong option behind a refused connection to the store, with a TLS handshake and the client certificate.
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { clusterOf } from '#pki/ca/authority.ts';
 import { testHandshake } from '#store/etcd/tls-handshake.ts';
 import type { StoreIdentity, StoreOptions } from '#store/options.ts';

@@ -2,7 +2,7 @@
 // Guarantees: if the store does not answer within the timeout, a call fails with an error that names the endpoints.
 import type { WebSocket } from 'ws';
 import type { Clock, Random, Store } from '#platform/ports.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { AgentsContext, ChannelsContext } from '#ops/agents/context.ts';
 import type { SecretsContext } from '#ops/secrets/context.ts';
 import type { KeysContext } from '#ops/secrets/master-key.ts';

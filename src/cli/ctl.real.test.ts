@@ -9,10 +9,10 @@ import { after, before, describe, test } from 'node:test';
 import { programFile } from '#e2e/harness/programs.ts';
 import { type RunningEtcd, startEtcd } from '#e2e/harness/servers/etcd.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
-import { revisionOf } from '#model/digest.ts';
-import type { Service } from '#model/generated.ts';
-import { explain } from '#model/reasons.ts';
-import { keyOf } from '#model/keys.ts';
+import { revisionOf } from '#model/core/digest.ts';
+import type { Service } from '#model/core/generated.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { runHere, untilAnswered } from './testing/run.ts';
 
 interface Output {

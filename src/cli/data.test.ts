@@ -1,9 +1,9 @@
 // Tests what apply, diff, delete and volume release report about data that remains on a node.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PhotonError } from '#model/errors.ts';
-import { keyOf } from '#model/keys.ts';
-import { volumeAt } from '#model/slot-volumes.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { volumeAt } from '#model/volumes/slot-volumes.ts';
 import { ctl, ctlWith, type TestContext, testContext } from './testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
 

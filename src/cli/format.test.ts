@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { startChainfire } from '#chainfire/testing/subjects.ts';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { runHere } from './testing/run.ts';
 

@@ -2,7 +2,7 @@
 // Guarantees: confirms only the requests that it has printed.
 import { Option } from '@commander-js/extra-typings';
 import { stringify } from 'yaml';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { type AccessRequest, type Consent, GrantNeeded } from '#ops/grants/requests.ts';
 import { revealVariables } from '#ops/secrets/variables.ts';
 import { describeHostAccess, describeSecret, escapeInvisible } from '#plan/grants/describe-access.ts';

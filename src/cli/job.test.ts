@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeRecord, parseEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { JobOutput, JobRun, Service } from '#model/generated.ts';
-import { keyOf, prefixOf, reportedKeyOf } from '#model/keys.ts';
+import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { JobOutput, JobRun, Service } from '#model/core/generated.ts';
+import { keyOf, prefixOf, reportedKeyOf } from '#model/core/keys.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { newOutput, runProgress } from '#ops/jobs/progress.ts';
 import { parseManifests } from '#ops/apply/manifest.ts';

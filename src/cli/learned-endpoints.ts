@@ -1,8 +1,8 @@
 // Remembers the store's endpoints that the controllers report, so that a configuration still works after the machine in it is lost.
 // Guarantees: changes no configuration file. What was learned applies only while the file names the same endpoints.
 import { join } from 'node:path';
-import { sha256Hex } from '#model/digest.ts';
-import type { Controller } from '#model/generated.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { Controller } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 import { reportedEndpoints } from '#plan/store/reported-endpoints.ts';

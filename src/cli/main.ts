@@ -7,7 +7,7 @@ import { isatty } from 'node:tty';
 import { buffer } from 'node:stream/consumers';
 import { runMain } from '#platform/main.ts';
 import { become, findBeside } from '#platform/system/exec.ts';
-import { exitCodes, PhotonError } from '#model/errors.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Terminal } from './context.ts';
 import { runCommand } from './program.ts';
 

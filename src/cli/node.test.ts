@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PhotonError } from '#model/errors.ts';
-import type { Condition, Node, Service } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Condition, Node, Service } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { parseManifests } from '#ops/apply/manifest.ts';
 import { ctl, type TestContext, testContext } from './testing/context.ts';

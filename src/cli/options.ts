@@ -3,10 +3,10 @@ import { accessSync, constants } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { checkConfig, type ClusterSection, readConfig } from '#platform/config.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { OutputFormat } from './context.ts';
 import { validate } from './config-validator.ts';
-import { parseDuration } from '#model/duration.ts';
+import { parseDuration } from '#model/core/duration.ts';
 
 /** The global flags, as commander returns them. */
 export type GlobalFlags = {

@@ -9,7 +9,7 @@ import { systemClock } from '#platform/time/clock.ts';
 import type { ClusterSection } from '#platform/config.ts';
 import { systemRandom } from '#platform/random.ts';
 import { version } from '#platform/version.ts';
-import { asPhotonError, exitCodes } from '#model/errors.ts';
+import { asPhotonError, exitCodes } from '#model/core/errors.ts';
 import { type StoreOptions, storeOptions } from '#store/options.ts';
 import { withFormatGuard } from '#store/format-guard.ts';
 import { TlsPin } from '#store/tls-pin.ts';

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { revisionOf } from '#model/digest.ts';
-import type { PhotonError } from '#model/errors.ts';
-import type { Service, ServiceRevision, ServiceStatus } from '#model/generated.ts';
-import { reasonFields, reasonOf } from '#model/reasons.ts';
-import { keyOf } from '#model/keys.ts';
+import { revisionOf } from '#model/core/digest.ts';
+import type { PhotonError } from '#model/core/errors.ts';
+import type { Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
+import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { ctl, type TestContext, testContext } from './testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';

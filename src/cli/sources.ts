@@ -1,7 +1,7 @@
 // Reads documents from files, directories and stdin.
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { Source } from '#ops/apply/manifest.ts';
 
 /** Reads a file, all .yaml, .yml and .json files below a directory in alphabetical order, or stdin for `-`. */

@@ -10,7 +10,7 @@ import { Client } from '#chainfire/testing/client.ts';
 import { type RunningServer, startChainfire, subjects } from '#chainfire/testing/subjects.ts';
 import * as wire from '#chainfire/wire/etcd.ts';
 import type { Store } from '#platform/ports.ts';
-import type { PhotonError } from '#model/errors.ts';
+import type { PhotonError } from '#model/core/errors.ts';
 import { clientsOf } from '#plan/access/access-roles.ts';
 import { openStoreAccess } from '#store/etcd/access.ts';
 import { openEtcd } from '#store/etcd/client.ts';

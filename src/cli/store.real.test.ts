@@ -9,7 +9,7 @@ import { type RunningEtcd, startEtcd, startStore } from '#e2e/harness/servers/et
 import { startChainfire } from '#chainfire/testing/subjects.ts';
 import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { saveAuthorities } from '#pki/ca/authority.ts';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { withTable } from '#install/store/client-config.ts';
 import { runHere, untilAnswered } from './testing/run.ts';

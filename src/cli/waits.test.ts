@@ -1,11 +1,11 @@
 // How commands with --wait end, in a simulated store whose controller and agents are this test.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { revisionOf } from '#model/digest.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import { explain, type Reason, reasonFields, reasonOf } from '#model/reasons.ts';
+import { revisionOf } from '#model/core/digest.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { explain, type Reason, reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import { whenAborted } from '#ops/agents/context.ts';
 import { lineAt, MemoryAgents, type MemoryNode } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';

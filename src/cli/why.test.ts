@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PhotonError } from '#model/errors.ts';
-import type { Event } from '#model/generated.ts';
-import { keyOf, leaderKey } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Event } from '#model/core/generated.ts';
+import { keyOf, leaderKey } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import { ctl, type TestContext, testContext } from './testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
 import { putWithLease } from '#store/testing/helpers.ts';

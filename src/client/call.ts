@@ -7,8 +7,8 @@
 import { Agent, type IncomingMessage, request } from 'node:http';
 import { Readable } from 'node:stream';
 import { systemClock } from '#platform/time/clock.ts';
-import { parseCalledName } from '#model/address.ts';
-import { PhotonError } from '#model/errors.ts';
+import { parseCalledName } from '#model/core/address.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { errorHeader, meshFailureOf } from './failures.ts';
 
 export interface CallOptions {

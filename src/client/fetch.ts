@@ -1,7 +1,7 @@
 // callService with the interface of fetch, for code and libraries that expect it.
 import { Readable } from 'node:stream';
 import type { ReadableStream } from 'node:stream/web';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { callService } from './call.ts';
 
 /** Statuses whose responses have no body (https://fetch.spec.whatwg.org/#null-body-status). */

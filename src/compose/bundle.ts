@@ -1,9 +1,9 @@
 // Packs compose files and everything that they use into plain data, and converts this data without a disk.
 // Guarantees: a bundle has only the files, contents and variables that the conversion reads. Files with variables, such as .env,
 // are included whole.
-import { PhotonError } from '#model/errors.ts';
-import { isObject } from '#model/json.ts';
-import { largestSecretBytes } from '#model/secrets.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { isObject } from '#model/core/json.ts';
+import { largestSecretBytes } from '#model/secrets/secrets.ts';
 import { isImageId } from '#plan/images/reference.ts';
 import type { ImageBuild } from './build.ts';
 import { type ComposeInput, type Conversion, convertCompose } from './convert.ts';

@@ -1,6 +1,6 @@
 // Checks compose files against the JSON Schema of the Compose Specification, and fields of records in them against that of the record.
 import type { ErrorObject } from 'ajv';
-import type { Service } from '#model/generated.ts';
+import type { Service } from '#model/core/generated.ts';
 import { describeProblem, problemOf, refusalOf, unknownOf } from '#model/validation/problem.ts';
 import { checkSchema } from '#model/validation/schema.ts';
 import { fieldsOf, itemsOf, type Part, plainOf } from './file/part.ts';

@@ -1,7 +1,7 @@
 // Keys of a service that only set options of its container.
 import { referenceOf } from '#plan/images/reference.ts';
 import type { PullPolicy } from '#plan/stacks/pulls.ts';
-import { normalizePath } from '#model/path.ts';
+import { normalizePath } from '#model/core/path.ts';
 import { cpus, join, memoryReservation } from './deploy.ts';
 import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
 import { isReachedAs } from './names.ts';

@@ -1,7 +1,7 @@
 // Converts compose files to records. Pure: all files are read through `files`.
 // Guarantees: each key of the files is in the records or in the findings. Records are valid, and there are none if a key is refused.
-import type { MTLSPolicy, Service } from '#model/generated.ts';
-import { dataVolumes, hasCommonVolume } from '#model/defaults.ts';
+import type { MTLSPolicy, Service } from '#model/core/generated.ts';
+import { dataVolumes, hasCommonVolume } from '#model/apps/defaults.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import { validateInput } from '#model/validation/input.ts';
 import { type ComposeProject, type Taken, withExisting } from '#plan/stacks/existing.ts';

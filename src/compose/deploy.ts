@@ -1,9 +1,9 @@
 // Replicas, resources, GPUs, placement and updates of compose files.
-import { bytesText } from '#model/bytes.ts';
-import { nodeIdLabel } from '#model/constraints.ts';
-import type { Service } from '#model/generated.ts';
-import { architectures } from '#model/installation.ts';
-import { leastMemory } from '#model/validation/startable.ts';
+import { bytesText } from '#model/core/bytes.ts';
+import { nodeIdLabel } from '#model/placement/constraints.ts';
+import type { Service } from '#model/core/generated.ts';
+import { architectures } from '#model/install/installation.ts';
+import { leastMemory } from '#model/apps/startable.ts';
 import { type Fields, fieldsOf, itemsOf, type Part, plainOf, textOf } from './file/part.ts';
 import { normalizeService } from './file/normalize.ts';
 import { restartPolicy } from './lifecycle.ts';

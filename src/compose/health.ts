@@ -1,5 +1,5 @@
 // Health checks of compose files.
-import type { Health } from '#model/generated.ts';
+import type { Health } from '#model/core/generated.ts';
 import { fieldsOf, isList, isOn, itemsOf, type Part, textOf } from './file/part.ts';
 import { numberOf, type Rule, type Scope, secondsOf } from './scope.ts';
 

@@ -1,10 +1,10 @@
 // Mounts that a service has without naming them: those of `volumes_from`, and the volumes that its image declares.
 // Guarantees: as with Docker, its own mounts have precedence over those of other services, and these over those of the image. A volume
 // without a name counts as one of the image, unless another service shares it.
-import type { Run } from '#model/generated.ts';
-import { normalizePath } from '#model/path.ts';
-import { secretPathOf } from '#model/secrets.ts';
-import { unmountedPaths } from '#model/slot-volumes.ts';
+import type { Run } from '#model/core/generated.ts';
+import { normalizePath } from '#model/core/path.ts';
+import { secretPathOf } from '#model/secrets/secrets.ts';
+import { unmountedPaths } from '#model/volumes/slot-volumes.ts';
 import { itemsOf, textOf } from './file/part.ts';
 import { slotVolume, volumePrefix } from './mounts.ts';
 import type { Piece, Scope } from './scope.ts';

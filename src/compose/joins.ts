@@ -1,8 +1,8 @@
 // `network_mode` and `pid`, which may name the machine or another service of the file.
-import type { Run, Service } from '#model/generated.ts';
-import { isNetworkFile, networkFilesOf } from '#model/joins.ts';
-import { normalizePath } from '#model/path.ts';
-import { secretPathOf } from '#model/secrets.ts';
+import type { Run, Service } from '#model/core/generated.ts';
+import { isNetworkFile, networkFilesOf } from '#model/apps/joins.ts';
+import { normalizePath } from '#model/core/path.ts';
+import { secretPathOf } from '#model/secrets/secrets.ts';
 import { cycleOf } from '#plan/apps/services/dependencies.ts';
 import { type Fields, fieldsOf, itemsOf, type Part, textOf } from './file/part.ts';
 import type { Piece, Project, Rule, Scope } from './scope.ts';

@@ -1,5 +1,5 @@
 // When the services of compose files start, and when they start again.
-import type { Run, Service } from '#model/generated.ts';
+import type { Run, Service } from '#model/core/generated.ts';
 import { fieldsOf, isOn, itemsOf, textOf } from './file/part.ts';
 import { isReachedAs } from './names.ts';
 import type { Piece, Rule } from './scope.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Run } from '#model/generated.ts';
-import { volumeAt } from '#model/slot-volumes.ts';
+import type { Run } from '#model/core/generated.ts';
+import { volumeAt } from '#model/volumes/slot-volumes.ts';
 import { inputOf, type ComposeBundle } from './bundle.ts';
 import { convertCompose } from './convert.ts';
 import { describeFinding } from './file/findings.ts';

@@ -1,6 +1,6 @@
 // Volumes and tmpfs of compose files.
-import type { Run } from '#model/generated.ts';
-import { volumeAt } from '#model/slot-volumes.ts';
+import type { Run } from '#model/core/generated.ts';
+import { volumeAt } from '#model/volumes/slot-volumes.ts';
 import { harmlessFiles } from '#plan/grants/host-access.ts';
 import type { FoundFile } from './file/load.ts';
 import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';

@@ -1,7 +1,7 @@
 // The ports that a compose file declares for a service. In a stack, its name also leads to all others.
-import { hasEveryPort } from '#model/defaults.ts';
-import type { ExtraPort, Service } from '#model/generated.ts';
-import { isHttpRoute, streamsOf } from '#model/routes.ts';
+import { hasEveryPort } from '#model/apps/defaults.ts';
+import type { ExtraPort, Service } from '#model/core/generated.ts';
+import { isHttpRoute, streamsOf } from '#model/ingress/routes.ts';
 import { fieldsOf, itemsOf, textOf } from './file/part.ts';
 import { publishedPorts } from './publish.ts';
 import type { Scope } from './scope.ts';

@@ -1,6 +1,6 @@
 // The ports that a service publishes on its machine: the key `ports`.
-import { isLoopback, normalizedIp } from '#model/address.ts';
-import type { Publication } from '#model/generated.ts';
+import { isLoopback, normalizedIp } from '#model/core/address.ts';
+import type { Publication } from '#model/core/generated.ts';
 import { type Fields, fieldsOf, itemsOf, type Part, textOf } from './file/part.ts';
 import { isInternal } from './networks.ts';
 import type { Rule, Scope } from './scope.ts';

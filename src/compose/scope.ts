@@ -1,13 +1,13 @@
 // What the rules for the keys of a service get and return.
-import { parseBytes } from '#model/bytes.ts';
-import type { Run, Service } from '#model/generated.ts';
+import { parseBytes } from '#model/core/bytes.ts';
+import type { Run, Service } from '#model/core/generated.ts';
 import type { Place, RelativePath } from '#plan/stacks/places.ts';
 import type { Effect } from './file/findings.ts';
 import type { Variables } from './file/interpolate.ts';
 import type { Files } from './file/load.ts';
 import { type Fields, type Part, textOf } from './file/part.ts';
 import type { ServiceName } from './names.ts';
-import { isObject } from '#model/json.ts';
+import { isObject } from '#model/core/json.ts';
 
 /** A secret whose value the compose files give. */
 export interface GivenSecret {

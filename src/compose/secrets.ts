@@ -1,8 +1,8 @@
 // Configs and secrets of compose files, and what else becomes a secret.
 // Guarantees: the content of a secret is only in `project.secrets`, never in a record or a finding.
-import { sha256Hex } from '#model/digest.ts';
-import type { Run, SecretUse } from '#model/generated.ts';
-import { deploymentSecretName, largestSecretBytes } from '#model/secrets.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { Run, SecretUse } from '#model/core/generated.ts';
+import { deploymentSecretName, largestSecretBytes } from '#model/secrets/secrets.ts';
 import type { FoundFile } from './file/load.ts';
 import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
 import { joinRuns, numberOf, type Rule, type Scope } from './scope.ts';

@@ -1,5 +1,5 @@
 // The rules for the keys of a service.
-import type { Run } from '#model/generated.ts';
+import type { Run } from '#model/core/generated.ts';
 import { build } from './build.ts';
 import { checkFields } from './check.ts';
 import { command, entrypoint } from './command-line.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';
 import { type ActionOutcome, createExecutor, type ExecutorOptions } from './executor.ts';
 import { silentLog } from '#platform/silent-log.ts';

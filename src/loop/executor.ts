@@ -4,7 +4,7 @@
 // Callers must: write idempotent handlers that respect their signal, and pass `busy` and `backoffs` to the next plan, so that it leaves
 // keys in progress alone.
 import PQueue from 'p-queue';
-import { asPhotonError, type PhotonError } from '#model/errors.ts';
+import { asPhotonError, type PhotonError } from '#model/core/errors.ts';
 import { actionBackoff, afterFailure, type Backoff, type BackoffRule } from '#plan/core/backoff.ts';
 import type { Action } from '#plan/core/plan.ts';
 import { noteException } from '#platform/exceptions.ts';

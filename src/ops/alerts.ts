@@ -1,10 +1,10 @@
 // Adds, lists, tests and deletes the channels that get alerts. No operation returns a URL.
-import { encodeRecord } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { AlertChannel, AlertState } from '#model/generated.ts';
-import { leaderKey } from '#model/keys.ts';
-import { nextStep } from '#model/reasons/advice.ts';
-import { alertSecret } from '#model/secrets.ts';
+import { encodeRecord } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { AlertChannel, AlertState } from '#model/core/generated.ts';
+import { leaderKey } from '#model/core/keys.ts';
+import { nextStep } from '#model/explain/advice.ts';
+import { alertSecret } from '#model/secrets/secrets.ts';
 import type { OpContext } from './context.ts';
 import { changeRecord, validated, writeNamed } from './records/change.ts';
 import { idOf } from './records/kinds.ts';

@@ -1,7 +1,7 @@
 // Shows who the caller is, and which operations the caller's roles allow.
-import { PhotonError } from '#model/errors.ts';
-import { ownField } from '#model/json.ts';
-import { keyOf } from '#model/keys.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { ownField } from '#model/core/json.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { refusalOf } from '#plan/access/authorize.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';

@@ -1,6 +1,6 @@
 // What every operation gets from its caller, the CLI or an API.
 import type { Clock, Random, Store } from '#platform/ports.ts';
-import type { Service } from '#model/generated.ts';
+import type { Service } from '#model/core/generated.ts';
 import type { Person } from '#plan/access/person.ts';
 import type { StorePerson } from '#plan/access/user-changes.ts';
 import type { StoreAccessFacts } from '#plan/explain/doctor/facts.ts';

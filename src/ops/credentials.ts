@@ -1,7 +1,7 @@
 // Creates, lists and ends API tokens, sessions, login links and passkeys.
 // Guarantees: a person sees and ends only the own ones, and an operator of the cluster those without more roles. No result has a hash.
-import { PhotonError } from '#model/errors.ts';
-import type { Credential } from '#model/generated.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Credential } from '#model/core/generated.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
 import { credentialRules, type CredentialType, describeRoles, type Holder, manages, tokenRefusal } from '#plan/access/credentials.ts';
 import type { RoleBinding } from '#plan/access/person.ts';

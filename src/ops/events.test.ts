@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Event } from '#model/generated.ts';
+import type { Event } from '#model/core/generated.ts';
 import { isAbout, parseSubject } from './events.ts';
 
 test('events accept a kind and an id, or a name alone', () => {

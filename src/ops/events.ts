@@ -1,9 +1,9 @@
 // Lists and follows the events of the cluster, or of one subject.
-import { type Entry, parseEntry, type StoredValue } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Event } from '#model/generated.ts';
-import type { Kind } from '#model/kinds.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { type Entry, parseEntry, type StoredValue } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Event } from '#model/core/generated.ts';
+import type { Kind } from '#model/core/kinds.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { eventId, type EventKind } from '#plan/core/event.ts';
 import type { OpContext } from './context.ts';
 import { findKind, kindOf, parseIds } from './records/kinds.ts';

@@ -1,10 +1,10 @@
 // Starts, cancels and lists moves of data, and waits for their end.
-import { encodeRecord } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Move, Volume } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
-import { revertCommand } from '#model/reasons/commands.ts';
+import { encodeRecord } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Move, Volume } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { adviceOn } from '#model/explain/advice.ts';
+import { revertCommand } from '#model/core/commands.ts';
 import { createContext } from '#plan/core/cluster/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { overlaps } from '#plan/volumes/holds.ts';
@@ -24,7 +24,7 @@ import {
 import { nodesWithOldCopy, whyNotReverted } from '#plan/moves/revert.ts';
 import { targetCheck } from '#plan/moves/target.ts';
 import type { Mirror } from '#store/mirror.ts';
-import { outdatedSuffix } from '#model/slot-volumes.ts';
+import { outdatedSuffix } from '#model/volumes/slot-volumes.ts';
 import { takenName } from '#plan/moves/restore-request.ts';
 import { changeOf, commitAudited } from './audit/commit.ts';
 import type { OpContext } from './context.ts';

@@ -1,7 +1,7 @@
 // Saves, lists and deletes the cluster's logins for registries. No operation returns a login.
-import { PhotonError } from '#model/errors.ts';
-import type { Secret } from '#model/generated.ts';
-import type { SecretId } from '#model/secrets.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Secret } from '#model/core/generated.ts';
+import type { SecretId } from '#model/secrets/secrets.ts';
 import { isRegistryHost, loginId, loginIn, passwordProblem, type RegistryPassword } from '#plan/secrets/logins.ts';
 import type { OpContext } from './context.ts';
 import { checkExists, entryOf, listKind, readOne } from './records/read.ts';

@@ -1,6 +1,6 @@
 // What follows the restore of a cluster from its backup, or a new address of its first machine.
-import { PhotonError } from '#model/errors.ts';
-import type { Kind, RecordByKind } from '#model/kinds.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { atAddress, type Restore, type Restored } from '#plan/install/recovery/restore.ts';
 import { raisedEpoch } from '#plan/store/migration.ts';
 import type { OpContext } from './context.ts';

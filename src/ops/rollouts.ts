@@ -1,12 +1,12 @@
 // Shows and controls the rollouts of a service.
 // Each operation throws `not_found`, `invalid_record`, and `unsupported` for a job or a service without `run`.
-import { healthOfRevision, updateOf } from '#model/defaults.ts';
+import { healthOfRevision, updateOf } from '#model/apps/defaults.ts';
 import { type ServiceRequest, requestIn } from '#plan/apps/rollouts/request.ts';
 import { massLossRefusal } from '#plan/explain/problems/refusals.ts';
-import type { Entry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Service, ServiceInstance, ServiceRevision, ServiceStatus } from '#model/generated.ts';
-import { withVersionsOf } from '#model/secrets.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service, ServiceInstance, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
+import { withVersionsOf } from '#model/secrets/secrets.ts';
 import { isPromoted, nextNumber, requestedRevision, withPromotion } from '#plan/apps/rollouts/requested-revision.ts';
 import { previousRevision } from '#plan/apps/rollouts/rollback-target.ts';
 import { secretsOf } from '#plan/secrets/access.ts';

@@ -1,7 +1,7 @@
 // Changes the number of instances of services.
-import { hasCommonVolume, replicasOf } from '#model/defaults.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Service } from '#model/generated.ts';
+import { hasCommonVolume, replicasOf } from '#model/apps/defaults.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service } from '#model/core/generated.ts';
 import { checkQuotas, checkServers } from './apply/admission.ts';
 import type { OpContext } from './context.ts';
 import { scaledDatabaseNote } from './databases/guards.ts';

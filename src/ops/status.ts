@@ -1,6 +1,6 @@
 // Reads an overview of the cluster, and its problems.
-import type { ClusterMeta, WaitingMachine } from '#model/generated.ts';
-import { clusterPrefix, keyOf, leaderKey, parseKey } from '#model/keys.ts';
+import type { ClusterMeta, WaitingMachine } from '#model/core/generated.ts';
+import { clusterPrefix, keyOf, leaderKey, parseKey } from '#model/core/keys.ts';
 import { isKnown } from '#plan/explain/doctor/finding.ts';
 import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/problem.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';

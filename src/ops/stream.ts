@@ -1,5 +1,5 @@
 // Turns callbacks into progress that the caller of an operation iterates.
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 import type { OpContext } from './context.ts';

@@ -1,7 +1,7 @@
 // The part of an upgrade that happens in the store. Programs reach machines only by SSH or a package manager.
-import { PhotonError } from '#model/errors.ts';
-import { formatVersion } from '#model/format.ts';
-import type { Node } from '#model/generated.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { formatVersion } from '#model/store/format.ts';
+import type { Node } from '#model/core/generated.ts';
 import { type VersionInUse, versionsIn } from '#plan/install/upgrade/versions.ts';
 import type { OpContext } from './context.ts';
 import { readMeta } from './policies/meta.ts';

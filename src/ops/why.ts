@@ -1,6 +1,6 @@
 // Explains the desired and the actual state of a record, what blocks it, and what happens next. Uses the controller's planner.
 // Guarantees: changes nothing in the cluster.
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { planCluster } from '#plan/loops/cluster/cluster.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';

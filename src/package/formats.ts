@@ -2,7 +2,7 @@
 // Guarantees: a package only brings a release; its programs do the rest, the same for all formats. Removing a package deletes no data.
 import { mkdir, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
-import { architectures, installPaths, linkedPrograms } from '#model/installation.ts';
+import { architectures, installPaths, linkedPrograms } from '#model/install/installation.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import type { Release } from '#platform/system/release.ts';
 

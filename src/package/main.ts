@@ -2,8 +2,8 @@
 import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
-import { formatVersion } from '#model/format.ts';
-import { architectures } from '#model/installation.ts';
+import { formatVersion } from '#model/store/format.ts';
+import { architectures } from '#model/install/installation.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { version } from '#platform/version.ts';
 import { packDeb, packRpm, packTarball } from './formats.ts';

@@ -6,7 +6,7 @@ import { copyFile, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:
 import { dirname, join } from 'node:path';
 import { nativeName, programs } from '#build.ts';
 import { scripts } from '#cli/commands/completion/scripts.ts';
-import type { Architecture, ReleaseInfo } from '#model/installation.ts';
+import type { Architecture, ReleaseInfo } from '#model/install/installation.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import type { Release } from '#platform/system/release.ts';
 import { manPages } from './man-pages.ts';

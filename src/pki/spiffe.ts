@@ -1,7 +1,7 @@
 // SPIFFE ids of the cluster's identities: `spiffe://photoncloud/{cluster_id}/service/{name}` and `…/node/{node_id}`.
 // Guarantees: each identity has exactly one id, so comparing texts compares identities. Stricter than SPIFFE-ID §2: names are lower-case
 // DNS labels (node ids: labels joined by dots).
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 
 export const trustDomain = 'photoncloud';
 

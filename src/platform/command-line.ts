@@ -1,6 +1,6 @@
 // Parses the command line of a long-running program, and reports mistakes as any other error.
 import { type Command, CommanderError } from 'commander';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 
 /** `args`: without the program's name. False if only help or the version was requested. Throws PhotonError `invalid_argument`. */
 export function parseCommandLine(

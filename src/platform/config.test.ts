@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { Ajv2020 } from 'ajv/dist/2020.js';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { clusterSection, type ConfigSchema, healthSection, listenAddress, logSection, parseConfig, readConfig } from './config.ts';
 
 const schema: ConfigSchema = {

@@ -4,7 +4,7 @@
 // Callers must: never log a secret under another name.
 import { type DestinationStream, type Logger, pino } from 'pino';
 import pretty from 'pino-pretty';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { Log } from './ports.ts';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 
 const main = JSON.stringify(new URL('./main.ts', import.meta.url).href);
-const errors = JSON.stringify(new URL('../model/errors.ts', import.meta.url).href);
+const errors = JSON.stringify(new URL('../model/core/errors.ts', import.meta.url).href);
 const containing = JSON.stringify(new URL('./exceptions.ts', import.meta.url).href);
 const logs = JSON.stringify(new URL('./log.ts', import.meta.url).href);
 

@@ -3,7 +3,7 @@
 // failure is reported on stderr with its exit code. An uncaught exception ends the program; if the program serves others, only without
 // memory or if exceptions recur.
 // Callers must: let `run` resolve soon after its signal fires, and call `continueAfterExceptions` once a serving program has started.
-import { asPhotonError, exitCodes } from '#model/errors.ts';
+import { asPhotonError, exitCodes } from '#model/core/errors.ts';
 import { continuesAfter } from './exceptions.ts';
 import { asFileError } from './system/files.ts';
 import { collectWhenIdle } from './idle-gc.ts';

@@ -1,7 +1,7 @@
 // The ports: interfaces for everything outside the program. Each has a real and a simulated implementation, and both pass the same
 // conformance suite.
-import type { CallView } from '#model/sidecar-view.ts';
-import type { CaddyFeature, DriverName, Node } from '#model/generated.ts';
+import type { CallView } from '#model/network/sidecar-view.ts';
+import type { CaddyFeature, DriverName, Node } from '#model/core/generated.ts';
 import type { StoredImage } from '#plan/core/node/images-view.ts';
 import type { HookTarget } from '#plan/core/node/snapshot.ts';
 import type { LocalConnection } from '#plan/network/firewall/local-connections.ts';
@@ -117,7 +117,7 @@ export type { Unit, UnitLabels, UnitNetwork, UnitSpec, UnitState } from '#plan/c
 
 /**
  * Runs the units of one driver. Calls are idempotent and fail with engine_*, image_missing, port_taken, disk_full, process_failed, or
- * `unit_broken` if a part of the unit is lost, so that only a replacement can start. The driver's row in `src/model/drivers.ts` says which
+ * `unit_broken` if a part of the unit is lost, so that only a replacement can start. The driver's row in `src/model/core/drivers.ts` says which
  * optional parts it has.
  */
 export interface Engine {

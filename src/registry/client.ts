@@ -11,8 +11,8 @@ import type { LookupFunction } from 'node:net';
 import { join } from 'node:path';
 import { createSecureContext, getCACertificates, type SecureContext } from 'node:tls';
 import { urlToHttpOptions } from 'node:url';
-import { isIp } from '#model/address.ts';
-import { type ErrorCode, PhotonError } from '#model/errors.ts';
+import { isIp } from '#model/core/address.ts';
+import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import { bundleIn, type ImageSignature, listedReferrers, listedSignatures, referrersTagOf, signatureTagOf } from './cosign.ts';
 import {
   hostNameOf,

@@ -1,7 +1,7 @@
 // Finds the login for an image's registry in a Docker configuration. Pure.
 // Guarantees: the same order as `docker pull`: the registry's credential helper, the default helper, the file itself. No message contains a
 // value of the file.
-import { loginCommand } from '#model/reasons/commands.ts';
+import { loginCommand } from '#model/core/commands.ts';
 import type { ClusterLogin } from '#platform/ports.ts';
 import { hubHost } from '#plan/images/reference.ts';
 import { parsedObject } from './protocol.ts';

@@ -1,7 +1,7 @@
 // What a registry's answers mean (OCI distribution API, Docker token authentication). Pure.
 // Guarantees: any text may be passed. No redirect or token service leads from TLS to plain HTTP, or from plain HTTP to another host
 // without TLS, except on loopback.
-import { architectures } from '#model/installation.ts';
+import { architectures } from '#model/install/installation.ts';
 import { isLoopbackRegistry } from '#plan/images/registry-addresses.ts';
 import { hubHost, type ImageReference } from '#plan/images/reference.ts';
 import { overlaps, parseSubnet } from '#plan/core/subnet.ts';

@@ -1,6 +1,6 @@
 // Reads one assignment together with its run spec.
-import { type ParsedEntry, parseEntry } from '#model/entry.ts';
-import { specKeyOf, withRunSpec } from '#model/run-specs.ts';
+import { type ParsedEntry, parseEntry } from '#model/store/entry.ts';
+import { specKeyOf, withRunSpec } from '#model/apps/run-specs.ts';
 import type { Store } from '#platform/ports.ts';
 
 /** The record under a key; an assignment has its `run`. Undefined if there is none. */

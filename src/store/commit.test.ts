@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';
 import type { Guard, Operation } from '#platform/ports.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { commit, type Outcome, type Write, type WriteGroup } from './commit.ts';
 import { MemoryStore } from './testing/memory-store.ts';
 import { updateRecord } from './update.ts';

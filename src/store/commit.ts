@@ -4,7 +4,7 @@
 // whether the first one succeeded (an identical write of another client then counts as ours). The order of groups is arbitrary, except for
 // groups that share a key.
 import type { Guard, KeyValue, Operation, Store, TransactionResult } from '#platform/ports.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { guardBytes, limits, operationBytes } from './limits.ts';
 
 /** A put or deletion of one key, guarded by the revision on which it was decided. */

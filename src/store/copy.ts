@@ -3,7 +3,7 @@
 // their owner; a copy can be read back and compared. Programs do not trust a cluster that was copied only in part.
 // Callers must: prevent other writes to the target.
 import { createHash, type Hash } from 'node:crypto';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { compareLateRecords, isWrittenLast, kindOf, type LateRecord } from '#plan/store/migration.ts';
 import { EtcdConnection } from './etcd/connection.ts';
 import { revisionNumber } from './etcd/convert.ts';

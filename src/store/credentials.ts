@@ -3,13 +3,13 @@
 // credential is refused by every controller at once.
 // Callers must: check who asks.
 import { timingSafeEqual } from 'node:crypto';
-import { sha256Hex } from '#model/digest.ts';
-import { encodeRecord, type Entry, parseEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Credential } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
-import type { Kind, RecordByKind } from '#model/kinds.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { encodeRecord, type Entry, parseEntry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Credential } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
+import type { Kind, RecordByKind } from '#model/core/kinds.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from '#platform/time/clock.ts';
 import { seededRandom } from '#platform/random.ts';
-import { leaderKey } from '#model/keys.ts';
+import { leaderKey } from '#model/core/keys.ts';
 import { commit } from './commit.ts';
 import { campaign, type Election } from './election.ts';
 import { type MemoryClient, MemoryStore } from './testing/memory-store.ts';

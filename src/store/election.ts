@@ -5,7 +5,7 @@
 import type { Clock, Guard, KeyValue, Log, Random, Store, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { keepRunning } from '#platform/time/periodic.ts';
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import { holdLease, type LeaseHolder } from './lease.ts';
 
 /** One period in which this process leads. */

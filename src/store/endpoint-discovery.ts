@@ -3,8 +3,8 @@
 // leads from https to http.
 import type { Clock, Log, Random } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
-import { asPhotonError } from '#model/errors.ts';
-import type { Controller } from '#model/generated.ts';
+import { asPhotonError } from '#model/core/errors.ts';
+import type { Controller } from '#model/core/generated.ts';
 import { reportedEndpoints } from '#plan/store/reported-endpoints.ts';
 import { type StoreOptions, logContact } from './options.ts';
 import type { TlsPin } from './tls-pin.ts';

@@ -4,11 +4,11 @@
 // guarded by revision and fence, so that a deposed writer writes none. Times are the writer's.
 // Callers must: use codes from closed tables, as they become keys, and call `close`.
 import type { Clock, Files, Guard, KeyValue, Log, Store, Timer } from '#platform/ports.ts';
-import { encodeRecord, parseEntry } from '#model/entry.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import type { Event } from '#model/generated.ts';
-import { keyOf, reportedKeyOf } from '#model/keys.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { Event } from '#model/core/generated.ts';
+import { keyOf, reportedKeyOf } from '#model/core/keys.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import type { EventNote } from '#plan/core/event.ts';
 import { commit, type Outcome, type WriteGroup } from './commit.ts';
 

@@ -6,7 +6,7 @@
 import type { Clock, KeyValue, Log, Random, Store, WatchEvent } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { keepRunning } from '#platform/time/periodic.ts';
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import type { KeyMap } from './key-map.ts';
 
 /** `before` is absent for a created key, `after` for a deleted one. */

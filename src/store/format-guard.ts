@@ -1,8 +1,8 @@
 // Keeps a program from writing to a cluster whose format it does not understand.
 // Guarantees: reads the meta record before each transaction, so the refusal ends as soon as the format returns. Reads are never refused.
-import { PhotonError } from '#model/errors.ts';
-import { formatIn, formatVersion, isNewerFormat, newerFormatError } from '#model/format.ts';
-import { keyOf } from '#model/keys.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { formatIn, formatVersion, isNewerFormat, newerFormatError } from '#model/store/format.ts';
+import { keyOf } from '#model/core/keys.ts';
 import type { Store } from '#platform/ports.ts';
 import { withTransact } from './overriding.ts';
 

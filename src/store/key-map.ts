@@ -2,7 +2,7 @@
 // Guarantees: get, set and delete take constant time; the first ordered read after a change of keys costs one merge. A running read returns
 // the keys from its start, each once.
 import type { KeyValue } from '#platform/ports.ts';
-import { covers } from '#model/keys.ts';
+import { covers } from '#model/core/keys.ts';
 
 /** The keys and values that a mirror or the simulated store holds in memory. */
 export class KeyMap {

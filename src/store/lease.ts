@@ -5,7 +5,7 @@
 import type { Clock, Files, Log, Random, Store } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { keepRunning } from '#platform/time/periodic.ts';
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 
 /** `ttlS`: how long the lease and its keys outlive the last renewal. */
 export interface LeaseOptions {

@@ -1,7 +1,7 @@
 // Limits of a transaction: etcd's defaults (--max-txn-ops, --max-request-bytes). Every store enforces them, so that a transaction that
 // passes in a simulation passes in production.
 import type { Guard, Operation } from '#platform/ports.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 
 export const limits = { guards: 128, operations: 128, transactionBytes: 1_572_864 } as const;
 

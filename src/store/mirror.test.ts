@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { SimulatedClock } from '#platform/time/clock.ts';
 import type { Store } from '#platform/ports.ts';
 import { seededRandom } from '#platform/random.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { MemoryStore } from './testing/memory-store.ts';
 import { type Mirror, openMirror } from './mirror.ts';
 import { TestLog } from './testing/helpers.ts';

@@ -5,10 +5,10 @@
 // comparisons; handlers get all differences.
 // Callers must: call `close`. A handler that throws is logged, and the others run.
 import type { Clock, KeyValue, Log, Random, Store } from '#platform/ports.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { jittered } from '#platform/random.ts';
 import { KeyMap } from './key-map.ts';
-import { covers } from '#model/keys.ts';
+import { covers } from '#model/core/keys.ts';
 import { type Change, type ChangeSet, type Follower, followPrefix } from './follow.ts';
 
 /** listing: the first list is not complete. live: every watch is open. stale: the data may be old. */

@@ -1,6 +1,6 @@
 // Deletes everything that a node has written.
 // Guarantees: also deletes keys that are no records, or not even text; one transaction deletes one page, so that other writes wait briefly.
-import { keyOf, reportsPrefix } from '#model/keys.ts';
+import { keyOf, reportsPrefix } from '#model/core/keys.ts';
 import type { Guard, Operation, Store } from '#platform/ports.ts';
 import { rangeOf } from './limits.ts';
 

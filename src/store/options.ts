@@ -1,6 +1,6 @@
 // Options of a connection to the store, from the settings in configuration files. Does not load etcd's client.
 import type { Log } from '#platform/ports.ts';
-import type { PhotonError } from '#model/errors.ts';
+import type { PhotonError } from '#model/core/errors.ts';
 import type { TlsPin } from './tls-pin.ts';
 
 /** In PEM; `cert` with its chain. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { IRangeRequest } from 'etcd3';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { EtcdConnection } from './etcd/connection.ts';
 import { readPages } from './pages.ts';
 

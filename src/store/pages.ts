@@ -2,7 +2,7 @@
 // Guarantees: all pages have one revision. The page size follows the size of the values, which limits memory on both sides and splits
 // responses that would be too large.
 import type { IKeyValue } from 'etcd3';
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import type { CallOptions, EtcdConnection } from './etcd/connection.ts';
 import { revisionNumber } from './etcd/convert.ts';
 

@@ -2,7 +2,7 @@
 // Guarantees: writes only if the key still has the value that `change` received; otherwise calls `change` again with the new value.
 // Callers must: decide from `current` alone in `change`, as it may run several times.
 import type { Guard, KeyValue, Store } from '#platform/ports.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { commit, type Outcome, type Write } from './commit.ts';
 
 export type Decision = { put: string; lease?: string } | { delete: true } | { keep: true };

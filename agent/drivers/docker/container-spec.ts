@@ -2,13 +2,13 @@
 // Guarantees: a container gets only the capabilities, privileges, processes, memory and swap that its spec names, as far as the machine can
 // limit them. With the `json-file` log driver, its logs have a size limit, so that they do not fill the disk.
 import type { UnitLabels, UnitSpec } from '#platform/ports.ts';
-import { shortened } from '#model/unit-names.ts';
-import { type ContainerOptions, dockerCapabilities, volumeOfSlot } from '#model/defaults.ts';
-import { unmountedPaths, volumeAt } from '#model/slot-volumes.ts';
-import type { Publication, Run } from '#model/generated.ts';
+import { shortened } from '#model/apps/unit-names.ts';
+import { type ContainerOptions, dockerCapabilities, volumeOfSlot } from '#model/apps/defaults.ts';
+import { unmountedPaths, volumeAt } from '#model/volumes/slot-volumes.ts';
+import type { Publication, Run } from '#model/core/generated.ts';
 import type { FileMount, UnitCheck } from '#plan/core/unit.ts';
 import type { ContainerCreateOptions, HealthConfig, HostConfig, MountSettings } from 'dockerode';
-import { isNetworkFile } from '#model/joins.ts';
+import { isNetworkFile } from '#model/apps/joins.ts';
 import { pinsDirectory } from './pins.ts';
 import { confinedCalls } from './system-calls.ts';
 

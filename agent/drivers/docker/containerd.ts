@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs';
 import { Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import protobuf from 'protobufjs/light.js';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 
 /** A part of Docker's answer to `GET /info`. */
 export interface ContainerdInfo {

@@ -3,7 +3,7 @@ import { pathsOf } from '#agent/config.ts';
 import type { Driver, DriverContext } from '#agent/drivers/driver.ts';
 import { PullGuard } from '#agent/packet-filter/pull-guard.ts';
 import { Archives } from '#agent/state/archives.ts';
-import { engineSocketOf } from '#model/container-engines.ts';
+import { engineSocketOf } from '#model/nodes/container-engines.ts';
 import { harmlessFiles } from '#plan/grants/host-access.ts';
 import { tableOf } from '#plan/network/firewall/packet-filter.ts';
 import { DebugContainers } from './debug.ts';

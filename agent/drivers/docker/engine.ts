@@ -4,8 +4,8 @@
 // The caller must: cancel its subscriptions, or the process does not exit.
 import { buffer } from 'node:stream/consumers';
 import type Docker from 'dockerode';
-import { PhotonError } from '#model/errors.ts';
-import { containerName } from '#model/unit-names.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { containerName } from '#model/apps/unit-names.ts';
 import { canReadPrivateFiles, type EngineInfo, hasUsualSeccomp, missingLimits } from '#plan/apps/instances/engine-limits.ts';
 import { isAtLeast } from '#plan/apps/instances/engine-api.ts';
 import { systemClock } from '#platform/time/clock.ts';
@@ -31,7 +31,7 @@ import { outputBytes, outputOf } from '#agent/processes/output.ts';
 import { listKernelDirectory, readKernelFile } from '#agent/usage/kernel-files.ts';
 import { openLogs, withoutHeads } from './stream.ts';
 import { ConfigFiles } from './config-files.ts';
-import { defaultStopSignal } from '#model/defaults.ts';
+import { defaultStopSignal } from '#model/apps/defaults.ts';
 import { containerBody, healthcheckOf, imageVolumesOf, isAttached, labelNames, labelsOf, lacksLimits, orderOf } from './container-spec.ts';
 import { readSecretEnv } from '#agent/drivers/env-file.ts';
 import { diskFiles } from '#platform/system/files.ts';

@@ -1,7 +1,7 @@
 // Converts errors of the Docker engine to PhotonErrors that include the engine's message. That of a pull is only classed.
 import { STATUS_CODES } from 'node:http';
-import { type ErrorFacts, PhotonError, type ErrorCode } from '#model/errors.ts';
-import { nextStep } from '#model/reasons/advice.ts';
+import { type ErrorFacts, PhotonError, type ErrorCode } from '#model/core/errors.ts';
+import { nextStep } from '#model/explain/advice.ts';
 
 export interface EngineRequest {
   method: string;

@@ -5,7 +5,7 @@ import type Docker from 'dockerode';
 import { copyCommand, copyProbe } from '#agent/debug/copy-command.ts';
 import type { DebugRun } from '#agent/debug/sessions.ts';
 import { type CopyRequest, type DebugRequest, outputStreams } from '#api/debug-protocol.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { FrameSplitter } from '#plan/explain/logs/docker-frames.ts';
 import type { Clock } from '#platform/ports.ts';
 import { engineError, refusalOf } from './errors.ts';

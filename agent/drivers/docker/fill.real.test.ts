@@ -10,7 +10,7 @@ import { Archives } from '#agent/state/archives.ts';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
-import { sha256Hex } from '#model/digest.ts';
+import { sha256Hex } from '#model/core/digest.ts';
 import { fillContainerBody } from './container-spec.ts';
 import { VolumeFills } from './fill.ts';
 import { DockerVolumes } from './volumes.ts';

@@ -7,10 +7,10 @@ import { chmod, chown, mkdir, opendir, readdir, rename, rm, stat } from 'node:fs
 import type Docker from 'dockerode';
 import type { Archives } from '#agent/state/archives.ts';
 import { archiveRoot } from '#api/agent-protocol.ts';
-import { sha256Hex } from '#model/digest.ts';
-import { PhotonError } from '#model/errors.ts';
-import { normalizePath } from '#model/path.ts';
-import { releaseVolumeCommand } from '#model/reasons/commands.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { normalizePath } from '#model/core/path.ts';
+import { releaseVolumeCommand } from '#model/core/commands.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { fillContainerBody } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';

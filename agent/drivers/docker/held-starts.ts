@@ -1,7 +1,7 @@
 // Containers with `run.attached`, whose start waits for a person.
 // Guarantees: such a container never starts without a person, so none of its output is lost. A person starts only what the planner has
 // decided to start, with all checks of the engine.
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { Clock } from '#platform/ports.ts';
 
 const patienceMs = 30_000;

@@ -3,8 +3,8 @@
 // the cluster is only in memory, until its pull ends.
 import { Readable } from 'node:stream';
 import type Docker from 'dockerode';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import { nextStep } from '#model/reasons/advice.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { nextStep } from '#model/explain/advice.ts';
 import type { AskLogin, Clock, ClusterLogin, ImageStore, MayUseImage } from '#platform/ports.ts';
 import { RegistryClient } from '#registry/client.ts';
 import { loginAdvice, type RegistryLogin, wantsLogin } from '#registry/login-for-image.ts';
@@ -16,7 +16,7 @@ import { fullReference, isImageId, isTagged, referenceOf, registryHostOf, reposi
 import { labelNames } from './container-spec.ts';
 import { engineError, pullAdvice, pullProblem, statusOf, wordsOf } from './errors.ts';
 import { findLogin } from '#registry/logins.ts';
-import { imageReference } from '#model/validation/startable.ts';
+import { imageReference } from '#model/apps/startable.ts';
 
 /** A pull without progress for this long is aborted. */
 const silenceMs = 120_000;

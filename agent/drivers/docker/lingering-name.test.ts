@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';
-import type { PhotonError } from '#model/errors.ts';
+import type { PhotonError } from '#model/core/errors.ts';
 import { createEngineServer } from '#agent/testing/engine-server.ts';
 import { createDockerEngine } from './engine.ts';
 

@@ -8,7 +8,7 @@ import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/server
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { systemClock } from '#platform/time/clock.ts';
-import { containerName } from '#model/unit-names.ts';
+import { containerName } from '#model/apps/unit-names.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { labelNames } from './container-spec.ts';
 import { DockerLogs } from './logs.ts';

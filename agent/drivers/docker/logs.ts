@@ -3,8 +3,8 @@
 // again, a follower continues after the last line. If the engine stops at a damaged part of its file, the reader gets a mark and the rest.
 import type Docker from 'dockerode';
 import type { Clock } from '#platform/ports.ts';
-import { PhotonError } from '#model/errors.ts';
-import { containerName } from '#model/unit-names.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { containerName } from '#model/apps/unit-names.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { DockerFrames, positionOf, sinceFor } from '#plan/explain/logs/docker-frames.ts';
 import { dockerClient, type EngineSocket } from './client.ts';

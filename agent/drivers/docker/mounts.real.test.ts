@@ -12,7 +12,7 @@ import { unitSpec } from '#agent/testing/unit-spec.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
-import type { PhotonError } from '#model/errors.ts';
+import type { PhotonError } from '#model/core/errors.ts';
 import type { ContainerEngine } from '#platform/ports.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { createDockerEngine } from './engine.ts';

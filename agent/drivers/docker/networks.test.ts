@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import type { PhotonError } from '#model/errors.ts';
+import type { PhotonError } from '#model/core/errors.ts';
 import type { ContainerEngine } from '#platform/ports.ts';
 import { createEngineServer } from '#agent/testing/engine-server.ts';
 import { createDockerEngine } from './engine.ts';

@@ -2,7 +2,7 @@
 // Guarantees: one network per service, cluster and node, and a second one for containers with IPv6. Their subnets are in the pool and
 // overlapped no subnet of this host or engine at their creation. Only networks with this node's labels are removed.
 import type Docker from 'dockerode';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { hostSubnets, interfaceNames, isOwnAddress } from '#platform/net/host-subnets.ts';
 import type { NetworkStore, UnitNetwork } from '#platform/ports.ts';
 import { restoreDockerChains } from '#platform/system/local-calls.ts';

@@ -1,6 +1,6 @@
 // Converts the engine's description of a container to a Unit. Pure.
 import type Docker from 'dockerode';
-import { volumePrefixOf } from '#model/slot-volumes.ts';
+import { volumePrefixOf } from '#model/volumes/slot-volumes.ts';
 import type { Subnet } from '#plan/core/subnet.ts';
 import type { Unit, UnitState } from '#platform/ports.ts';
 import type { CheckFailure, UnitHealth } from '#plan/core/unit.ts';

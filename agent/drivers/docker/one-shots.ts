@@ -4,7 +4,7 @@ import type { Duplex } from 'node:stream';
 import type Docker from 'dockerode';
 import type { OneShots, OneShotStreams } from '#agent/drivers/driver.ts';
 import { outputStreams } from '#api/debug-protocol.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { imageVolumesOf, labelNames, orderOf } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';

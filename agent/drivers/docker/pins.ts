@@ -4,7 +4,7 @@
 import { type FileHandle, mkdir, open, readdir, rename, rmdir, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { OpenPath } from '#agent/drivers/host-paths.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { runProgram, runTool } from '#platform/system/exec.ts';
 
 /** Not in `data_dir`: an operator who deletes that would delete the data of apps through a pin. */

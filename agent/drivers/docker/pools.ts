@@ -3,7 +3,7 @@
 import { chmod, rename, stat, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { checkMounted, withHostPath } from '#agent/drivers/host-paths.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { defaultPool, type Pool } from '#plan/volumes/pools.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { missingBranchOf } from '#platform/system/fstab.ts';

@@ -16,7 +16,7 @@ import {
 } from '#e2e/harness/servers/private-registry.ts';
 import { startRegistry } from '#e2e/harness/servers/registry.ts';
 import { createScratch, processesNaming, type Scratch } from '#e2e/harness/scratch.ts';
-import type { PhotonError } from '#model/errors.ts';
+import type { PhotonError } from '#model/core/errors.ts';
 import type { ClusterLogin } from '#platform/ports.ts';
 import { createDockerEngine } from './engine.ts';
 

@@ -10,9 +10,9 @@ import { dockerClient } from './client.ts';
 import { benchImage, ensureBenchImage, ensureProgramsImage, programsImage } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
-import { capabilitiesOf, containerOptionsOf, resolveRun } from '#model/defaults.ts';
-import type { PhotonError } from '#model/errors.ts';
-import type { Run } from '#model/generated.ts';
+import { capabilitiesOf, containerOptionsOf, resolveRun } from '#model/apps/defaults.ts';
+import type { PhotonError } from '#model/core/errors.ts';
+import type { Run } from '#model/core/generated.ts';
 import type { ContainerEngine } from '#platform/ports.ts';
 import { createDockerEngine } from './engine.ts';
 

@@ -1,6 +1,6 @@
 // Selects subnets for the bridges of services from the configured pool. Pure.
 import { createHash } from 'node:crypto';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { overlaps, parseSubnet, sizeOf, type Subnet } from '#plan/core/subnet.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
 

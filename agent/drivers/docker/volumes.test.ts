@@ -5,7 +5,7 @@ import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import type Docker from 'dockerode';
-import { volumeAt } from '#model/slot-volumes.ts';
+import { volumeAt } from '#model/volumes/slot-volumes.ts';
 import { volumeLabelsOf } from './container-spec.ts';
 import { createEngineServer } from '#agent/testing/engine-server.ts';
 import { createDockerEngine } from './engine.ts';

@@ -8,7 +8,7 @@ import { createProcessStarter } from '#agent/processes/supervisor.ts';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
-import type { PhotonError } from '#model/errors.ts';
+import type { PhotonError } from '#model/core/errors.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { processesWith } from '#platform/system/procfs.ts';

@@ -9,7 +9,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { createStateFiles } from '#platform/system/state-files.ts';
 import type { Engine, Unit, UnitSpec } from '#platform/ports.ts';
-import type { PhotonError } from '#model/errors.ts';
+import type { PhotonError } from '#model/core/errors.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import { createProcessEngine } from './engine.ts';
 import { createProcessStarter } from '#agent/processes/supervisor.ts';

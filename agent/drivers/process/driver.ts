@@ -1,8 +1,8 @@
 // The driver process: apps as processes of this machine, and units of systemd that it already has.
 import type { Driver, DriverContext } from '#agent/drivers/driver.ts';
 import { readJournal } from '#agent/processes/journal.ts';
-import { PhotonError } from '#model/errors.ts';
-import { appProcessPrefix } from '#model/unit-names.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { appProcessPrefix } from '#model/apps/unit-names.ts';
 import { findProcess } from './debug.ts';
 import { createProcessEngine } from './engine.ts';
 import { ExistingUnits } from './existing-units.ts';

@@ -2,11 +2,11 @@
 // Guarantees: created units are saved on disk. The next agent finds running ones by pid and start time. If a unit's file is lost, its
 // process is still listed, but only a new unit can start. `HOST` and `PORT` tell the app where to listen. Fields that
 // only containers support are refused, not ignored.
-import { defaultStopSignal } from '#model/defaults.ts';
+import { defaultStopSignal } from '#model/apps/defaults.ts';
 import { join } from 'node:path';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import { secretsDirectory } from '#model/secrets.ts';
-import { appProcessPrefix } from '#model/unit-names.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { secretsDirectory } from '#model/secrets/secrets.ts';
+import { appProcessPrefix } from '#model/apps/unit-names.ts';
 import type {
   Engine,
   ObservedProcess,
@@ -18,7 +18,7 @@ import type {
   UnitLabels,
   UnitSpec,
 } from '#platform/ports.ts';
-import { normalizePath } from '#model/path.ts';
+import { normalizePath } from '#model/core/path.ts';
 import type { CheckFailure } from '#plan/core/unit.ts';
 import { readSecretEnv } from '#agent/drivers/env-file.ts';
 import { checkPortFree } from '#agent/drivers/free-port.ts';

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type JournalSource, outputOfJournal } from '#agent/processes/journal.ts';
 import { textOf } from '#agent/processes/cgroups.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { KeyedMutex } from '#platform/keyed-mutex.ts';
 import type { Clock, Engine, Timer, Unit, UnitSpec } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';

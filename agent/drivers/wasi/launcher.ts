@@ -2,8 +2,8 @@
 // Guarantees: wasmer runs the bytes whose digest was checked, and never takes them for compiled code or for a package. The module's
 // variables are in no argument list, and none of them takes effect on wasmer, as LD_PRELOAD would.
 import { basename } from 'node:path';
-import { moduleFailure } from '#model/drivers.ts';
-import { normalizePath } from '#model/path.ts';
+import { moduleFailure } from '#model/core/drivers.ts';
+import { normalizePath } from '#model/core/path.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 
 const variablePrefix = 'MODULE_';

@@ -4,8 +4,8 @@ import { constants } from 'node:fs';
 import { lstat, open, readdir } from 'node:fs/promises';
 import { withRegularFile } from '#agent/drivers/host-paths.ts';
 import type { Copies } from '#agent/orders/copies.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { OrderVolume } from '#model/orders.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { OrderVolume } from '#model/volumes/orders.ts';
 import { isInUse, kindOfDirectory } from '#plan/backups/dumps.ts';
 import type { DatabaseFiles } from '#plan/backups/one-shots.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { OrderRun } from '#agent/orders/handler.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { RepositoryLocked } from '#platform/system/restic.ts';
 import { chooseSnapshot, verify } from './restore.ts';
 import { type BackupContext, Session } from './session.ts';

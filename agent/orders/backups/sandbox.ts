@@ -5,7 +5,7 @@ import { realpathSync } from 'node:fs';
 import { commandLine } from '#agent/debug/command-line.ts';
 import type { OpenCopy } from '#agent/orders/copies.ts';
 import { setupScript } from '#agent/processes/confinement.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { isWithin } from '#plan/grants/host-access.ts';
 import type { OpenVolume } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';

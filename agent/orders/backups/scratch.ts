@@ -5,11 +5,11 @@ import { basename, dirname } from 'node:path';
 import { withHostPath } from '#agent/drivers/host-paths.ts';
 import type { Copies, OpenCopy } from '#agent/orders/copies.ts';
 import type { Marks } from '#agent/orders/marks.ts';
-import { bytesText } from '#model/bytes.ts';
-import { sha256Hex } from '#model/digest.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { OrderVolume } from '#model/orders.ts';
-import { normalizePath } from '#model/path.ts';
+import { bytesText } from '#model/core/bytes.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { OrderVolume } from '#model/volumes/orders.ts';
+import { normalizePath } from '#model/core/path.ts';
 import type { Clock, VolumeDirectories } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';
 

@@ -8,7 +8,7 @@ import { type TestContext, test } from 'node:test';
 import { Copies } from '#agent/orders/copies.ts';
 import type { Progress } from '#agent/orders/handler.ts';
 import { Marks } from '#agent/orders/marks.ts';
-import type { VolumeOrder } from '#model/generated.ts';
+import type { VolumeOrder } from '#model/core/generated.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { systemClock as clock } from '#platform/time/clock.ts';
 import { backUp } from './backup.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Copies } from '#agent/orders/copies.ts';
 import type { Mark, Marks } from '#agent/orders/marks.ts';
-import type { VolumeOrder } from '#model/generated.ts';
+import type { VolumeOrder } from '#model/core/generated.ts';
 import type { Unit } from '#platform/ports.ts';
 import { volumesToSave } from './backup.ts';
 import { checkReplaceable } from './restore.ts';

@@ -1,5 +1,5 @@
 // A simulated Caddy: its running configuration is a tree, written path by path.
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { CaddyAdmin } from '#platform/ports.ts';
 import type { Life } from './gate.ts';
 import type { SimulatedMachine } from './machine.ts';

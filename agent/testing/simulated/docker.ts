@@ -1,7 +1,7 @@
 // A simulated Docker engine.
 import { createHash } from 'node:crypto';
-import { addressOfNumber } from '#model/address.ts';
-import { PhotonError } from '#model/errors.ts';
+import { addressOfNumber } from '#model/core/address.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { AskLogin, ContainerEngine, EngineVolume, MayUseImage, Timer, Unit, UnitNetwork, UnitSpec } from '#platform/ports.ts';
 import type { StoredImage } from '#plan/core/node/images-view.ts';
 import { registryHostOf } from '#plan/images/reference.ts';

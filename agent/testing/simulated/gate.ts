@@ -1,7 +1,7 @@
 // Injects faults: every call of an agent to its simulated machine passes through here.
 // Guarantees: the same seed and the same calls give the same faults. A crashed agent gets no more answers and has no more effects; its
 // earlier effects stay.
-import { type ErrorCode, PhotonError } from '#model/errors.ts';
+import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import type { Clock, Random } from '#platform/ports.ts';
 
 export type Fault =

@@ -1,8 +1,8 @@
 // A simulated machine: its programs, listeners and files. It continues to exist when agents end.
 // Guarantees: deterministic for a given clock and random source. `ports()` returns everything that one run of an agent uses. Several agents
 // can share a machine, like two agents on one Docker engine.
-import { PhotonError } from '#model/errors.ts';
-import type { CallView } from '#model/sidecar-view.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { CallView } from '#model/network/sidecar-view.ts';
 import { createStateFiles, type StateFiles } from '#platform/system/state-files.ts';
 import type {
   CaddyAdmin,

@@ -1,5 +1,5 @@
 // The interface between the parts of a simulated machine.
-import type { CallView } from '#model/sidecar-view.ts';
+import type { CallView } from '#model/network/sidecar-view.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import type { Clock, ObservedProcess, Random, SidecarAdmin, UnitSpec } from '#platform/ports.ts';
 import type { SimulatedFiles } from './files.ts';

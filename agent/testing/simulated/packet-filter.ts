@@ -1,6 +1,6 @@
 // A simulated packet filter: the tables of all agents on a machine, and its local networks.
 import type { PacketFilter } from '#platform/ports.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { Life } from './gate.ts';
 import type { SimulatedMachine } from './machine.ts';
 

@@ -1,5 +1,5 @@
 // Simulated detached processes. They continue without the agent that started them, but only that agent gets their exit code.
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { ObservedProcess, ProcessSpec, ProcessStarter, Timer } from '#platform/ports.ts';
 import type { Life } from './gate.ts';
 import type { SimulatedMachine } from './machine.ts';

@@ -2,7 +2,7 @@
 // configuration.
 import { createHash } from 'node:crypto';
 import type { ObservedProcess, SidecarAdmin } from '#platform/ports.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
 import type { Life } from './gate.ts';
 import type { Served, SimulatedMachine } from './machine.ts';

@@ -1,7 +1,7 @@
 // A simulated certificate API: issues real certificates from authorities in memory, with injected faults.
 // Its keys are random, so a simulation must not depend on the bytes of a certificate.
 import type { Signer } from '#platform/ports.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { type Authorities, createAuthorities } from '#pki/ca/authority.ts';
 import { readCsr } from '#pki/x509/csr.ts';
 import { issueLeaf } from '#pki/ca/issue.ts';

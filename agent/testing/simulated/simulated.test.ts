@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { SimulatedClock } from '#platform/time/clock.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { seededRandom } from '#platform/random.ts';
-import type { PhotonError } from '#model/errors.ts';
+import type { PhotonError } from '#model/core/errors.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { createCsr } from '#pki/x509/csr.ts';
 import { generateKey } from '#pki/x509/keys.ts';

@@ -8,7 +8,7 @@ import { build } from 'esbuild';
 import { generate } from 'openapi-typescript-codegen';
 import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import type { OpenApi } from './document.ts';
 
 let api: TestApi;

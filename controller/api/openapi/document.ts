@@ -1,7 +1,7 @@
 // The OpenAPI document of the API for people, from schemas/.
 // Guarantees: it refers to no other file, and holds nothing of the cluster.
 import { mediaTypes, nextCursorHeader, operationPath, sessionKeyHeader } from '#api/people-protocol.ts';
-import { kinds } from '#model/kinds.ts';
+import { kinds } from '#model/core/kinds.ts';
 import { operationSchemas } from '#model/validation/operation-schemas.ts';
 import { openSchemas } from '#model/validation/schema.ts';
 import packageJson from '#package.json' with { type: 'json' };

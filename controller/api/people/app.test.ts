@@ -8,7 +8,7 @@ import { after, before, test } from 'node:test';
 import type { ClientIdentity } from '#api/clients/register.ts';
 import { type ApiError, changesPath, mediaTypes, nextCursorHeader, operationPath } from '#api/people-protocol.ts';
 import { paths } from '#api/protocol.ts';
-import { keyOf, secretsPrefix } from '#model/keys.ts';
+import { keyOf, secretsPrefix } from '#model/core/keys.ts';
 import { startTestApi, type TestApi } from './testing/api.ts';
 
 let api: TestApi;

@@ -6,7 +6,7 @@ import { addDashboardRoute } from '#controller/dashboard/route.ts';
 import Fastify, { type FastifyPluginAsync, type FastifyReply, type FastifyRequest } from 'fastify';
 import { mediaTypes } from '#api/people-protocol.ts';
 import { paths } from '#api/protocol.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { addDocumentRoutes } from '#controller/api/openapi/serve.ts';
 import { Callers, type CallersOptions } from './callers.ts';
 import { addChangesRoute } from './changes.ts';

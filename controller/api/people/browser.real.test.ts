@@ -8,7 +8,7 @@ import type { Page } from 'playwright-core';
 import { loginPaths } from '#api/people-protocol.ts';
 import { type Browser, startBrowser } from '#e2e/harness/browser.ts';
 import { startOidcProvider } from '#e2e/harness/servers/oidc-provider.ts';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { startTestApi, type TestApi } from './testing/api.ts';

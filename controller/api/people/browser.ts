@@ -1,7 +1,7 @@
 // Where a request is from and where it was sent, and the session of a browser.
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type BrowserSession, sessionKeyHeader, sessionKeyProtocol } from '#api/people-protocol.ts';
-import { isLoopback } from '#model/address.ts';
+import { isLoopback } from '#model/core/address.ts';
 import { remoteOf } from '#platform/net/https-listener.ts';
 
 /** A header of the Caddy on this machine. A foreign page can't set one, and no permission depends on it. */

@@ -5,9 +5,9 @@
 import type { TLSSocket } from 'node:tls';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type ClientsOptions, ListedClients } from '#api/clients/listed.ts';
-import { senderOf } from '#model/address.ts';
-import { PhotonError } from '#model/errors.ts';
-import { sameJson } from '#model/json.ts';
+import { senderOf } from '#model/core/address.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { sameJson } from '#model/core/json.ts';
 import { presentedLeaf } from '#pki/verify.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { type Holder, holderOf, holderOfCertificate, parseSecret } from '#plan/access/credentials.ts';

@@ -3,8 +3,8 @@
 // the person may read. The stream of a client that is more than `largestBacklogBytes` behind ends.
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { type ChangeNotice, changesPath } from '#api/people-protocol.ts';
-import { PhotonError } from '#model/errors.ts';
-import { clusterPrefix, keyOf, parseKey } from '#model/keys.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { clusterPrefix, keyOf, parseKey } from '#model/core/keys.ts';
 import { kindOf } from '#ops/records/kinds.ts';
 import type { WatchEvent } from '#platform/ports.ts';
 import { withSharedWatch } from '#store/shared-watch.ts';

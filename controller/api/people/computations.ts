@@ -2,7 +2,7 @@
 // Guarantees: a step ends after a few seconds of processor time. A person's steps run one at a time, with a pause after a long one, so
 // the controller keeps its leases and answers others.
 // Callers must: call `close`.
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { Clock } from '#platform/ports.ts';
 import { ParserWorker } from './parser/worker.ts';
 import { processorMs, runWithin } from './time-limit.ts';

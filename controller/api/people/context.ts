@@ -3,8 +3,8 @@
 // No operation reads a file or an image of the controller's machine.
 import type { WebSocket } from 'ws';
 import { ClusterSecrets } from '#api/cluster-secrets.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Service } from '#model/generated.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service } from '#model/core/generated.ts';
 import type { ImagesContext } from '#ops/agents/images.ts';
 import type { AgentsContext } from '#ops/agents/context.ts';
 import type { OpContext } from '#ops/context.ts';

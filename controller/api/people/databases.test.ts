@@ -1,8 +1,8 @@
 // A pipeline with the token of one stack creates databases on a shared server, through the API.
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import type { Service } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import type { Service } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { jobNameOf, mostDatabasesOfStack } from '#plan/databases/records.ts';
 import { startTestApi } from './testing/api.ts';
 

@@ -1,7 +1,7 @@
 // Checks the input of an operation against its schema in schemas/api/operations.json.
 // Guarantees: an error has the JSON path of the fault, and never a value of the input, which may be a secret.
 import type { ValidateFunction } from 'ajv';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { problemOf, refusalOf, unknownOf } from '#model/validation/problem.ts';
 import type { OperationName } from '#ops/types.ts';
 import { byOperation } from './input-validator.ts';

@@ -4,7 +4,7 @@ import { finished } from 'node:stream/promises';
 import { after, before, describe, test } from 'node:test';
 import { changesPath, loginPaths, operationPath, sessionKeyHeader, sessionKeyProtocol } from '#api/people-protocol.ts';
 import { sweep } from '#controller/maintenance/expired-tokens.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import type { CredentialSummary } from '#ops/credentials.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { startTestApi, type TestApi, type TestRequest } from './testing/api.ts';

@@ -3,8 +3,8 @@
 import { isIP } from 'node:net';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { type BrowserSession, type LoginMethods, loginPaths } from '#api/people-protocol.ts';
-import { PhotonError } from '#model/errors.ts';
-import { isObject } from '#model/json.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { isObject } from '#model/core/json.ts';
 import { credentialRules, type Holder, holderOf } from '#plan/access/credentials.ts';
 import type { Write } from '#store/commit.ts';
 import { type Credentials, deletionOf } from '#store/credentials.ts';

@@ -6,7 +6,7 @@ import { runHere } from '#cli/testing/run.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type Account, type OidcProvider, startOidcProvider } from '#e2e/harness/servers/oidc-provider.ts';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import type { CredentialSummary } from '#ops/credentials.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { startTestApi, type TestApi } from './testing/api.ts';

@@ -3,9 +3,9 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type * as Library from 'openid-client';
 import { type BrowserSession, type DeviceLogin, type DeviceSession, loginPaths, type OidcLogin } from '#api/people-protocol.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { OidcSettings } from '#model/generated.ts';
-import { oidcSecret } from '#model/secrets.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { OidcSettings } from '#model/core/generated.ts';
+import { oidcSecret } from '#model/secrets/secrets.ts';
 import type { Holder } from '#plan/access/credentials.ts';
 import { admitClaims, groupsClaimOf } from '#plan/access/oidc.ts';
 import { originOf } from './browser.ts';

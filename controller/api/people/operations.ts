@@ -4,7 +4,7 @@
 import { Transform } from 'node:stream';
 import type { FastifyInstance, FastifyReply, FastifyRequest, preParsingHookHandler } from 'fastify';
 import { mediaTypes, nextCursorHeader, type OperationLine, operationPath, portsHeader } from '#api/people-protocol.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { CallerPorts } from '#ops/caller.ts';
 import * as operations from '#ops/index.ts';
 import type { OperationName } from '#ops/types.ts';

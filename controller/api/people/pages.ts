@@ -1,7 +1,7 @@
 // Splits the result of an operation that returns a list into pages.
 // Guarantees: all pages of a list show the store at one revision, from any controller.
-import { PhotonError } from '#model/errors.ts';
-import { keyOf } from '#model/keys.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { keyOf } from '#model/core/keys.ts';
 import type { OpContext } from '#ops/context.ts';
 import type { Store } from '#platform/ports.ts';
 import { overriding } from '#store/overriding.ts';

@@ -1,10 +1,10 @@
 // Attacks of people with a role for one stack on the records of the others, through the store and through operations.
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { MTLSPolicy, Service } from '#model/generated.ts';
-import { clusterPrefix, deployerPrefix, idFields, keyOf, reportsPrefix, secretsPrefix } from '#model/keys.ts';
-import { type Kind, type KindInfo, kinds } from '#model/kinds.ts';
-import { explain } from '#model/reasons.ts';
+import type { MTLSPolicy, Service } from '#model/core/generated.ts';
+import { clusterPrefix, deployerPrefix, idFields, keyOf, reportsPrefix, secretsPrefix } from '#model/core/keys.ts';
+import { type Kind, type KindInfo, kinds } from '#model/core/kinds.ts';
+import { explain } from '#model/explain/reasons.ts';
 import * as ops from '#ops/index.ts';
 import { readValid } from '#ops/records/change.ts';
 import { testWrite } from '#ops/records/write-access.ts';

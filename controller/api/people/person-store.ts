@@ -1,8 +1,8 @@
 // The store and the audit, as one person may use them. The controller is root in the store, so these are all that an operation gets.
 // Guarantees: a record that the person may not read is absent, also in watches and in the result of a failed transaction, and no guard can
 // test it. A write is decided on the very revision that it replaces. Each act has the person as its actor.
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import { clusterPrefix, deployerPrefix, parseKey } from '#model/keys.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { clusterPrefix, deployerPrefix, parseKey } from '#model/core/keys.ts';
 import type { OpContext, StackView } from '#ops/context.ts';
 import { nameOf } from '#ops/records/kinds.ts';
 import { type AccessFacts, redactionOf, refusalOf, scopeOf } from '#plan/access/authorize.ts';

@@ -10,7 +10,7 @@ import type { ClientIdentity } from '#api/clients/register.ts';
 import { changesPath, mediaTypes, operationPath } from '#api/people-protocol.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { startTestApi, type TestApi } from './testing/api.ts';
 
 let api: TestApi;

@@ -2,8 +2,8 @@
 // Guarantees: only the credential of the operation can answer. Each answer is checked, and no more than one chunk of a stream is in memory.
 import type { FastifyInstance } from 'fastify';
 import { type Answer, answerPath, largestChunk, type OperationLine, type Question } from '#api/people-protocol.ts';
-import { errorCodes, PhotonError } from '#model/errors.ts';
-import { isObject } from '#model/json.ts';
+import { errorCodes, PhotonError } from '#model/core/errors.ts';
+import { isObject } from '#model/core/json.ts';
 import type { PlacedInstance } from '#ops/agents/context.ts';
 import type { CallerPorts } from '#ops/caller.ts';
 import type { RouteAnswer } from '#plan/explain/doctor/ingress.ts';

@@ -2,7 +2,7 @@
 // Guarantees: they accept only certificates, and their errors have the form of src/api/protocol.ts.
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { paths, secretMessageBytes } from '#api/protocol.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { readKeyRequest, readSecretsRequest } from '#controller/api/request-body.ts';
 import { apiErrorOf, HttpError } from './errors.ts';
 import type { OperationsOptions } from './operations.ts';

@@ -1,6 +1,6 @@
 // Ends a pure computation that takes too long.
 import { createContext, runInContext } from 'node:vm';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 
 /** The processor time that this thread has used. */
 export function processorMs(): number {

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { reachRepository } from '#api/repository-client.ts';
 import type { TestApi } from '#controller/api/people/testing/api.ts';
-import { type TargetKeys, targetSecret } from '#model/backups.ts';
-import type { BackupStorage, VolumeOrder } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import { type TargetKeys, targetSecret } from '#model/backups/backups.ts';
+import type { BackupStorage, VolumeOrder } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { issueLeaf } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 

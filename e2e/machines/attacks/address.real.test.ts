@@ -9,7 +9,7 @@ import { quote } from '#install/ssh/shell.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { call, instances, policyOf, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import { worded } from '#e2e/scenarios/wording.ts';
-import type { Node, NodeReport } from '#model/generated.ts';
+import type { Node, NodeReport } from '#model/core/generated.ts';
 import type { Store } from '#platform/ports.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 

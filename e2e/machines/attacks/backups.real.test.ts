@@ -8,7 +8,7 @@ import { type BackupCommands, backupCommands } from '#e2e/machines/backups.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
-import type { Backup } from '#model/generated.ts';
+import type { Backup } from '#model/core/generated.ts';
 
 let cluster: InstalledCluster;
 let hostile: Machine;

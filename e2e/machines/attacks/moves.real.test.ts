@@ -7,7 +7,7 @@ import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts'
 import { busyboxImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { containerOf, directoryOf, endedMove, holderOf, mustCtl, nodeWithData, startOn } from '#e2e/machines/moving.ts';
-import type { VolumeOrder } from '#model/generated.ts';
+import type { VolumeOrder } from '#model/core/generated.ts';
 
 let cluster: InstalledCluster;
 let target: Machine;

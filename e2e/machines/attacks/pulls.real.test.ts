@@ -14,7 +14,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { instances, type Manifest, readyInstances, serviceOf, type Status } from '#e2e/scenarios/support.ts';
-import type { Grant } from '#model/generated.ts';
+import type { Grant } from '#model/core/generated.ts';
 import { createAuthorities } from '#pki/ca/authority.ts';
 import { issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';

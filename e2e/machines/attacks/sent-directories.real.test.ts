@@ -6,7 +6,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { instances } from '#e2e/scenarios/support.ts';
-import type { Run } from '#model/generated.ts';
+import type { Run } from '#model/core/generated.ts';
 
 let cluster: InstalledCluster;
 

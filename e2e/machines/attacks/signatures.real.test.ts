@@ -10,7 +10,7 @@ import { type InstalledCluster, installCluster, type Person } from '#e2e/machine
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { instances, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import { worded } from '#e2e/scenarios/wording.ts';
-import type { Node } from '#model/generated.ts';
+import type { Node } from '#model/core/generated.ts';
 
 const registry = '127.0.0.1:5000';
 /** As in docs/settings.md: the machine can't reach Sigstore's servers. The format stays the default. */

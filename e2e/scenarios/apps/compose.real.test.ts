@@ -7,7 +7,7 @@ import type { Cluster } from '#e2e/harness/cluster.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { apply, eventually, startScene } from '#e2e/scenarios/support.ts';
-import type { AuditRecord } from '#model/generated.ts';
+import type { AuditRecord } from '#model/core/generated.ts';
 import type { VolumeRow } from '#plan/explain/usage/volume-rows.ts';
 import { freePort } from '#e2e/harness/scratch.ts';
 

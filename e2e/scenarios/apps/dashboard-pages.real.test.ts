@@ -11,7 +11,7 @@ import { OpensslWorkshop } from '#e2e/harness/openssl.ts';
 import { type AcmeServer, startAcme } from '#e2e/harness/servers/acme.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { apply, call, eventually, nodesOf, readRecord, startScene } from '#e2e/scenarios/support.ts';
-import type { Node } from '#model/generated.ts';
+import type { Node } from '#model/core/generated.ts';
 import { servedSerial } from './https.ts';
 
 let engine: DockerEngineHandle;

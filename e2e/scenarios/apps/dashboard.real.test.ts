@@ -7,7 +7,7 @@ import { type Cluster, type ControllerHandle, leads } from '#e2e/harness/cluster
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { apply, docker, eventually, type Manifest, nodesOf, readRecord, rollOut, startScene } from '#e2e/scenarios/support.ts';
-import type { Service } from '#model/generated.ts';
+import type { Service } from '#model/core/generated.ts';
 
 let engine: DockerEngineHandle;
 let cluster: Cluster;

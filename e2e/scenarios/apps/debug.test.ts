@@ -13,7 +13,7 @@ import { type Cluster, ctlEnvironment, startCluster, viaApi } from '#e2e/harness
 import { commandOf } from '#e2e/harness/programs.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { apply, nodesActive, nodesOf, probing, readyInstances } from '#e2e/scenarios/support.ts';
-import type { AuditRecord } from '#model/generated.ts';
+import type { AuditRecord } from '#model/core/generated.ts';
 
 let cluster: Cluster;
 let instance: string;

@@ -19,7 +19,7 @@ import {
   serviceOf,
   startScene,
 } from '#e2e/scenarios/support.ts';
-import type { ServiceStatus } from '#model/generated.ts';
+import type { ServiceStatus } from '#model/core/generated.ts';
 import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
 
 let engine: DockerEngineHandle;

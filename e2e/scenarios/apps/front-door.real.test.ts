@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
-import type { Node } from '#model/generated.ts';
+import type { Node } from '#model/core/generated.ts';
 import type { Finding } from '#plan/explain/doctor/finding.ts';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import {

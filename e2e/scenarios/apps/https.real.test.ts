@@ -11,7 +11,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
-import type { Run } from '#model/generated.ts';
+import type { Run } from '#model/core/generated.ts';
 import type { HostCertificate } from '#plan/explain/why/https.ts';
 import { run } from '#e2e/harness/cluster.ts';
 import { OpensslWorkshop } from '#e2e/harness/openssl.ts';

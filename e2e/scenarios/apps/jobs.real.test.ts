@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import type { JobRun, ServiceStatus } from '#model/generated.ts';
+import type { JobRun, ServiceStatus } from '#model/core/generated.ts';
 import { scheduledRunId } from '#plan/jobs/schedule.ts';
 import type { AgentHandle, Cluster, Output } from '#e2e/harness/cluster.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';

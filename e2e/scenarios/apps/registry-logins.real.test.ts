@@ -20,7 +20,7 @@ import {
   serviceOf,
   startScene,
 } from '#e2e/scenarios/support.ts';
-import type { ServiceStatus } from '#model/generated.ts';
+import type { ServiceStatus } from '#model/core/generated.ts';
 
 let engine: DockerEngineHandle;
 let cluster: Cluster;

@@ -15,7 +15,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
 import { startSocketProxy } from '#e2e/harness/servers/socket-proxy.ts';
 import { containers, docker, eventually, instances, startScene } from '#e2e/scenarios/support.ts';
-import type { AuditRecord } from '#model/generated.ts';
+import type { AuditRecord } from '#model/core/generated.ts';
 import { systemClock } from '#platform/time/clock.ts';
 
 let engine: DockerEngineHandle;

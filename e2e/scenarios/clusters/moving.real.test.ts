@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import type { JobRun, Node } from '#model/generated.ts';
+import type { JobRun, Node } from '#model/core/generated.ts';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { type RunningEtcd, startStore } from '#e2e/harness/servers/etcd.ts';
 import { openEtcd } from '#store/etcd/client.ts';

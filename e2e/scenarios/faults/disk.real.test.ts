@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import type { Condition } from '#model/generated.ts';
+import type { Condition } from '#model/core/generated.ts';
 import type { Cluster } from '#e2e/harness/cluster.ts';
 import { type DockerEngineHandle, ensureDocker, type PrivateDocker, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';

@@ -1,7 +1,7 @@
 // An operator switches a running cluster to deny by default: the calls that nodes have seen continue, all others are refused.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import type { SeenCalls } from '#model/generated.ts';
+import type { SeenCalls } from '#model/core/generated.ts';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { apply, call, eventually, nodesActive, nodesOf, readStore, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 

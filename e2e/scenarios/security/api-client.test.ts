@@ -14,7 +14,7 @@ import { runHere } from '#cli/testing/run.ts';
 import type { ComposeBundle } from '#compose/bundle.ts';
 import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
 import { createScratch, type Scratch } from '#e2e/harness/scratch.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
 import type { OperationName } from '#ops/types.ts';

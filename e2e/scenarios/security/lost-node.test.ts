@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { sign } from 'node:crypto';
 import { after, before, test } from 'node:test';
 import type { Store } from '#platform/ports.ts';
-import type { Node, ServiceInstance, ServiceStatus } from '#model/generated.ts';
+import type { Node, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { type ApiAnswer, callApi } from '#api/client.ts';
 import { paths } from '#api/protocol.ts';
 import { spiffeId } from '#pki/spiffe.ts';

@@ -20,7 +20,7 @@ import {
   readyInstances,
   rollOut,
 } from '#e2e/scenarios/support.ts';
-import type { Controller, MasterKeys } from '#model/generated.ts';
+import type { Controller, MasterKeys } from '#model/core/generated.ts';
 import { MasterKeyFiles, masterKeyOf, writeMasterKey } from '#pki/ca/master-keys.ts';
 import { parseShare } from '#plan/secrets/shares.ts';
 

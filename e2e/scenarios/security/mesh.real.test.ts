@@ -9,7 +9,7 @@ import { type Cluster, run, startCluster } from '#e2e/harness/cluster.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { benchImage, ensureImages } from '#e2e/harness/images.ts';
 import { type Authorities, createAuthorities, loadAuthorities } from '#pki/ca/authority.ts';
-import type { EndpointsView } from '#model/sidecar-view.ts';
+import type { EndpointsView } from '#model/network/sidecar-view.ts';
 import { issueLeaf } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import type { SpiffeIdentity } from '#pki/spiffe.ts';

@@ -6,7 +6,7 @@ import { request } from 'node:http';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import type { Condition } from '#model/generated.ts';
+import type { Condition } from '#model/core/generated.ts';
 import { callApi } from '#api/client.ts';
 import { paths } from '#api/protocol.ts';
 import { type AgentHandle, type Cluster, startCluster } from '#e2e/harness/cluster.ts';

@@ -11,8 +11,8 @@ import { type AgentHandle, type Cluster, startCluster } from '#e2e/harness/clust
 import { digestsAt, secretApp } from '#e2e/harness/secret-app.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import { apply, eventually, instances, nodesActive, nodesOf, probing, readyInstances, rollOut } from '#e2e/scenarios/support.ts';
-import { sha256Hex } from '#model/digest.ts';
-import { secretsPrefix } from '#model/keys.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { secretsPrefix } from '#model/core/keys.ts';
 import { allKinds } from '#ops/records/kinds.ts';
 import { secureStore } from './securing.ts';
 import { denied, held, rootsOf, storeAs } from './stolen.ts';

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 import type { Store } from '#platform/ports.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import type { AgentHandle, Cluster } from '#e2e/harness/cluster.ts';
 import { first } from '#e2e/scenarios/killing.ts';

@@ -6,7 +6,7 @@ import { key } from '#e2e/harness/records.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import { apply, eventually, nodesActive, nodesOf } from '#e2e/scenarios/support.ts';
 import { worded } from '#e2e/scenarios/wording.ts';
-import type { Node } from '#model/generated.ts';
+import type { Node } from '#model/core/generated.ts';
 import type { Store } from '#platform/ports.ts';
 import { runSecure, secureStore, storeAsOperator } from './securing.ts';
 import { denied, storeAs } from './stolen.ts';

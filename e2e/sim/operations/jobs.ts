@@ -4,9 +4,9 @@
 import type { Operation, Scene } from './scene.ts';
 import type { WatchEvent } from '#platform/ports.ts';
 import { seededRandom } from '#platform/random.ts';
-import type { JobRun, ServiceInstance } from '#model/generated.ts';
-import { keyOf, parseKey, prefixOf } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import type { JobRun, ServiceInstance } from '#model/core/generated.ts';
+import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import type { History } from '#e2e/sim/history.ts';
 import { ownUnits } from '#e2e/sim/machines.ts';
 import { clusterId, type SimulatedNode } from '#e2e/sim/world.ts';

@@ -2,8 +2,8 @@
 // Guarantees: each law allows for information that the writer could not have yet, and for manual changes by the operator.
 import type { Operation, Scene } from './scene.ts';
 import type { WatchEvent } from '#platform/ports.ts';
-import type { Service, ServiceInstance } from '#model/generated.ts';
-import { keyOf, parseKey, prefixOf } from '#model/keys.ts';
+import type { Service, ServiceInstance } from '#model/core/generated.ts';
+import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
 import { ownUnits } from '#e2e/sim/machines.ts';
 import type { Operator } from '#e2e/sim/operator.ts';
 import { clusterId, type SimulatedNode } from '#e2e/sim/world.ts';

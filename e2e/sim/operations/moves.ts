@@ -1,6 +1,6 @@
 // Moves of data: the operations, faults that meet a move, and what must be left of moves in the end. data.ts has the laws.
-import type { Move } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import type { Move } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { hasEnded, isBeforeSwitch, newMove } from '#plan/volumes/move-record.ts';
 import { clusterId, type SimulatedNode } from '#e2e/sim/world.ts';
 import type { Draw, Operation, Scene } from './scene.ts';

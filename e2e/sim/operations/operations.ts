@@ -2,7 +2,7 @@
 // Guarantees: an operation depends only on the seed. An operation that is not possible now returns undefined and changes nothing.
 // Faults end after a while, or with `endFaults`.
 import type { Random } from '#platform/ports.ts';
-import type { Kind } from '#model/kinds.ts';
+import type { Kind } from '#model/core/kinds.ts';
 import { type MemoryClient, noFaults, type Partition } from '#store/testing/memory-store.ts';
 import { jobOperations, pauseSchedules } from './jobs.ts';
 import { lifecycleOperations, settleDependencies } from './lifecycle.ts';

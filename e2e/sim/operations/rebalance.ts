@@ -1,7 +1,7 @@
 // Rebalances: the operations, the laws of their record, and what must be left of them in the end.
-import type { Rebalance } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import type { Rebalance } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import { planRebalance } from '#plan/moves/rebalance/plan.ts';
 import { describeStep, isOpen, type RebalanceStep, servicesOf } from '#plan/volumes/rebalance-step.ts';
 import { emptyMemory, emptyTables, putParsed } from '#plan/core/cluster/snapshot.ts';

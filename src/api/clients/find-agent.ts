@@ -1,9 +1,9 @@
 // Finds the API of a node's agent through the store, with the certificates that prove its identity.
 import type { Store } from '#platform/ports.ts';
-import { parseEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import { keyOf } from '#model/keys.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import type { AgentServer } from '#api/agent-client.ts';
 
 /** Throws `unsupported` if the agent serves no API. */

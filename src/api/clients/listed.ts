@@ -1,10 +1,10 @@
 // Finds out who a client of an API is: the store lists the certificates that are accepted.
 // Guarantees: a revoked or deleted certificate is refused within seconds. While the store is unreachable, known clients keep their access.
 import type { Clock, Store } from '#platform/ports.ts';
-import { parseEntry } from '#model/entry.ts';
-import { asPhotonError } from '#model/errors.ts';
-import type { ClientCertificate, RevokedCertificate } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import { asPhotonError } from '#model/core/errors.ts';
+import type { ClientCertificate, RevokedCertificate } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { isAccepted } from '#plan/access/api-access.ts';
 
 /** The store and cluster in which accepted certificates are listed. */

@@ -1,8 +1,8 @@
 // How a person reaches the APIs of a cluster: with which certificate, and at which controllers.
-import { parseEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { ClientCertificate } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { ClientCertificate } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
 import { trustedRoots } from '#plan/certificates/ca-record.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';

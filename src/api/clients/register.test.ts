@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { systemRandom } from '#platform/random.ts';
 import { SimulatedClock, systemClock } from '#platform/time/clock.ts';
-import { prefixOf } from '#model/keys.ts';
+import { prefixOf } from '#model/core/keys.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { ListedClients } from './listed.ts';

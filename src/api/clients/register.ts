@@ -2,10 +2,10 @@
 // Guarantees: the key stays in memory. After a crash of the program, the certificate is refused once its lease has expired.
 // The caller must: call `close`.
 import type { Clock, Log, Random, Store } from '#platform/ports.ts';
-import { encodeRecord } from '#model/entry.ts';
-import type { ClientCertificate } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import { encodeRecord } from '#model/store/entry.ts';
+import type { ClientCertificate } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { holdLease } from '#store/lease.ts';

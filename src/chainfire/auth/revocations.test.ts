@@ -8,8 +8,8 @@ import { Client } from '#chainfire/testing/client.ts';
 import { type RunningServer, startChainfire } from '#chainfire/testing/subjects.ts';
 import type { Draft, Message } from '#chainfire/wire/protobuf.ts';
 import * as wire from '#chainfire/wire/etcd.ts';
-import { keyOf } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import { type StoreClient, storeUser } from '#plan/access/access-roles.ts';
 
 const certificates = new StoreCertificates('prod');

@@ -3,8 +3,8 @@
 // only while authentication is on: otherwise every client could write them, not only controllers and operators.
 import type { PeerCertificate, TLSSocket } from 'node:tls';
 import { contain } from '#platform/exceptions.ts';
-import type { RevokedCertificate } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import type { RevokedCertificate } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';
 import { KeyValue } from '#chainfire/wire/etcd.ts';
 import type { Keyspace } from '#chainfire/data/keyspace.ts';

@@ -10,7 +10,7 @@ import { Permission, permissionTypes } from '#chainfire/wire/etcd.ts';
 import type { Data } from '#chainfire/data/database.ts';
 import { maxKeyBytes } from '#chainfire/data/records.ts';
 import { below, covers, everything, holds, type KeyRange, keyRange } from '#chainfire/data/range.ts';
-import { clusterIn, clusterPrefix } from '#model/keys.ts';
+import { clusterIn, clusterPrefix } from '#model/core/keys.ts';
 
 const root = 'root';
 const tokenMs = 300_000;

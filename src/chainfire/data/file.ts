@@ -2,7 +2,7 @@
 // Guarantees: a truncated file, or one with lost or overwritten pages, is refused and not changed. Damage inside a page is not detected,
 // nor are all pages of a very large file checked, because the start has to be fast.
 import { closeSync, existsSync, fstatSync, openSync, readSync } from 'node:fs';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 
 export function damaged(file: string, message: string): PhotonError {
   return new PhotonError('invalid_config', message, {

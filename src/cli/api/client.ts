@@ -6,7 +6,7 @@ import { relayPath } from '#api/agent-protocol.ts';
 import { debugPath } from '#api/debug-protocol.ts';
 import { answerPath, type OperationLine, operationPath, portsHeader, type Question } from '#api/people-protocol.ts';
 import { tunnelPath } from '#api/tunnel-protocol.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { Channels } from '#ops/agents/context.ts';
 import type { OperationName } from '#ops/types.ts';
 import { operationRules } from '#model/access/operation-rules.ts';

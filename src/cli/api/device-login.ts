@@ -1,6 +1,6 @@
 // Logs in at the cluster's OIDC provider, with a browser on any machine. Only the controller talks to the provider.
 import { type DeviceLogin, type DeviceSession, type LoginMethods, loginPaths } from '#api/people-protocol.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { LoginHost } from '#cli/commands/login.ts';
 import { visible } from '#cli/output/table.ts';

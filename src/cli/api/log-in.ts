@@ -3,7 +3,7 @@
 import { resolve } from 'node:path';
 import { presentedRoot } from '#api/find-root.ts';
 import { loginPaths } from '#api/people-protocol.ts';
-import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
+import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import { parseSecret } from '#plan/access/credentials.ts';
 import { confirm } from '#cli/host-access.ts';
 import { type GlobalFlags, resolveSettings, timeoutOf } from '#cli/options.ts';

@@ -1,7 +1,7 @@
 // The logins of this user, as named contexts, and the choice between one of them and direct access to the store.
 // Guarantees: only this user can read their files.
 import { dirname, join } from 'node:path';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { type Environment, type GlobalFlags, ownConfigFile, resolveSettings } from '#cli/options.ts';
 

@@ -2,8 +2,8 @@
 import { isUntrusted } from '#api/client.ts';
 import { findRoot } from '#api/find-root.ts';
 import { type ClusterAccess, controllersPath } from '#api/people-protocol.ts';
-import { PhotonError } from '#model/errors.ts';
-import { sameJson } from '#model/json.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { sameJson } from '#model/core/json.ts';
 import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
 import { systemRandom } from '#platform/random.ts';
 import { systemClock } from '#platform/time/clock.ts';

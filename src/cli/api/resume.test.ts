@@ -1,7 +1,7 @@
 // What a stream yields after it has continued at another controller.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { JobRun } from '#model/generated.ts';
+import type { JobRun } from '#model/core/generated.ts';
 import type { EventDocument } from '#ops/events.ts';
 import { testContext } from '#cli/testing/context.ts';
 import { resumptions as rows } from './resume.ts';

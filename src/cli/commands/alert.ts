@@ -1,6 +1,6 @@
 // alert add|list|test|delete: manages the channels that get alerts.
 import { type Command, Option } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import { type Action, collect, durationFlag, idArgument } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { follow, printResult } from '#cli/output/result.ts';

@@ -1,6 +1,6 @@
 // apply -f FILE|DIR|- [--dry-run] [--wait[=TIMEOUT]], diff -f FILE|DIR|-: writes the records of documents, or previews the changes.
 import { type Command, Option } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import type { Source } from '#ops/apply/manifest.ts';
 import type { Written } from '#ops/records/written.ts';
 import { targetOf } from '#ops/wait/rollout-progress.ts';

@@ -1,6 +1,6 @@
 // auth whoami|can-i: shows the caller's name and roles, and whether they allow an operation.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import type { Action } from '#cli/command.ts';
 import { printResult } from '#cli/output/result.ts';
 import { renderTable, visible } from '#cli/output/table.ts';

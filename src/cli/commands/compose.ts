@@ -1,6 +1,6 @@
 // compose convert: prints the records for compose files.
 import { type Command, Option } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import { collect } from '#cli/command.ts';
 import type { Terminal } from '#cli/context.ts';
 import type { Environment, GlobalFlags } from '#cli/options.ts';

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { type Command, Option } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import type { CredentialSummary } from '#ops/credentials.ts';
 import { personRoles } from '#plan/access/access-roles.ts';
 import { describeRoles } from '#plan/access/credentials.ts';

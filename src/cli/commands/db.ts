@@ -1,6 +1,6 @@
 // db create|list|allow|disallow|shell|rotate|upgrade: database servers, and the databases that apps have on them.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes, PhotonError } from '#model/errors.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { ListedServer } from '#ops/databases/servers.ts';
 import type { MessageEvent } from '#ops/stacks/events.ts';
 import { parseImage } from '#plan/databases/engines.ts';

@@ -1,6 +1,6 @@
 // delete KIND ID… [--force] [--wait[=TIMEOUT]]: deletes records, unless the cluster still needs them.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import type { Written } from '#ops/records/written.ts';
 import { type Action, splitKind, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';

@@ -1,7 +1,7 @@
 // describe KIND ID…: prints a record and its related records.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
-import type { Kind } from '#model/kinds.ts';
+import { exitCodes } from '#model/core/errors.ts';
+import type { Kind } from '#model/core/kinds.ts';
 import { describeProblem, type Problem } from '#model/validation/problem.ts';
 import type { Description } from '#ops/records/describe.ts';
 import type { Selection } from '#ops/records/get.ts';

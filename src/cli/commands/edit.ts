@@ -4,7 +4,7 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes, PhotonError } from '#model/errors.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Edited, EditTarget } from '#ops/apply/edit.ts';
 import type { Consent } from '#ops/grants/requests.ts';
 import { type Action, splitKind } from '#cli/command.ts';

@@ -1,6 +1,6 @@
 // events [-f] [--for KIND/ID]: prints events, newest last; with -f also new ones until interrupted.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import type { EventDocument } from '#ops/events.ts';
 import type { Action } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';

@@ -1,6 +1,6 @@
 // get KIND [ID…]: prints records.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import type { Selection } from '#ops/records/get.ts';
 import { type Action, splitKind } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';

@@ -1,7 +1,7 @@
 // grant list|add|revoke: shows, gives and ends the access of services to machines.
 import type { Command } from '@commander-js/extra-typings';
-import { count } from '#model/count.ts';
-import { exitCodes, PhotonError } from '#model/errors.ts';
+import { count } from '#model/core/count.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { ListedGrant } from '#ops/grants/grants.ts';
 import { describeHostAccess } from '#plan/grants/describe-access.ts';
 import { type Action, idArgument } from '#cli/command.ts';

@@ -1,6 +1,6 @@
 // image push: sends an image of this machine's Docker to nodes, without a registry.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import { type Action, collect } from '#cli/command.ts';
 import { withLocalDocker } from '#cli/local-docker.ts';
 import type { Environment } from '#cli/options.ts';

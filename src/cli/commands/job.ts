@@ -1,11 +1,11 @@
 // job run|list|logs|stop: starts, lists and stops runs of jobs, and prints their output.
 // Guarantees: prints output unchanged, with the task's number before each line if there are several tasks. Notes about it go to stderr.
 import type { Command } from '@commander-js/extra-typings';
-import { scheduleOf } from '#model/defaults.ts';
-import { age, parseDuration } from '#model/duration.ts';
-import { exitCodes } from '#model/errors.ts';
-import type { JobRun } from '#model/generated.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { scheduleOf } from '#model/apps/defaults.ts';
+import { age, parseDuration } from '#model/core/duration.ts';
+import { exitCodes } from '#model/core/errors.ts';
+import type { JobRun } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import type { JobSummary, ListedRun } from '#ops/jobs/list.ts';
 import type { OutputEvent, OutputQuery, RunEvent } from '#ops/jobs/output.ts';
 import { isOver, tasksText } from '#ops/jobs/progress.ts';

@@ -1,6 +1,6 @@
 // login URL, logout, and context list|use|delete: chooses the cluster whose API commands use.
 import type { Command } from '@commander-js/extra-typings';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { chooseApi, currentContext, deleteLogin, direct, listContexts, readLogin, saveLogin, useContext } from '#cli/api/logins.ts';
 import type { Context } from '#cli/context.ts';
 import type { Environment, GlobalFlags } from '#cli/options.ts';

@@ -1,8 +1,8 @@
 // secret rotate-key, cluster seal and cluster unseal.
 // Guarantees: the shares are printed before the cluster uses their key. No share comes from the argument list.
 import type { Command } from '@commander-js/extra-typings';
-import { count } from '#model/count.ts';
-import { exitCodes, PhotonError } from '#model/errors.ts';
+import { count } from '#model/core/count.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { InputOf } from '#ops/types.ts';
 import { shareCount, sharesNeeded } from '#plan/secrets/shares.ts';
 import type { Action } from '#cli/command.ts';

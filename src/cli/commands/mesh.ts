@@ -1,8 +1,8 @@
 // mesh endpoints|policies|connections SERVICE, policy explain --live: shows calls on this machine as its sidecars and its kernel see them.
 import type { Command } from '@commander-js/extra-typings';
-import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
-import { defaultConfigFile, pathsOf } from '#model/node-files.ts';
-import type { ConnectionView, EndpointsView, PairView, PoliciesView } from '#model/sidecar-view.ts';
+import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
+import { defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
+import type { ConnectionView, EndpointsView, PairView, PoliciesView } from '#model/network/sidecar-view.ts';
 import { withServices } from '#plan/network/firewall/local-connections.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
 import { diskFiles } from '#platform/system/files.ts';

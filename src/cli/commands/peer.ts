@@ -1,7 +1,7 @@
 // peer add|list|delete: manages people's devices in the WireGuard mesh. A device's private key is created here, and only printed.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
-import { keepaliveS, wireguardMtu } from '#model/wireguard.ts';
+import { exitCodes } from '#model/core/errors.ts';
+import { keepaliveS, wireguardMtu } from '#model/network/wireguard.ts';
 import type { AddedDevice } from '#ops/nodes/devices.ts';
 import type { Action } from '#cli/command.ts';
 import { get } from '#cli/commands/get.ts';

@@ -1,8 +1,8 @@
 // photoncloud-ctl policy, and what apply says about access policies.
 import assert from 'node:assert/strict';
 import { beforeEach, describe, it } from 'node:test';
-import { keyOf } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import { parseManifests } from '#ops/apply/manifest.ts';
 import { planChanges } from '#ops/apply/write.ts';
 import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';

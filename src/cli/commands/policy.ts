@@ -1,8 +1,8 @@
 // policy explain SOURCE TARGET: shows how a call between two services is secured, whether it is allowed, and by which rules.
 // policy suggest: prints the policies that allow the calls of the last day.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
-import { defaultConfigFile } from '#model/node-files.ts';
+import { exitCodes } from '#model/core/errors.ts';
+import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import type { AccessExplanation, CallExplanation } from '#ops/policies/explain.ts';
 import { type Action, idArgument } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';

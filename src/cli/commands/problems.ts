@@ -1,6 +1,6 @@
 // problems: lists what is wrong now.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
 import type { Action } from '#cli/command.ts';
 import { printResult } from '#cli/output/result.ts';

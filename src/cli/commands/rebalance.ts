@@ -1,7 +1,7 @@
 // rebalance [SERVICE…]: moves instances to nodes that have joined or returned.
 import { type Command, Option } from '@commander-js/extra-typings';
-import { count } from '#model/count.ts';
-import { exitCodes, PhotonError } from '#model/errors.ts';
+import { count } from '#model/core/count.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { RebalanceSteps } from '#ops/nodes/rebalance.ts';
 import { slotsOf } from '#plan/volumes/rebalance-step.ts';
 import { type Action, waitFlag } from '#cli/command.ts';

@@ -1,6 +1,6 @@
 // registry login|list|logout: manages the cluster's logins for private registries.
 import { type Command, Option } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import { loginTitle } from '#ops/registries.ts';
 import type { Action } from '#cli/command.ts';
 import { printResult } from '#cli/output/result.ts';

@@ -1,7 +1,7 @@
 // rollout status|history|pause|resume|promote|undo|restart SERVICE: controls the rollouts of a service.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
+import { exitCodes } from '#model/core/errors.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import type { Changed } from '#ops/records/change.ts';
 import type { Undone } from '#ops/rollouts.ts';
 import { type Target, targetOf } from '#ops/wait/rollout-progress.ts';

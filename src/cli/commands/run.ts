@@ -2,7 +2,7 @@
 import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings';
 import type { WebSocket } from 'ws';
 import { splitWords } from '#compose/command-line.ts';
-import { exitCodes, PhotonError } from '#model/errors.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { NotAttached, type OneOffInput } from '#ops/jobs/one-off.ts';
 import { type Action, idArgument, onService } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';

@@ -2,8 +2,15 @@
 // Guarantees: a value never comes from the arguments, and only `show` prints one.
 import { readFile } from 'node:fs/promises';
 import { type Command, Option } from '@commander-js/extra-typings';
-import { exitCodes, PhotonError } from '#model/errors.ts';
-import { largestSecretBytes, parseSecretId, type SecretContent, type SecretName, secretTitle, stackOfScope } from '#model/secrets.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import {
+  largestSecretBytes,
+  parseSecretId,
+  type SecretContent,
+  type SecretName,
+  secretTitle,
+  stackOfScope,
+} from '#model/secrets/secrets.ts';
 import type { Effect, ListedVersion } from '#ops/secrets/secrets.ts';
 import { encryptContent } from '#store/secrets/age.ts';
 import { type Action, waitFlag } from '#cli/command.ts';

@@ -1,6 +1,6 @@
 // stack stop|start|restart|rollback|logs|env: the verbs of Docker Compose for a stack, or for some of its services.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import type { MessageEvent } from '#ops/stacks/events.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { type Action, waitFlag } from '#cli/command.ts';

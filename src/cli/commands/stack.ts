@@ -1,6 +1,6 @@
 // stack deploy|pull|list|status|delete: manages services that are deployed together, from compose files.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes, PhotonError } from '#model/errors.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Consent } from '#ops/grants/requests.ts';
 import type { Written } from '#ops/records/written.ts';
 import type { DeployInput } from '#ops/stacks/deploy.ts';

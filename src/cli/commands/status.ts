@@ -1,10 +1,10 @@
 // status: prints an overview of the cluster, and what needs the operator's attention.
 import type { Command } from '@commander-js/extra-typings';
-import { count } from '#model/count.ts';
-import { exitCodes } from '#model/errors.ts';
-import { formatVersion } from '#model/format.ts';
-import type { Kind } from '#model/kinds.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
+import { count } from '#model/core/count.ts';
+import { exitCodes } from '#model/core/errors.ts';
+import { formatVersion } from '#model/store/format.ts';
+import type { Kind } from '#model/core/kinds.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import type { ClusterStatus } from '#plan/explain/status/status.ts';
 import { version } from '#platform/version.ts';
 import type { Action } from '#cli/command.ts';

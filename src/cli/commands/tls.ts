@@ -1,6 +1,6 @@
 // tls list|root: shows the certificates of routes.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import type { HostCertificate } from '#plan/explain/why/https.ts';
 import type { Action } from '#cli/command.ts';
 import { untilOf } from '#cli/output/columns.ts';

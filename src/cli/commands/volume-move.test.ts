@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Move, Node } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import type { Move, Node } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { putAlive } from '#ops/testing/agents.ts';
 import { putAs } from '#ops/testing/context.ts';
 import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';

@@ -1,8 +1,8 @@
 // volume move|choose|copy|moves: moves data to another node, uses a marked copy, and lists the moves.
 import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings';
-import { bytesText, parseBytes } from '#model/bytes.ts';
-import { parseDuration } from '#model/duration.ts';
-import { exitCodes, PhotonError } from '#model/errors.ts';
+import { bytesText, parseBytes } from '#model/core/bytes.ts';
+import { parseDuration } from '#model/core/duration.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { MoveInput } from '#ops/moves.ts';
 import { type MoveView, slotName } from '#plan/volumes/move-record.ts';
 import type { Action } from '#cli/command.ts';

@@ -1,7 +1,7 @@
 // volume list, show and delete, with agents that answer or not.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { putAs } from '#ops/testing/context.ts';
 import { measured_at, putVolumes } from '#ops/testing/volumes.ts';
 import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';

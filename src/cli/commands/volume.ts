@@ -1,8 +1,8 @@
 // volume list|show|bind|release|start-empty|delete: shows where data is and what uses it, lets instances start without it, or deletes it.
 import type { Command } from '@commander-js/extra-typings';
-import { changingFilesNote } from '#model/backup-words.ts';
-import { bytesText } from '#model/bytes.ts';
-import { exitCodes } from '#model/errors.ts';
+import { changingFilesNote } from '#model/backups/words.ts';
+import { bytesText } from '#model/core/bytes.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import type { VolumeEvent } from '#ops/agents/volumes/read.ts';
 import type { VolumeRow } from '#plan/explain/usage/volume-rows.ts';
 import type { Action } from '#cli/command.ts';

@@ -1,7 +1,7 @@
 // watch KIND [ID…]: prints the records, then every change until interrupted.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
-import { timestamp } from '#model/time.ts';
+import { exitCodes } from '#model/core/errors.ts';
+import { timestamp } from '#model/core/time.ts';
 import type { Selection } from '#ops/records/get.ts';
 import { kindOf } from '#ops/records/kinds.ts';
 import type { RecordChange } from '#ops/records/watch.ts';

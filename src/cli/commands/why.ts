@@ -1,9 +1,9 @@
 // why KIND/ID, why SERVICE: prints the explanation of a record, and the last output of its failed instances.
 import type { Command } from '@commander-js/extra-typings';
-import { age } from '#model/duration.ts';
-import { exitCodes } from '#model/errors.ts';
-import type { Event, ServiceInstance } from '#model/generated.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { age } from '#model/core/duration.ts';
+import { exitCodes } from '#model/core/errors.ts';
+import type { Event, ServiceInstance } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { hasFailed } from '#plan/explain/logs/subjects.ts';
 import { recordOfDocument } from '#ops/records/read.ts';
 import type { Explanation, Obstacle, Step } from '#plan/explain/why/parts.ts';

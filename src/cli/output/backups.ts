@@ -1,5 +1,5 @@
 // The columns that describe the backups of a volume or a slot.
-import { contentWords } from '#model/backup-words.ts';
+import { contentWords } from '#model/backups/words.ts';
 import type { BackupAges } from '#plan/backups/findings.ts';
 import { ageOf } from './columns.ts';
 

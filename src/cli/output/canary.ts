@@ -1,5 +1,5 @@
 // The error rates of a rollout with canaries, for `rollout status` and `why`.
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import type { CanaryCalls } from '#ops/agents/canary.ts';
 import { describeCalls } from '#plan/explain/usage/calls.ts';
 import type { Context } from '#cli/context.ts';

@@ -1,6 +1,6 @@
 // Defines the table columns of each kind.
-import { calledName } from '#model/address.ts';
-import { statusOfStep } from '#model/orders.ts';
+import { calledName } from '#model/core/address.ts';
+import { statusOfStep } from '#model/volumes/orders.ts';
 import {
   appAddrOf,
   calledProtocolOf,
@@ -11,16 +11,16 @@ import {
   nodeStateOf,
   replicasOf,
   runOf,
-} from '#model/defaults.ts';
-import type * as t from '#model/generated.ts';
-import type { AnyRecord, Kind, RecordByKind } from '#model/kinds.ts';
-import { parseTimestamp } from '#model/time.ts';
+} from '#model/apps/defaults.ts';
+import type * as t from '#model/core/generated.ts';
+import type { AnyRecord, Kind, RecordByKind } from '#model/core/kinds.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { statedAccessOf } from '#plan/network/policies/access-policy.ts';
 import { tokenState } from '#plan/nodes/admission.ts';
-import { bytesText } from '#model/bytes.ts';
-import { age } from '#model/duration.ts';
+import { bytesText } from '#model/core/bytes.ts';
+import { age } from '#model/core/duration.ts';
 import type { Problem } from '#model/validation/problem.ts';
-import { routeText } from '#model/routes.ts';
+import { routeText } from '#model/ingress/routes.ts';
 import type { ListedRecord } from '#ops/records/get.ts';
 import { recordOfDocument } from '#ops/records/read.ts';
 import { type Cell, cut, type Tone } from './table.ts';

@@ -1,8 +1,8 @@
 // --wait also waits for the routes of a service.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyOf } from '#model/keys.ts';
-import { explain } from '#model/reasons.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { explain } from '#model/explain/reasons.ts';
 import { parseManifests } from '#ops/apply/manifest.ts';
 import { type TestContext, testContext } from '#cli/testing/context.ts';
 import { putAs, settle } from '#ops/testing/context.ts';

@@ -1,7 +1,7 @@
 // Prints the progress of operations on stacks and compose files.
 import { describeFinding } from '#compose/file/findings.ts';
-import { bytesText } from '#model/bytes.ts';
-import { PhotonError } from '#model/errors.ts';
+import { bytesText } from '#model/core/bytes.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { PlannedChange } from '#ops/apply/change.ts';
 import type { StackEvent } from '#ops/stacks/events.ts';
 import type { ServiceState } from '#ops/stacks/state.ts';

@@ -1,8 +1,8 @@
 // Prints records as tables, with the data that they show from other records.
-import { calledProtocolOf } from '#model/defaults.ts';
-import { lastFailedRuns } from '#model/failed-runs.ts';
-import { parseKey } from '#model/keys.ts';
-import type { Kind, RecordByKind } from '#model/kinds.ts';
+import { calledProtocolOf } from '#model/apps/defaults.ts';
+import { lastFailedRuns } from '#model/jobs/failed-runs.ts';
+import { parseKey } from '#model/core/keys.ts';
+import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import type { ListedRecord } from '#ops/records/get.ts';
 import { recordOfDocument } from '#ops/records/read.ts';
 import type { Context, Terminal } from '#cli/context.ts';

@@ -1,8 +1,8 @@
 // Shows the progress of a wait: in place on a terminal, else one line for each change.
 import type { Clock } from '#platform/ports.ts';
-import { age } from '#model/duration.ts';
-import { exitCodes } from '#model/errors.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
+import { age } from '#model/core/duration.ts';
+import { exitCodes } from '#model/core/errors.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import type { StoreEvent } from '#ops/stream.ts';
 import type { Progress } from '#ops/wait/rollout-progress.ts';
 import type { Wait, WaitResult } from '#ops/wait/rows.ts';

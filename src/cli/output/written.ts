@@ -1,6 +1,6 @@
 // Prints the results of writes and deletions, and previews of changes.
-import { count } from '#model/count.ts';
-import { exitCodes, PhotonError } from '#model/errors.ts';
+import { count } from '#model/core/count.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { PlannedChange, Verdict } from '#ops/apply/change.ts';
 import type { Preview } from '#ops/apply/preview.ts';
 import { describeDifference } from '#ops/records/differences.ts';

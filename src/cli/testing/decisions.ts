@@ -1,7 +1,7 @@
 // Prints the decisions of the planner, `why` and other commands for a model cluster with many problems, without their sentences. The test
 // of the catalogue of reasons compares the output with real and with random sentences.
-import { reasonFields, reasonOf } from '#model/reasons.ts';
-import { timestamp } from '#model/time.ts';
+import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
+import { timestamp } from '#model/core/time.ts';
 import { planCluster } from '#plan/loops/cluster/cluster.ts';
 import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { memoryOfRecords } from '#plan/explain/why/why.ts';

@@ -1,7 +1,7 @@
 // A simulated cluster as different people use it, for tests of commands.
 import assert from 'node:assert/strict';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import { keyOf } from '#model/keys.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { putAs } from '#ops/testing/context.ts';
 import { isAllowed, storeRoles } from '#plan/access/access-roles.ts';
 import type { Store } from '#platform/ports.ts';

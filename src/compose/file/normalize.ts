@@ -1,5 +1,5 @@
 // Brings the short forms of a service into the long ones, so that values of several files can be merged by name.
-import { normalizePath } from '#model/path.ts';
+import { normalizePath } from '#model/core/path.ts';
 import { fieldsOf, isList, itemsOf, type Part, textOf, withFields } from './part.ts';
 
 type Form = (part: Part) => Part;

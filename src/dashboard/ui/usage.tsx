@@ -1,6 +1,6 @@
 // Amounts of CPU, memory and disk space. An unknown amount is a dash, never zero.
 import type { ReactNode } from 'react';
-import { bytesText } from '#model/bytes.ts';
+import { bytesText } from '#model/core/bytes.ts';
 
 export const unknown = <span className="muted">–</span>;
 

@@ -1,9 +1,9 @@
 // cluster backup and cluster recovery-key. Both need the CA directory: they use the given one, or that of a controller, as root.
 // Guarantees: the recovery key is only printed. Controllers get what `BackupKeys` has, as input.
-import { exitCodes, PhotonError } from '#model/errors.ts';
-import type { Controller, Node } from '#model/generated.ts';
-import { installPaths, unitPrograms } from '#model/installation.ts';
-import { timestamp } from '#model/time.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import type { Controller, Node } from '#model/core/generated.ts';
+import { installPaths, unitPrograms } from '#model/install/installation.ts';
+import { timestamp } from '#model/core/time.ts';
 import { readValid } from '#ops/records/change.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 import { loadAuthorities } from '#pki/ca/authority.ts';
@@ -31,7 +31,7 @@ import type { Environment } from '#cli/options.ts';
 import { printResult } from '#cli/output/result.ts';
 import { type BackupHead, createRecoveryKey, recoveryKeyText, saveBackupKeys, writeBackupFile } from './backup-file.ts';
 import { networkInterfaces } from 'node:os';
-import { isInRange, wireguardRangeOf } from '#model/wireguard.ts';
+import { isInRange, wireguardRangeOf } from '#model/network/wireguard.ts';
 import { recordsOf } from '#plan/core/entries.ts';
 import { firstAddressOf } from '#plan/network/wireguard/addresses.ts';
 

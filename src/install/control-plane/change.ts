@@ -3,10 +3,10 @@
 // machines that the operator names, as input of a step.
 import { createReadStream, existsSync } from 'node:fs';
 import { isIPv4 } from 'node:net';
-import { count } from '#model/count.ts';
-import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
-import type { Controller } from '#model/generated.ts';
-import { etcdPaths } from '#model/installation.ts';
+import { count } from '#model/core/count.ts';
+import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
+import type { Controller } from '#model/core/generated.ts';
+import { etcdPaths } from '#model/install/installation.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 import {
   checkVersions,

@@ -2,9 +2,9 @@
 // Guarantees: reaches a member at the address that the store or the operator has named, never at one that a node only states.
 // Callers must: call `close`.
 import { isIPv4 } from 'node:net';
-import { PhotonError } from '#model/errors.ts';
-import type { Node } from '#model/generated.ts';
-import { installPaths } from '#model/installation.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Node } from '#model/core/generated.ts';
+import { installPaths } from '#model/install/installation.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 import { clientUrl } from '#plan/install/control-plane.ts';
 import type { DirectContext } from '#cli/context.ts';

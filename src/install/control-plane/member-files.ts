@@ -3,8 +3,8 @@
 import { constants, existsSync } from 'node:fs';
 import { open, readdir, readFile, rename, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { PhotonError } from '#model/errors.ts';
-import { etcdPaths, installPaths, unitPrograms } from '#model/installation.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { etcdPaths, installPaths, unitPrograms } from '#model/install/installation.ts';
 import { authorityFiles, loadAuthorities } from '#pki/ca/authority.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
 import { storeUser } from '#plan/access/access-roles.ts';

@@ -1,9 +1,9 @@
 // node add: installs PhotonCloud on machines over SSH, and joins them.
 // Guarantees: changes no machine before all were checked. A token is for one node, and is in no argument list. Can be repeated.
-import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
-import type { Node } from '#model/generated.ts';
-import { installPaths } from '#model/installation.ts';
-import { keyOf } from '#model/keys.ts';
+import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
+import type { Node } from '#model/core/generated.ts';
+import { installPaths } from '#model/install/installation.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { findJoinTarget, type NewNodeOptions, refuseIgnoredOptions } from '#ops/nodes/join-target.ts';
 import { createToken, revokeToken } from '#ops/nodes/tokens.ts';
 import { readMeta } from '#ops/policies/meta.ts';

@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
+import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import {
   appJournal,
   etcdPaths,
@@ -13,8 +13,8 @@ import {
   unitPrograms,
   unitUsers,
   wireguardUnit,
-} from '#model/installation.ts';
-import { defaultConfigFile } from '#model/node-files.ts';
+} from '#model/install/installation.ts';
+import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import { removeWireguard } from '#platform/system/wireguard.ts';
 import { isPurged } from '#plan/install/files.ts';
 import { ownUfwRules } from '#plan/install/ufw.ts';

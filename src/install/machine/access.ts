@@ -2,7 +2,7 @@
 // Guarantees: root reads and writes that user's files only with the user's own permissions, as any of them may be a link.
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { installPaths } from '#model/installation.ts';
+import { installPaths } from '#model/install/installation.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { saveCredentials } from '#install/store/client-config.ts';
 import type { Environment } from '#cli/options.ts';

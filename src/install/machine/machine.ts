@@ -1,7 +1,7 @@
 // Prepares this machine for a node: the part of an installation that all machines share.
 import { realpath, stat } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { exitCodes, PhotonError } from '#model/errors.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Trouble } from '#plan/explain/doctor/finding.ts';
 import { daemonJson, describeMachineChange, type MachineChange, planMachine } from '#plan/install/machine.ts';
 import { ufwComment } from '#plan/install/ufw.ts';

@@ -1,9 +1,9 @@
 // Observes which release the programs of this machine run, and whether they are ready. Changes nothing.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { ClusterMeta } from '#model/generated.ts';
-import { installPorts, type UnitProgram, unitPrograms } from '#model/installation.ts';
-import { defaultConfigFile, pathsOf } from '#model/node-files.ts';
+import type { ClusterMeta } from '#model/core/generated.ts';
+import { installPorts, type UnitProgram, unitPrograms } from '#model/install/installation.ts';
+import { defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
 import type { DesiredState } from '#plan/apps/instances/memory.ts';
 import { type HealthSection, readTable } from '#platform/config.ts';
 import { parseListen } from '#platform/net/health-server.ts';

@@ -1,7 +1,7 @@
 // The place of this machine in the WireGuard mesh of its cluster.
 import { existsSync } from 'node:fs';
-import { installPaths, wireguardUnit } from '#model/installation.ts';
-import { type AgentPaths, defaultConfigFile, defaultDataDir, pathsOf } from '#model/node-files.ts';
+import { installPaths, wireguardUnit } from '#model/install/installation.ts';
+import { type AgentPaths, defaultConfigFile, defaultDataDir, pathsOf } from '#model/nodes/node-files.ts';
 import type { MeshPlace } from '#plan/install/wireguard.ts';
 import { firstState, type WireguardState } from '#plan/network/wireguard/interface.ts';
 import { readTable } from '#platform/config.ts';
@@ -15,7 +15,7 @@ import {
   writeOwnKey,
   writeWireguardState,
 } from '#platform/system/wireguard.ts';
-import type { Peer } from '#model/generated.ts';
+import type { Peer } from '#model/core/generated.ts';
 import { byAddress } from '#plan/network/wireguard/addresses.ts';
 import { systemctl } from '#platform/system/systemd.ts';
 import { runProgram } from '#platform/system/exec.ts';

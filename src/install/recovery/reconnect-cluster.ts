@@ -1,6 +1,6 @@
 // cluster reconnect: points the first machine's programs, then all nodes, at its address.
 // Guarantees: stops no app. One failed node does not stop the others, and the command can be repeated.
-import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
+import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import { confirmRestore, readRestore, setNodeAddress } from '#ops/restore.ts';
 import { clientUrl } from '#plan/install/control-plane.ts';
 import { type NodeState, readNodeState, restoreRisks } from '#plan/install/recovery/restore.ts';

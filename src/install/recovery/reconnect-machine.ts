@@ -3,9 +3,9 @@
 import { existsSync } from 'node:fs';
 import { rename, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { exitCodes, PhotonError } from '#model/errors.ts';
-import { etcdPaths, installPaths, installPorts, type UnitProgram, unitProgramNames, unitPrograms } from '#model/installation.ts';
-import { type AgentPaths, defaultConfigFile, pathsOf } from '#model/node-files.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { etcdPaths, installPaths, installPorts, type UnitProgram, unitProgramNames, unitPrograms } from '#model/install/installation.ts';
+import { type AgentPaths, defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
 import { clientUrl } from '#plan/install/control-plane.ts';
 import type { DesiredState } from '#plan/apps/instances/memory.ts';
 import type { NodeState } from '#plan/install/recovery/restore.ts';
@@ -23,7 +23,7 @@ import { askReadiness } from '#install/machine/readiness.ts';
 import { changeSettings } from '#install/machine/settings.ts';
 import { apiInMesh } from '#plan/install/wireguard.ts';
 import { dialFirst, knowsPeer, readOwnPlace } from '#install/machine/wireguard.ts';
-import type { Peer } from '#model/generated.ts';
+import type { Peer } from '#model/core/generated.ts';
 
 const [store, etcd, controller, agent] = [
   'photoncloud-chainfire',

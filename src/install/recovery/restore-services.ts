@@ -2,11 +2,11 @@
 // Guarantees: the exit code is 0 only if no service waits for data, and all services are ready. A later run restores no volume a second time.
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { count } from '#model/count.ts';
-import { encodeRecord, parseEntry } from '#model/entry.ts';
-import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
-import { installPaths } from '#model/installation.ts';
-import { keyOf } from '#model/keys.ts';
+import { count } from '#model/core/count.ts';
+import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
+import { installPaths } from '#model/install/installation.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { commitAudited, retryOnConflict } from '#ops/audit/commit.ts';
 import type { NewBackupTarget } from '#ops/backups/targets.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';

@@ -1,7 +1,7 @@
 // The advice of install --restore if it lacks a key.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { openBackupFile } from '#install/backup/backup-file.ts';
 import { renewTarget } from './restore-services.ts';
 

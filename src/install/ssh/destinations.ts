@@ -1,8 +1,8 @@
 // Remembers how this person reaches each node over SSH. Not in the store: names of hosts and users belong to a person's own configuration.
 import { join } from 'node:path';
-import { sha256Hex } from '#model/digest.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Node } from '#model/generated.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Node } from '#model/core/generated.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { type Environment, stateDirectory } from '#cli/options.ts';

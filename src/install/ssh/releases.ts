@@ -2,8 +2,8 @@
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import { installPaths } from '#model/installation.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { installPaths } from '#model/install/installation.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { keepScript, readRelease, type Release } from '#platform/system/release.ts';
 import { type RootShell, sendDirectory } from './shell.ts';

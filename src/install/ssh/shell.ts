@@ -7,7 +7,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import type { Terminal } from '#cli/context.ts';
 import { visible } from '#cli/output/table.ts';

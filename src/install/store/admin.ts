@@ -1,8 +1,8 @@
 // Gives an operator with the CA directory full access to the store.
 import { readFile } from 'node:fs/promises';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import type { CertificateAuthorities } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { CertificateAuthorities } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { openStoreAccess, type StoreAccess } from '#store/etcd/access.ts';
 import { refuseNewerCluster } from '#store/format-guard.ts';
 import type { StoreOptions } from '#store/options.ts';

@@ -1,9 +1,9 @@
 // Issues certificates from the CA directory: for etcd, for its clients, and for this command.
 import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
-import { PhotonError } from '#model/errors.ts';
-import type { CertificateAuthorities } from '#model/generated.ts';
-import { timestamp } from '#model/time.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { CertificateAuthorities } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import { type Authorities, loadAuthorities } from '#pki/ca/authority.ts';
 import { readCertificates } from '#pki/x509/certificate.ts';
 import { issueStoreCertificate } from '#pki/ca/issue.ts';

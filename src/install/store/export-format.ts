@@ -6,9 +6,9 @@ import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/p
 import { dirname, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { fileError } from '#platform/system/files.ts';
-import { sha256Hex } from '#model/digest.ts';
-import { PhotonError } from '#model/errors.ts';
-import { formatMisfit, formatVersion, isNewerFormat, newerFormatError } from '#model/format.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { formatMisfit, formatVersion, isNewerFormat, newerFormatError } from '#model/store/format.ts';
 import type { SavedUsers } from '#plan/access/user-changes.ts';
 import { compareSums, type Item, type Sum, Summing } from '#store/copy.ts';
 

@@ -2,9 +2,9 @@
 // Guarantees: writes into a store that has keys only with --force. Verifies the result if the store was empty. Raises the epoch of each
 // cluster, so that its programs accept the store.
 import type { Clock } from '#platform/ports.ts';
-import { exitCodes, PhotonError } from '#model/errors.ts';
-import { formatIn, formatVersion, newerFormatError, newerFormatIn } from '#model/format.ts';
-import { clusterIn } from '#model/keys.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { formatIn, formatVersion, newerFormatError, newerFormatIn } from '#model/store/format.ts';
+import { clusterIn } from '#model/core/keys.ts';
 import { isChainAhead, kindOf, withRaisedEpoch } from '#plan/store/migration.ts';
 import type { SavedUsers } from '#plan/access/user-changes.ts';
 import type { StoreOptions } from '#store/options.ts';
@@ -21,7 +21,7 @@ import {
 } from './export-format.ts';
 import { printResult } from '#cli/output/result.ts';
 import { restoreUsers, saveUsers } from './restore-users.ts';
-import { count } from '#model/count.ts';
+import { count } from '#model/core/count.ts';
 
 /** Yields the items of all pages. Adds the number of skipped keys with a lease, and the revision, to `seen`. */
 async function* itemsOf(transfer: Transfer, seen: { leased: number; revision: number }, from = 0): AsyncGenerator<Item> {

@@ -2,7 +2,7 @@
 // Guarantees: the store only answers clients with a certificate of the cluster. A directory with other data is not changed.
 import { join } from 'node:path';
 import { diskFiles } from '#platform/system/files.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { storeFiles, storeFilesDir } from '#plan/store/store-tls.ts';
 import { Machine } from './processes.ts';
 import type { DirectContext } from '#cli/context.ts';

@@ -10,7 +10,7 @@ import { lockDirectory } from '#platform/system/directory-lock.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { type KernelProcess, listensAt, processesNaming, processesWith } from '#platform/system/procfs.ts';
 import { findBeside } from '#platform/system/exec.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 
 const readyWithinMs = 30_000;
 const endWithinMs = 10_000;

@@ -1,7 +1,7 @@
 // Saves and restores the users and permissions of a store, so that the same clients have access after an import or a copy.
 // Guarantees: turns authentication on only if every member refuses clients without a certificate; otherwise all clients would be locked
 // out.
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import type { SavedUsers } from '#plan/access/user-changes.ts';
 import { openStoreAccess, type StoreAccess } from '#store/etcd/access.ts';
 import { testHandshake } from '#store/etcd/tls-handshake.ts';

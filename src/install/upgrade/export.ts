@@ -1,6 +1,6 @@
 // machine export: exports the store with the CA of this machine's controller. An operator's own certificate may not read all of it.
-import { PhotonError } from '#model/errors.ts';
-import { installPaths, unitPrograms } from '#model/installation.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { installPaths, unitPrograms } from '#model/install/installation.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
 import { type ClusterSection, readTable } from '#platform/config.ts';
 import { asAdministrator } from '#install/store/admin.ts';

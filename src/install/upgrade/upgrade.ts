@@ -1,10 +1,10 @@
 // upgrade: switches the machines of a cluster to another release over SSH. Each machine checks the release, and returns by itself.
 // Guarantees: changes no machine before all were read, and none after a failure. Can be repeated.
 import { join } from 'node:path';
-import { count } from '#model/count.ts';
-import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
-import { installPaths, type ReleaseInfo } from '#model/installation.ts';
-import { timestamp } from '#model/time.ts';
+import { count } from '#model/core/count.ts';
+import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
+import { installPaths, type ReleaseInfo } from '#model/install/installation.ts';
+import { timestamp } from '#model/core/time.ts';
 import { readMeta } from '#ops/policies/meta.ts';
 import { finishUpgrade, readUpgradeState } from '#ops/upgrade.ts';
 import * as plan from '#plan/install/upgrade/upgrade.ts';

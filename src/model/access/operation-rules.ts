@@ -1,6 +1,6 @@
 // What each operation needs in the API. `make generate` collects it from the tags `@role` in src/ops.
 // Guarantees: the controller does not compile if an operation has no rule.
-import type { ClientCertificate } from '#model/generated.ts';
+import type { ClientCertificate } from '#model/core/generated.ts';
 import rules from '#schemas/api/rules.json' with { type: 'json' };
 
 export interface OperationRule {

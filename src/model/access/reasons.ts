@@ -1,8 +1,8 @@
 // Reasons that are about what a service may do: grants, quotas, and the policy of a node.
-import { bytesText, cpusText } from '#model/bytes.ts';
+import { bytesText, cpusText } from '#model/core/bytes.ts';
 import { cpuKeys, memoryKeys } from '#model/core/phrases.ts';
 import { row } from '#model/core/reason-row.ts';
-import { editCommand } from '#model/reasons/commands.ts';
+import { editCommand } from '#model/core/commands.ts';
 
 function signatureAdvice(image: string, found: string | undefined): string {
   const sign = `sign it with a key of policy.signed_by: cosign sign --key cosign.key ${image}. The agent checks again`;

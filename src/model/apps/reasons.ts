@@ -1,9 +1,9 @@
 // Reasons that are about services, their rollouts and their instances.
-import { bytesText } from '#model/bytes.ts';
+import { bytesText } from '#model/core/bytes.ts';
 import { failure } from '#model/core/failures.ts';
 import { because, memoryKeys, nodeLogs } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
-import { deleteCommand } from '#model/reasons/commands.ts';
+import { deleteCommand } from '#model/core/commands.ts';
 
 const rollout = fact({ service: 'text', revision: 'text', previous: 'text?' }, ({ revision, previous }) =>
   previous === undefined ? `revision ${revision}` : `from revision ${previous} to ${revision}`,

@@ -1,9 +1,9 @@
 // Reasons that are about the backups of volumes, and their restores. `slot` and `volume`: `SERVICE/SLOT`.
-import { bytesText } from '#model/bytes.ts';
+import { bytesText } from '#model/core/bytes.ts';
 import { phaseTexts } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
-import { releaseVolumeCommand, restoreCommand } from '#model/reasons/commands.ts';
-import { shellWord } from '#model/shell-word.ts';
+import { releaseVolumeCommand, restoreCommand } from '#model/core/commands.ts';
+import { shellWord } from '#model/core/shell-word.ts';
 
 const failed = (verb: string, advice: (slot: string) => string) =>
   row(

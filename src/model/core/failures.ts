@@ -1,5 +1,5 @@
 // Failures as reasons: each code of the catalogue of errors, so that a record can say why an action failed.
-import { type ErrorCode, errorCodes } from '#model/errors.ts';
+import { type ErrorCode, errorCodes } from './errors.ts';
 import { type Advice, fact, row, type Row, type Severity } from './reason-row.ts';
 
 /** `problem` is the failure in words, those of foreign programs included; programs read the rest. `attempts`: only of a start that keeps failing. */

@@ -1,9 +1,9 @@
 // Reasons that are about routes, Caddy, and the certificates and local names of hosts.
-import { bytesText } from '#model/bytes.ts';
+import { bytesText } from '#model/core/bytes.ts';
 import { failure } from '#model/core/failures.ts';
 import { nodeLogs } from '#model/core/phrases.ts';
 import { fact, row, unnamed } from '#model/core/reason-row.ts';
-import { editCommand } from '#model/reasons/commands.ts';
+import { editCommand } from '#model/core/commands.ts';
 
 export const ingressReasons = {
   // Routes that the controller refuses.

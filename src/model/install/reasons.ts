@@ -1,6 +1,6 @@
 // Reasons that are about the control plane, the backup of the cluster, and reboots.
 import { row } from '#model/core/reason-row.ts';
-import { uncordonCommand } from '#model/reasons/commands.ts';
+import { uncordonCommand } from '#model/core/commands.ts';
 
 export const installReasons = {
   // Controllers.

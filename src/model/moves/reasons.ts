@@ -1,5 +1,5 @@
 // Reasons that are about moves of data. `volume`: the service and slot.
-import { bytesText } from '#model/bytes.ts';
+import { bytesText } from '#model/core/bytes.ts';
 import { phaseTexts } from '#model/core/phrases.ts';
 import { type About, row } from '#model/core/reason-row.ts';
 

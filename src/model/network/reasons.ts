@@ -1,7 +1,7 @@
 // Reasons that are about calls between services: addresses, ports, sidecars and the firewall.
 import { because, editMeta, listed, nodeLogs } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
-import { wireguardPort } from '#model/wireguard.ts';
+import { wireguardPort } from './wireguard.ts';
 
 /** For an absent node of a WireGuard mesh, whose agent may well run. */
 export const checkMeshPath = `run photoncloud-ctl doctor on the node: it must reach UDP port ${wireguardPort} of the control plane`;

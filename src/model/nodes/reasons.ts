@@ -1,9 +1,9 @@
 // Reasons that are about a node: why it takes no work, or can't do it.
-import { runtimeName } from '#model/container-engines.ts';
+import { runtimeName } from './container-engines.ts';
 import { failure } from '#model/core/failures.ts';
 import { nodeLogs } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
-import { deleteCommand, uncordonCommand } from '#model/reasons/commands.ts';
+import { deleteCommand, uncordonCommand } from '#model/core/commands.ts';
 
 const checkEngine = "check that the engine runs on the node (systemctl status docker), and the agent's socket setting";
 

@@ -1,8 +1,8 @@
 // Reasons that are about placement: why a node can't run one more instance, and why no node does.
-import { bytesText, cpusText } from '#model/bytes.ts';
+import { bytesText, cpusText } from '#model/core/bytes.ts';
 import { tieText } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
-import { deleteCommand } from '#model/reasons/commands.ts';
+import { deleteCommand } from '#model/core/commands.ts';
 
 export const placementReasons = {
   /**

@@ -1,5 +1,5 @@
 // Reasons that are about the store.
-import { bytesText } from '#model/bytes.ts';
+import { bytesText } from '#model/core/bytes.ts';
 import { editMeta } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
 

@@ -1,6 +1,6 @@
 // Formats of strings that the schemas use and that a pattern can't check.
-import { isIp, isIpRange } from '#model/address.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { isIp, isIpRange } from '#model/core/address.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 
 export const formats = {
   ip: isIp,

@@ -1,8 +1,8 @@
 // Validates what a person writes. It is apart from validate.ts, which agents and sidecars use too, because it needs the library for CEL.
-import { constraintsOf, nodeIdLabel, parseConstraint } from '#model/constraints.ts';
-import { expressionProblems } from '#model/expressions.ts';
-import type { Service } from '#model/generated.ts';
-import type { Kind, RecordByKind } from '#model/kinds.ts';
+import { constraintsOf, nodeIdLabel, parseConstraint } from '#model/placement/constraints.ts';
+import { expressionProblems } from '#model/placement/expressions.ts';
+import type { Service } from '#model/core/generated.ts';
+import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { type Problem, show } from './problem.ts';
 import { type Validated, validateRecord } from './validate.ts';
 

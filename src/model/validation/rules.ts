@@ -1,8 +1,8 @@
 // Rules that JSON Schema can't express, because they concern several fields of a record. They are checked after the schema.
-import { addressKindOf, calledName, isLoopback, isUnspecified, normalizedIp, isNumericHost } from '#model/address.ts';
-import { specIdOf } from '#model/digest.ts';
-import { abilitiesOf, driverFields, driverOfRun, driversThat } from '#model/drivers.ts';
-import { constraintsOf, parseConstraint } from '#model/constraints.ts';
+import { addressKindOf, calledName, isLoopback, isUnspecified, normalizedIp, isNumericHost } from '#model/core/address.ts';
+import { specIdOf } from '#model/core/digest.ts';
+import { abilitiesOf, driverFields, driverOfRun, driversThat } from '#model/core/drivers.ts';
+import { constraintsOf, parseConstraint } from '#model/placement/constraints.ts';
 import {
   calledProtocolOf,
   claimedPortsOf,
@@ -13,21 +13,21 @@ import {
   healthOf,
   updateOf,
   slotSuffix,
-} from '#model/defaults.ts';
-import type { Assignment, ClusterMeta, Grant, IngressTable, MTLSPolicy, Node, Run, RunSpec, Service } from '#model/generated.ts';
-import type { AnyRecord, Kind } from '#model/kinds.ts';
-import { parseServiceRange, serviceRangeOf } from '#model/service-range.ts';
-import { wireguardRangeOf } from '#model/wireguard.ts';
-import { checkBackup } from './backups.ts';
+} from '#model/apps/defaults.ts';
+import type { Assignment, ClusterMeta, Grant, IngressTable, MTLSPolicy, Node, Run, RunSpec, Service } from '#model/core/generated.ts';
+import type { AnyRecord, Kind } from '#model/core/kinds.ts';
+import { parseServiceRange, serviceRangeOf } from '#model/network/service-range.ts';
+import { wireguardRangeOf } from '#model/network/wireguard.ts';
+import { checkBackup } from '#model/backups/rules.ts';
 import { childPath, type Problem, type Refuse, show } from './problem.ts';
-import { checkRouteOptions } from './route-options.ts';
-import { checkSecrets } from './secrets.ts';
-import { isNetworkFile } from '#model/joins.ts';
-import { isRuntimePath, normalizePath } from '#model/path.ts';
-import { isHttpRoute, streamName, streamsOf } from '#model/routes.ts';
-import { checkModule } from './modules.ts';
-import { checkStreams } from './streams.ts';
-import { checkUnit } from './units.ts';
+import { checkRouteOptions } from '#model/ingress/route-option-rules.ts';
+import { checkSecrets } from '#model/secrets/rules.ts';
+import { isNetworkFile } from '#model/apps/joins.ts';
+import { isRuntimePath, normalizePath } from '#model/core/path.ts';
+import { isHttpRoute, streamName, streamsOf } from '#model/ingress/routes.ts';
+import { checkModule } from '#model/apps/module-rules.ts';
+import { checkStreams } from '#model/ingress/stream-rules.ts';
+import { checkUnit } from '#model/apps/unit-rules.ts';
 
 /** Service name of the mesh on ingress nodes. No Service record may have it. */
 export const reservedService = 'ingress';

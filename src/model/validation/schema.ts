@@ -52,7 +52,7 @@ import volume from '#schemas/volume.json' with { type: 'json' };
 import volumeOrder from '#schemas/volume-order.json' with { type: 'json' };
 import orderReport from '#schemas/order-report.json' with { type: 'json' };
 import waitingMachine from '#schemas/waiting-machine.json' with { type: 'json' };
-import { type Kind, kinds } from '#model/kinds.ts';
+import { type Kind, kinds } from '#model/core/kinds.ts';
 import * as validators from './validators.ts';
 
 /** The keywords of JSON Schema that this code reads. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Service } from '#model/generated.ts';
+import type { Service } from '#model/core/generated.ts';
 import { withoutDefaults } from './strip-defaults.ts';
 
 const service: Service = { name: 'web', ports: { http: 80 }, protocol: 'http', run: { image: 'web:1', env: { A: '' } } };

@@ -1,7 +1,7 @@
 // Removes explicit defaults from records, so that records with the same meaning can be compared.
 // Guarantees: two records that differ only in explicit or omitted defaults give the same value; required fields stay.
-import { canonicalJson } from '#model/digest.ts';
-import type { AnyRecord, Kind } from '#model/kinds.ts';
+import { canonicalJson } from '#model/core/digest.ts';
+import type { AnyRecord, Kind } from '#model/core/kinds.ts';
 import { resolveSchema, type Schema, schemaOf } from './schema.ts';
 
 /** Empty is not absent in these: `backup: {}` turns backups on, and its `dump: []` turns the default dump off. */

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import { appAddrOf, extraPortsOf, healthOf, portRangeOf, resolveRun, timingsOf, trafficOf, updateOf } from '#model/defaults.ts';
-import { encodeRecord, parseEntry } from '#model/entry.ts';
-import type { Run, Service } from '#model/generated.ts';
-import { idFields, keyOf, parseKey } from '#model/keys.ts';
-import { type Kind, kinds } from '#model/kinds.ts';
+import { appAddrOf, extraPortsOf, healthOf, portRangeOf, resolveRun, timingsOf, trafficOf, updateOf } from '#model/apps/defaults.ts';
+import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import type { Run, Service } from '#model/core/generated.ts';
+import { idFields, keyOf, parseKey } from '#model/core/keys.ts';
+import { type Kind, kinds } from '#model/core/kinds.ts';
 import { validateInput } from './input.ts';
 import { describeProblem, type Problem } from './problem.ts';
 import { resolveSchema, type Schema, schemaOf } from './schema.ts';

@@ -1,12 +1,12 @@
 // Validates records: the schema, then rules across fields, then values that can't work. All input and stored records pass through here.
 // Guarantees: never throws for a JSON value; never changes the value; reports at most `maxProblems` problems, all in one pass.
-import { canonicalJson, specIdOf } from '#model/digest.ts';
-import type { Assignment, Service } from '#model/generated.ts';
-import { type AnyRecord, type Kind, kinds, type RecordByKind } from '#model/kinds.ts';
+import { canonicalJson, specIdOf } from '#model/core/digest.ts';
+import type { Assignment, Service } from '#model/core/generated.ts';
+import { type AnyRecord, type Kind, kinds, type RecordByKind } from '#model/core/kinds.ts';
 import { largestPart, type Problem, problemOf, refusalOf, type UnknownField, unknownOf } from './problem.ts';
 import { checkRules } from './rules.ts';
 import { checkSchema, schemaOf } from './schema.ts';
-import { checkStartable } from './startable.ts';
+import { checkStartable } from '#model/apps/startable.ts';
 
 export type { Problem, UnknownField } from './problem.ts';
 

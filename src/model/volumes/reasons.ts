@@ -2,7 +2,7 @@
 import { failure } from '#model/core/failures.ts';
 import { tieText } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
-import { releaseVolumeCommand, restoreCommand } from '#model/reasons/commands.ts';
+import { releaseVolumeCommand, restoreCommand } from '#model/core/commands.ts';
 
 export const volumeReasons = {
   // Data that keeps an instance on a node.

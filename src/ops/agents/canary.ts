@@ -1,7 +1,7 @@
 // Compares the error rate of a service's canaries with that of its old instances, as their sidecars count it.
 // Guarantees: writes no figure to the store, and asks only the nodes of the instances.
-import { desiredOf } from '#model/defaults.ts';
-import type { ServiceInstance, ServiceStatus } from '#model/generated.ts';
+import { desiredOf } from '#model/apps/defaults.ts';
+import type { ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { readValid } from '#ops/records/change.ts';
 import { idOf } from '#ops/records/kinds.ts';
 import { entryOf, listKind, readOne } from '#ops/records/read.ts';

@@ -2,7 +2,7 @@
 import type { GoneInstance, LogItem, LogQuery, VolumeArchive } from '#api/agent-protocol.ts';
 import type { ImageContent, PushRequest } from '#api/image-protocol.ts';
 import type { TunnelRequest } from '#api/tunnel-protocol.ts';
-import type { ServiceInstance } from '#model/generated.ts';
+import type { ServiceInstance } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/context.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
 import type { OsFacts } from '#plan/explain/doctor/os.ts';

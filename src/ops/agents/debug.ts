@@ -1,6 +1,6 @@
 // Opens a terminal beside an app, through the agent of its node. The caller speaks `src/api/debug-protocol.ts` on the channel.
-import { desiredOf } from '#model/defaults.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { desiredOf } from '#model/apps/defaults.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { OpContext } from '#ops/context.ts';
 import { parseIds } from '#ops/records/kinds.ts';
 import { findRecords } from '#ops/records/read.ts';

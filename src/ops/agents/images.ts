@@ -2,8 +2,8 @@
 // Guarantees: sends nothing to a node that has the image. A node that fails or stalls does not stop the transfers to the others.
 import PQueue from 'p-queue';
 import type { LocalImage } from '#api/image-protocol.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import type { Node, Service } from '#model/generated.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { Node, Service } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/context.ts';
 import { checkExists, entryOf, listKind } from '#ops/records/read.ts';
 import { readSnapshot } from '#ops/records/snapshot.ts';
@@ -11,7 +11,7 @@ import { stream, type WarningEvent } from '#ops/stream.ts';
 import { ruleAgainstPushes } from '#plan/grants/node-policy.ts';
 import { lacksDriver } from '#plan/placement/filters.ts';
 import { lacksArchitecture } from '#plan/placement/rules.ts';
-import { driverOfRun } from '#model/drivers.ts';
+import { driverOfRun } from '#model/core/drivers.ts';
 import { sumOf } from '#plan/images/pushes.ts';
 import { mayRun } from '#plan/stacks/built-images.ts';
 import { type Agents, type AgentsContext, withAgents, withTimeLimit } from './context.ts';

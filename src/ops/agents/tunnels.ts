@@ -1,9 +1,9 @@
 // Leads a person's connections to an app, through the agent of its node. The caller carries the bytes.
 // Guarantees: if an instance does not accept a connection, others are tried before it fails.
 import { highestPort, type TunnelRequest } from '#api/tunnel-protocol.ts';
-import { hasEveryPort } from '#model/defaults.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Service, ServiceInstance } from '#model/generated.ts';
+import { hasEveryPort } from '#model/apps/defaults.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service, ServiceInstance } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/context.ts';
 import { parseIds } from '#ops/records/kinds.ts';
 import { checkExists, entryOf, findRecords, idsOfFound, listKind, notFound, readOne } from '#ops/records/read.ts';

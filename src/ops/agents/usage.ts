@@ -1,8 +1,8 @@
 // Reads the usage, as the agents of all nodes report it.
 // Guarantees: a node that does not answer is named, and delays the others by a few seconds at most.
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import type { Resources } from '#model/generated.ts';
-import { timestamp } from '#model/time.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { Resources } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import type { OpContext } from '#ops/context.ts';
 import { readValid } from '#ops/records/change.ts';
 import { idOf } from '#ops/records/kinds.ts';

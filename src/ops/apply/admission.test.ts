@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import * as ops from '#ops/index.ts';
 import { opContext, putAs } from '#ops/testing/context.ts';
 

@@ -1,11 +1,11 @@
 // Refuses changes before the first of them is written. The planner and the API enforce quotas and roles again later.
-import { encodeRecord } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Quota, Service } from '#model/generated.ts';
-import { sameJson } from '#model/json.ts';
-import type { AnyRecord, Kind } from '#model/kinds.ts';
-import type { Explained } from '#model/reasons.ts';
-import { nextStep } from '#model/reasons/advice.ts';
+import { encodeRecord } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Quota, Service } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import type { AnyRecord, Kind } from '#model/core/kinds.ts';
+import type { Explained } from '#model/explain/reasons.ts';
+import { nextStep } from '#model/explain/advice.ts';
 import type { OpContext } from '#ops/context.ts';
 import { refuseScaledServer } from '#ops/databases/guards.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';

@@ -2,9 +2,9 @@
 // Guarantees: checks all documents before the first write. Each operation throws `invalid_record` with the problems of all documents,
 // `conflict` if a record has changed since the mod_revision in its document, and `invalid_argument` if the cluster does not exist.
 // A write throws `GrantNeeded` if a document asks for host access that is neither granted nor confirmed.
-import { PhotonError } from '#model/errors.ts';
-import type { Service } from '#model/generated.ts';
-import type { SecretContent } from '#model/secrets.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service } from '#model/core/generated.ts';
+import type { SecretContent } from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/context.ts';
 import { parse } from '#ops/parsers.ts';
 import { type Provision, planDatabases, refuseNewDatabases } from '#ops/databases/provide.ts';

@@ -1,5 +1,5 @@
 // A record that an operation is about to write, compared with the store.
-import type { AnyRecord } from '#model/kinds.ts';
+import type { AnyRecord } from '#model/core/kinds.ts';
 import type { Difference } from '#ops/records/differences.ts';
 import type { Subject } from '#ops/grants/plan.ts';
 import type { Written } from '#ops/records/written.ts';

@@ -1,9 +1,9 @@
 // Defines the owner of each field in records with several writers. ctl changes only the operator's fields.
 // Guarantees: desiredRecord never deletes or changes a field of a controller or agent, nor a field that this version does not know.
-import type { AnyRecord, Kind, RecordByKind } from '#model/kinds.ts';
+import type { AnyRecord, Kind, RecordByKind } from '#model/core/kinds.ts';
 import { schemaOf } from '#model/validation/schema.ts';
-import { timestamp } from '#model/time.ts';
-import { sameJson } from '#model/json.ts';
+import { timestamp } from '#model/core/time.ts';
+import { sameJson } from '#model/core/json.ts';
 
 /**
  * `operator`: a document that omits the field removes it. `kept`: a document that omits the field keeps it. `first`: the controller's, but

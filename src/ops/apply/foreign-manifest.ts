@@ -1,5 +1,5 @@
 // Recognizes files of Docker Compose, Kubernetes and Nomad, so that the error can show what to write instead.
-import { isObject } from '#model/json.ts';
+import { isObject } from '#model/core/json.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 

@@ -2,12 +2,12 @@
 // Guarantees: returns manifests only if all documents are valid. The error lists the problems of all documents, each with file, line, JSON
 // path, the value found and the allowed values.
 import { type Document, isCollection, isNode, LineCounter, parseAllDocuments } from 'yaml';
-import { idProblems, idsOf } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { MTLSPolicy, Service } from '#model/generated.ts';
-import { idFields, keyOf } from '#model/keys.ts';
-import { type AnyRecord, type Kind, kinds } from '#model/kinds.ts';
-import { type SecretContent, secretTitle, type SecretVersionId } from '#model/secrets.ts';
+import { idProblems, idsOf } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { MTLSPolicy, Service } from '#model/core/generated.ts';
+import { idFields, keyOf } from '#model/core/keys.ts';
+import { type AnyRecord, type Kind, kinds } from '#model/core/kinds.ts';
+import { type SecretContent, secretTitle, type SecretVersionId } from '#model/secrets/secrets.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import { validateInput } from '#model/validation/input.ts';
 import { completed } from './field-ownership.ts';
@@ -15,7 +15,7 @@ import { describeForeign } from './foreign-manifest.ts';
 import { findKind, isJobName, isOperatorKind, kindOf, nameOf, writerOf } from '#ops/records/kinds.ts';
 import { parseSecretDocument } from '#ops/secrets/document.ts';
 import { scheduleProblems } from './schedule-check.ts';
-import { isObject } from '#model/json.ts';
+import { isObject } from '#model/core/json.ts';
 
 /** A text with documents. */
 export interface Source {

@@ -1,8 +1,8 @@
 // Checks schedules with the controller's own rules: a JSON schema can't check calendar expressions.
 import { scheduleProblem } from '#platform/time/cron.ts';
-import { scheduleOf } from '#model/defaults.ts';
-import type { Service } from '#model/generated.ts';
-import type { AnyRecord } from '#model/kinds.ts';
+import { scheduleOf } from '#model/apps/defaults.ts';
+import type { Service } from '#model/core/generated.ts';
+import type { AnyRecord } from '#model/core/kinds.ts';
 import { type Problem, show } from '#model/validation/problem.ts';
 
 /** The problems of the schedules of a job, of backups or of updates. */

@@ -1,9 +1,9 @@
 // Adds notes to the output of apply about rollouts that do not continue by themselves: paused, failed or rolled back.
 // Guarantees: reads statuses once, and only if a service does not change.
 import type { Change } from './change.ts';
-import { updateOf } from '#model/defaults.ts';
-import type { Service, ServiceStatus } from '#model/generated.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
+import { updateOf } from '#model/apps/defaults.ts';
+import type { Service, ServiceStatus } from '#model/core/generated.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, idsOfFound, listKind } from '#ops/records/read.ts';
 import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';

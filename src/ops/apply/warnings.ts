@@ -3,8 +3,8 @@
 // Guarantees: refuses a dependency cycle and upstreams without ports, and only adds notes for other problems. Reads the store only if a
 // document needs the check. No note takes a service for absent that a role for stacks may hide.
 import type { Change } from './change.ts';
-import { changingFilesAdvice } from '#model/backup-words.ts';
-import { targetSpecOf } from '#model/call-target.ts';
+import { changingFilesAdvice } from '#model/backups/words.ts';
+import { targetSpecOf } from '#model/network/call-target.ts';
 import {
   calledProtocolOf,
   dataVolumes,
@@ -15,15 +15,15 @@ import {
   replicasOf,
   shareableVolumes,
   timingsOf,
-} from '#model/defaults.ts';
-import { abilitiesOf } from '#model/drivers.ts';
-import type { Entry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { ClusterMeta, MTLSPolicy, Node, Service, ServiceInstance, ServiceStatus, Volume } from '#model/generated.ts';
-import { explain } from '#model/reasons.ts';
-import { adviceOn, nextStep } from '#model/reasons/advice.ts';
+} from '#model/apps/defaults.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { ClusterMeta, MTLSPolicy, Node, Service, ServiceInstance, ServiceStatus, Volume } from '#model/core/generated.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { adviceOn, nextStep } from '#model/explain/advice.ts';
 import { enableDriver } from '#model/nodes/reasons.ts';
-import { editCommand } from '#model/reasons/commands.ts';
+import { editCommand } from '#model/core/commands.ts';
 import { peopleCaller, reservedService } from '#model/validation/rules.ts';
 import { copiesChangingFiles, settingsTablesOf } from '#plan/backups/settings.ts';
 import { cycleOf } from '#plan/apps/services/dependencies.ts';

@@ -1,9 +1,9 @@
 import type { Change } from './change.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseEntry } from '#model/entry.ts';
-import type { PhotonError } from '#model/errors.ts';
-import { keyOf } from '#model/keys.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import type { PhotonError } from '#model/core/errors.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { parseManifests } from './manifest.ts';
 import { opContext, putAs, type TestOpContext } from '#ops/testing/context.ts';
 import { describeWritten, exitCodeOf } from '#cli/output/written.ts';

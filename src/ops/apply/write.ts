@@ -1,12 +1,12 @@
 // Writes records without overwriting concurrent changes.
 // Guarantees: writes a record only if its mod_revision has not changed since the read. Reports a concurrent change to the operator's fields
 // as a conflict, keeps the fields of controllers and agents, and does not write unchanged records.
-import { encodeRecord, parseEntry } from '#model/entry.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import type { Service } from '#model/generated.ts';
-import { prefixOf } from '#model/keys.ts';
-import type { AnyRecord, Kind } from '#model/kinds.ts';
-import type { SecretVersionId } from '#model/secrets.ts';
+import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { Service } from '#model/core/generated.ts';
+import { prefixOf } from '#model/core/keys.ts';
+import type { AnyRecord, Kind } from '#model/core/kinds.ts';
+import type { SecretVersionId } from '#model/secrets/secrets.ts';
 import { withoutDefaults } from '#model/validation/strip-defaults.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { requestIn } from '#plan/apps/rollouts/request.ts';
@@ -19,7 +19,7 @@ import { addWarnings } from './warnings.ts';
 import type { OpContext } from '#ops/context.ts';
 import { testWrite } from '#ops/records/write-access.ts';
 import { type Difference, describeDifference, differences } from '#ops/records/differences.ts';
-import { isObject, sameJson } from '#model/json.ts';
+import { isObject, sameJson } from '#model/core/json.ts';
 import { desiredRecord, operatorPart, type WriteFacts } from './field-ownership.ts';
 import type { Manifest } from './manifest.ts';
 import { lastReadable, previousRecord } from '#ops/records/history.ts';

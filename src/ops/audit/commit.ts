@@ -1,8 +1,8 @@
 // Writes the operator's changes together with their audit records.
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { Act } from '#store/audit/chain.ts';
-import { isObject } from '#model/json.ts';
-import { parseKey } from '#model/keys.ts';
+import { isObject } from '#model/core/json.ts';
+import { parseKey } from '#model/core/keys.ts';
 import { auditedChanges } from '#plan/access/audit/record-changes.ts';
 import type { Outcome, Write, WriteGroup } from '#store/commit.ts';
 import { differences } from '#ops/records/differences.ts';

@@ -1,11 +1,11 @@
 // Lists audit records, and checks whether records were changed or removed.
-import { type ParsedEntry, parseEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { AuditHead, AuditRecord } from '#model/generated.ts';
-import { prefixOf } from '#model/keys.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { type ParsedEntry, parseEntry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { AuditHead, AuditRecord } from '#model/core/generated.ts';
+import { prefixOf } from '#model/core/keys.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { type Fault, isWitnessRecord, type StoredChain, verifyChain, witnessedDigests } from '#plan/access/audit/chain.ts';
-import { parseDuration } from '#model/duration.ts';
+import { parseDuration } from '#model/core/duration.ts';
 import type { OpContext } from '#ops/context.ts';
 import { checkExists, entryOf, type Found, listKind, printable } from '#ops/records/read.ts';
 

@@ -1,13 +1,13 @@
 // Lists the backups of volumes, requests a backup or a verification, and waits for it.
-import { passwordSecret } from '#model/backups.ts';
-import { bytesText } from '#model/bytes.ts';
-import { encodeRecord, parseEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Backup, BackupRequest } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
-import type { Kind, RecordByKind } from '#model/kinds.ts';
-import { statusOfStep } from '#model/orders.ts';
-import { timestamp } from '#model/time.ts';
+import { passwordSecret } from '#model/backups/backups.ts';
+import { bytesText } from '#model/core/bytes.ts';
+import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Backup, BackupRequest } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
+import type { Kind, RecordByKind } from '#model/core/kinds.ts';
+import { statusOfStep } from '#model/volumes/orders.ts';
+import { timestamp } from '#model/core/time.ts';
 import { commitChange } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';

@@ -1,6 +1,6 @@
 // Includes data in backups, or excludes it. The choice is in the cluster's record, so that it survives each deployment.
-import { PhotonError } from '#model/errors.ts';
-import type { Service } from '#model/generated.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/context.ts';
 import { changeRecord } from '#ops/records/change.ts';
 import { checkExists } from '#ops/records/read.ts';

@@ -1,10 +1,10 @@
 // Starts the restore of a backup, which the controller carries out as a move.
 // Guarantees: the service returns to a revision only once all moves have switched, so a restore that fails or is cancelled leaves the
 // revision as it is. If the service can't return, no move starts.
-import { PhotonError } from '#model/errors.ts';
-import type { Move, Service } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Move, Service } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import { timeOf } from '#ops/audit/read.ts';
 import type { OpContext } from '#ops/context.ts';
 import { confirmedGrants } from '#ops/grants/plan.ts';

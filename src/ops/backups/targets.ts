@@ -1,10 +1,10 @@
 // Adds, lists and removes the targets of backups. No operation returns their keys, or deletes a backup.
-import { type TargetKeys, targetSecret } from '#model/backups.ts';
-import { count } from '#model/count.ts';
-import { encodeRecord } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { BackupStorage } from '#model/generated.ts';
-import { timestamp } from '#model/time.ts';
+import { type TargetKeys, targetSecret } from '#model/backups/backups.ts';
+import { count } from '#model/core/count.ts';
+import { encodeRecord } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { BackupStorage } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import type { OpContext } from '#ops/context.ts';
 import { readValid, validated, writeNamed } from '#ops/records/change.ts';
 import { idOf } from '#ops/records/kinds.ts';

@@ -1,11 +1,11 @@
 // Keeps the record of the cluster's CA, and controls its rotation. The caller creates the keys, and passes only public facts.
 // Guarantees: keys and PEM data never reach the store. Each change has an audit record.
-import { encodeRecord, type Entry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { CertificateAuthorities, Controller } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import type { Explained } from '#model/reasons.ts';
-import { timestamp } from '#model/time.ts';
+import { encodeRecord, type Entry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { CertificateAuthorities, Controller } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import type { Explained } from '#model/explain/reasons.ts';
+import { timestamp } from '#model/core/time.ts';
 import { changeOf, commitAudited } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';
 import { readValid, validated } from '#ops/records/change.ts';

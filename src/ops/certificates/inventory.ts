@@ -1,12 +1,12 @@
 // Lists the certificates in the cluster's records, and finds them by holder or fingerprint.
-import { PhotonError } from '#model/errors.ts';
-import type { CertificateAuthorities } from '#model/generated.ts';
-import type { Kind, RecordByKind } from '#model/kinds.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { CertificateAuthorities } from '#model/core/generated.ts';
+import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { certificateInventory, type CertificateRecords, type InventoryEntry } from '#plan/certificates/inventory.ts';
 import type { OpContext } from '#ops/context.ts';
 import { checkExists, entryOf, listKind, readOne } from '#ops/records/read.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { isIssuing } from '#plan/certificates/ca-record.ts';
 import { stream, type WarningEvent } from '#ops/stream.ts';
 

@@ -1,8 +1,8 @@
 // Turns revocations into writes to the store.
-import { encodeRecord } from '#model/entry.ts';
-import type { RevokedCertificate } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { encodeRecord } from '#model/store/entry.ts';
+import type { RevokedCertificate } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import type { Write } from '#store/commit.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, readOne } from '#ops/records/read.ts';

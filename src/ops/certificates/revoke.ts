@@ -1,10 +1,10 @@
 // Revokes certificates now, or has them replaced and revokes them some minutes later.
 // Guarantees: covers all valid certificates of the holder, including previous ones. Revoking needs no controller.
-import { PhotonError } from '#model/errors.ts';
-import { encodeRecord } from '#model/entry.ts';
-import type { RevokedCertificate } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { encodeRecord } from '#model/store/entry.ts';
+import type { RevokedCertificate } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import type { CertificateRecords } from '#plan/certificates/inventory.ts';
 import { type IssuanceRecords, type Revocation, revocationsOf } from '#plan/certificates/revocation.ts';
 import type { Write } from '#store/commit.ts';
@@ -14,7 +14,7 @@ import { readCertificateRecords } from './inventory.ts';
 import { findJoinTarget } from '#ops/nodes/join-target.ts';
 import { readOne } from '#ops/records/read.ts';
 import { revocationWrites } from './revocation-records.ts';
-import { count } from '#model/count.ts';
+import { count } from '#model/core/count.ts';
 import { validated } from '#ops/records/change.ts';
 import { idOf } from '#ops/records/kinds.ts';
 import { stream, type WarningEvent } from '#ops/stream.ts';

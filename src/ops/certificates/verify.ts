@@ -1,6 +1,6 @@
 // Checks a certificate as a peer in this cluster would.
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import type { CertificateAuthorities, Controller } from '#model/generated.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { CertificateAuthorities, Controller } from '#model/core/generated.ts';
 import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
 import { askForTrustedRoots } from '#api/find-root.ts';
 import { trustAnchors, verifyPeer } from '#pki/verify.ts';
@@ -8,7 +8,7 @@ import { isRefused } from '#plan/certificates/revocation.ts';
 import type { OpContext } from '#ops/context.ts';
 import { readCertificateRecords } from './inventory.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
-import { timestamp } from '#model/time.ts';
+import { timestamp } from '#model/core/time.ts';
 import { stream, type WarningEvent } from '#ops/stream.ts';
 
 /** A peer's verdict on a certificate. `reason` is a code, and `message` its sentence. */

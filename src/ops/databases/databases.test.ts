@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Service } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import type { Service } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import * as ops from '#ops/index.ts';
 import { readValid } from '#ops/records/change.ts';
 import { readServices } from '#ops/records/read.ts';

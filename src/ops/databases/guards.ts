@@ -1,7 +1,7 @@
 // Refuses changes that would leave an app with an empty database or none, or warns of them.
 // Guarantees: writes nothing. Each refusal is an `invalid_argument`.
-import { PhotonError } from '#model/errors.ts';
-import type { Backup, Service } from '#model/generated.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Backup, Service } from '#model/core/generated.ts';
 import { compute, type OpContext } from '#ops/context.ts';
 import { entryOf, listKind, readServices } from '#ops/records/read.ts';
 import {

@@ -1,9 +1,9 @@
 // Turns the `databases` of services into secrets, jobs and policies, for `apply` and `stack deploy`.
 // Guarantees: planning writes nothing. Only a deployer of the server's stack, or of a stack that the server allows, creates a database.
 // Needs a controller only if a secret is missing.
-import { PhotonError } from '#model/errors.ts';
-import type { MTLSPolicy, Service } from '#model/generated.ts';
-import { type SecretContent, type SecretId, secretKey } from '#model/secrets.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { MTLSPolicy, Service } from '#model/core/generated.ts';
+import { type SecretContent, type SecretId, secretKey } from '#model/secrets/secrets.ts';
 import { manifestOf } from '#ops/apply/manifest.ts';
 import type { OpContext } from '#ops/context.ts';
 import { ensureRun } from '#ops/jobs/runs.ts';

@@ -1,10 +1,10 @@
 // Replaces the passwords of databases.
 // Guarantees: the server accepts the previous password until no instance has it. The same call again completes an interrupted one.
-import { PhotonError } from '#model/errors.ts';
-import { prefixOf } from '#model/keys.ts';
-import { count } from '#model/count.ts';
-import { isGlobal, replicasOf } from '#model/defaults.ts';
-import { type SecretId, stackOfScope } from '#model/secrets.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { prefixOf } from '#model/core/keys.ts';
+import { count } from '#model/core/count.ts';
+import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
+import { type SecretId, stackOfScope } from '#model/secrets/secrets.ts';
 import type { Consent } from '#ops/grants/requests.ts';
 import { isOver } from '#ops/jobs/progress.ts';
 import { ensureRun, runRows, runsOf } from '#ops/jobs/runs.ts';

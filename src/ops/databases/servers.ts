@@ -1,8 +1,8 @@
 // Creates and lists database servers, and opens them to stacks.
 // Guarantees: a server that is created again finds its data and its passwords.
-import { PhotonError } from '#model/errors.ts';
-import type { Resources, ServiceStatus, Volume } from '#model/generated.ts';
-import type { SecretId } from '#model/secrets.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Resources, ServiceStatus, Volume } from '#model/core/generated.ts';
+import type { SecretId } from '#model/secrets/secrets.ts';
 import { manifestOf } from '#ops/apply/manifest.ts';
 import type { OpContext } from '#ops/context.ts';
 import { type Changed, changeRecord, readValid, validated } from '#ops/records/change.ts';

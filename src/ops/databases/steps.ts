@@ -1,6 +1,6 @@
 // The steps of the operations that change a database server. Each can be repeated.
-import { PhotonError } from '#model/errors.ts';
-import type { Service } from '#model/generated.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service } from '#model/core/generated.ts';
 import { manifestOf } from '#ops/apply/manifest.ts';
 import { planChanges, writeChanges } from '#ops/apply/write.ts';
 import type { OpContext } from '#ops/context.ts';

@@ -1,10 +1,10 @@
 // Moves a database server to another version, by a dump and a new volume.
 // Guarantees: the server has stopped before the dump, so no acknowledged write is lost. Once the jobs have their runs, the cluster continues
 // without the command. If a job fails, the command returns to the previous image and volume. The same call again completes an interrupted one.
-import { PhotonError } from '#model/errors.ts';
-import type { Service } from '#model/generated.ts';
-import { sameJson } from '#model/json.ts';
-import { upgradeCommand } from '#model/reasons/commands.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { upgradeCommand } from '#model/core/commands.ts';
 import type { OpContext } from '#ops/context.ts';
 import { checkGranted } from '#ops/grants/plan.ts';
 import { writeWithGrant } from '#ops/grants/write.ts';

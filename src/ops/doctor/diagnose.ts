@@ -1,9 +1,9 @@
 // Diagnoses certificates and the store, and suggests fixes.
 // Guarantees: writes nothing.
-import { PhotonError } from '#model/errors.ts';
-import type { Kind, RecordByKind } from '#model/kinds.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
-import { editCommand } from '#model/reasons/commands.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Kind, RecordByKind } from '#model/core/kinds.ts';
+import { adviceOn } from '#model/explain/advice.ts';
+import { editCommand } from '#model/core/commands.ts';
 import { diagnose, type Topic, topics, usualTopics } from '#plan/explain/doctor/doctor.ts';
 import type { DoctorFacts, StoreFacts } from '#plan/explain/doctor/facts.ts';
 import { type Finding, isKnown, type Known } from '#plan/explain/doctor/finding.ts';

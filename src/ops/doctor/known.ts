@@ -1,5 +1,5 @@
 // Collects facts for doctor, or the reason why this user can't read them.
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import type { Known, Unknown } from '#plan/explain/doctor/finding.ts';
 
 /** The result of `ask`, or why it failed. Throws internal errors. */

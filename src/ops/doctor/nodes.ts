@@ -1,9 +1,9 @@
 // Asks the agents about their systems, and lets them try the paths to each other.
 // Guarantees: a node without a usable answer is unknown, and delays the others for a limited time.
 import PQueue from 'p-queue';
-import { desiredOf } from '#model/defaults.ts';
-import { asPhotonError } from '#model/errors.ts';
-import type { ServiceInstance } from '#model/generated.ts';
+import { desiredOf } from '#model/apps/defaults.ts';
+import { asPhotonError } from '#model/core/errors.ts';
+import type { ServiceInstance } from '#model/core/generated.ts';
 import { checkMeshPath } from '#model/network/reasons.ts';
 import { readEndpoints } from '#ops/nodes/endpoints.ts';
 import { type Agents, type AgentsContext, withAgents, withTimeLimit } from '#ops/agents/context.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import type { RouteAnswer, RouteRequest } from '#plan/explain/doctor/ingress.ts';
 import { putAs, opContext } from '#ops/testing/context.ts';
 import { diagnoseCluster } from './diagnose.ts';

@@ -1,8 +1,8 @@
 // Fetches each route through each ingress node.
 import PQueue from 'p-queue';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { ingressRole } from '#plan/ingress/cluster/ingress.ts';
-import type { IngressTable, Node } from '#model/generated.ts';
+import type { IngressTable, Node } from '#model/core/generated.ts';
 import {
   type IngressFacts,
   isUnrouted,

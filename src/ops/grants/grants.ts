@@ -1,7 +1,7 @@
 // Lists, adds and revokes grants.
-import type { Grant } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import { PhotonError } from '#model/errors.ts';
+import type { Grant } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { planChanges, writeChanges } from '#ops/apply/write.ts';
 import type { OpContext } from '#ops/context.ts';
 import { readValid } from '#ops/records/change.ts';

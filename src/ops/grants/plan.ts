@@ -1,14 +1,14 @@
 // Plans the grants that go with changes of services, registered instances and runs of jobs.
 // Guarantees: a grant is written in the transaction of the change that needs it, and has exactly the terms that the operator confirmed.
-import { backupCommandsOf } from '#model/backups.ts';
-import { canonicalJson, sha256Hex } from '#model/digest.ts';
-import { encodeRecord } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Grant, Service } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import type { AnyRecord } from '#model/kinds.ts';
-import type { SecretVersionId } from '#model/secrets.ts';
-import { timestamp } from '#model/time.ts';
+import { backupCommandsOf } from '#model/backups/backups.ts';
+import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
+import { encodeRecord } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Grant, Service } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import type { AnyRecord } from '#model/core/kinds.ts';
+import type { SecretVersionId } from '#model/secrets/secrets.ts';
+import { timestamp } from '#model/core/time.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import { checkClaims, checkQuotas, checkServers } from '#ops/apply/admission.ts';
@@ -31,7 +31,7 @@ import type { Outcome, Write } from '#store/commit.ts';
 import { GrantRecords, type Pending, serviceOf } from './records.ts';
 import { type AccessRequest, type Consent, GrantNeeded } from './requests.ts';
 import { isIndirect, nameAccessOf, reservedBy } from '#plan/grants/reserved.ts';
-import { sameJson } from '#model/json.ts';
+import { sameJson } from '#model/core/json.ts';
 
 /** A record of an operation, changed or not. */
 export interface Subject extends Pending {

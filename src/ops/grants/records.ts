@@ -1,10 +1,10 @@
 // Reads the records that decisions about grants need.
 // Guarantees: lists each kind at most once, and only if a decision asks for it.
-import type { Grant, Service } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Kind, RecordByKind } from '#model/kinds.ts';
-import { secretKey, type SecretVersionId } from '#model/secrets.ts';
+import type { Grant, Service } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Kind, RecordByKind } from '#model/core/kinds.ts';
+import { secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/context.ts';
 import { isOver } from '#ops/jobs/progress.ts';
 import { entryOf, type Found, listKind } from '#ops/records/read.ts';

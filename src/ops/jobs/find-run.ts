@@ -1,9 +1,9 @@
 // Finds runs of jobs by `RUN` or `JOB/RUN`.
-import { type Entry, parseEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { JobRun } from '#model/generated.ts';
-import { nextStep } from '#model/reasons/advice.ts';
-import { editCommand } from '#model/reasons/commands.ts';
+import { type Entry, parseEntry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { JobRun } from '#model/core/generated.ts';
+import { nextStep } from '#model/explain/advice.ts';
+import { editCommand } from '#model/core/commands.ts';
 import type { Mirror } from '#store/mirror.ts';
 import type { OpContext } from '#ops/context.ts';
 import { findKind, parseIds } from '#ops/records/kinds.ts';

@@ -1,6 +1,6 @@
 // Lists jobs and their runs.
-import { PhotonError } from '#model/errors.ts';
-import type { JobRun, Service, ServiceStatus } from '#model/generated.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { JobRun, Service, ServiceStatus } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/context.ts';
 import { readValid } from '#ops/records/change.ts';
 import { checkExists, entryOf, idsOfFound, listKind, printable } from '#ops/records/read.ts';

@@ -1,10 +1,10 @@
 // Runs one command with the image, variables and volumes of a service, as a job that exists only for this run.
 // Guarantees: checks the records and their grant before the first write. Deletes them at the end, also after an error or the signal.
-import { abilitiesOf } from '#model/drivers.ts';
-import { parseEntry } from '#model/entry.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import type { Grant, JobRun, MTLSPolicy, Run, Service, ServiceRevision } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { Grant, JobRun, MTLSPolicy, Run, Service, ServiceRevision } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import type { Agents, AgentsContext, PlacedInstance } from '#ops/agents/context.ts';
 import type { LogEvent } from '#ops/agents/logs/merger.ts';
 import { readLogs } from '#ops/agents/logs/read.ts';

@@ -1,5 +1,5 @@
 // The progress and the output of a job's run. Pure.
-import type { JobRun } from '#model/generated.ts';
+import type { JobRun } from '#model/core/generated.ts';
 import type { Progress } from '#ops/wait/rollout-progress.ts';
 
 type Task = NonNullable<JobRun['tasks']>[number];

@@ -1,9 +1,9 @@
 // Starts and stops runs of jobs, and waits for their end.
-import { encodeRecord, type Entry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { JobRun, Service } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import { encodeRecord, type Entry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { JobRun, Service } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import { commitChange } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';
 import { checkGranted } from '#ops/grants/plan.ts';

@@ -1,11 +1,11 @@
 // Deletes a node and all keys that it has written, revokes its certificates, and revokes tokens and approvals for its id.
-import { intentOf, nodeStateOf } from '#model/defaults.ts';
-import { encodeRecord, type Entry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { CertificateBinding, IssuedCertificate, JoinToken, Node } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import type { Kind, RecordByKind } from '#model/kinds.ts';
-import { timestamp } from '#model/time.ts';
+import { intentOf, nodeStateOf } from '#model/apps/defaults.ts';
+import { encodeRecord, type Entry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { CertificateBinding, IssuedCertificate, JoinToken, Node } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import type { Kind, RecordByKind } from '#model/core/kinds.ts';
+import { timestamp } from '#model/core/time.ts';
 import { tokenState } from '#plan/nodes/admission.ts';
 import { nodeDeleted, revocationsOf } from '#plan/certificates/revocation.ts';
 import type { Write } from '#store/commit.ts';

@@ -1,8 +1,8 @@
 // Adds people's devices to the WireGuard mesh, and deletes them. No operation sees a private key.
-import { encodeRecord } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import { keyOf } from '#model/keys.ts';
-import { endpointAt, isInRange, wireguardRangeOf } from '#model/wireguard.ts';
+import { encodeRecord } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { endpointAt, isInRange, wireguardRangeOf } from '#model/network/wireguard.ts';
 import { commitAudited, retryOnConflict } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';
 import { readValid, validated } from '#ops/records/change.ts';

@@ -1,13 +1,13 @@
 // Decides whether a node is drained. Pure.
 // Guarantees: reports done only if a controller has reported the node empty and no instance record is left, draining and invalid ones
 // included.
-import { intentOf, nodeStateOf } from '#model/defaults.ts';
+import { intentOf, nodeStateOf } from '#model/apps/defaults.ts';
 import { emptyText, holderOf, type LeftOver, leftOnNodes } from '#plan/placement/drain.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { hasEnded, movesOf, viewMove } from '#plan/volumes/move-record.ts';
 import { shareOf } from '#ops/moves.ts';
 import type { Progress } from '#ops/wait/rollout-progress.ts';
-import { count } from '#model/count.ts';
+import { count } from '#model/core/count.ts';
 
 const shown = 3;
 

@@ -1,5 +1,5 @@
 // Reads the addresses that nodes have outside the WireGuard mesh.
-import type { Peer } from '#model/generated.ts';
+import type { Peer } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 

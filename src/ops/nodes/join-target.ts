@@ -1,5 +1,5 @@
 // Shared by the operations that let machines join: options for the new node, the state of its id, and the controllers to join.
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type {
   CertificateAuthorities,
   CertificateBinding,
@@ -8,8 +8,8 @@ import type {
   Labels,
   Node,
   RevokedCertificate,
-} from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+} from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { refuseNodeFlags } from '#plan/install/flags.ts';
 import { signingCa, trustedRoots } from '#plan/certificates/ca-record.ts';
 import { isCertified, type ClaimedNode } from '#plan/nodes/admission.ts';

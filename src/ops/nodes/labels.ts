@@ -1,5 +1,5 @@
 // Changes the labels of a node, by which services choose their machines.
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { OpContext } from '#ops/context.ts';
 import { type Changed, changeRecord } from '#ops/records/change.ts';
 import { idOf } from '#ops/records/kinds.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyOf } from '#model/keys.ts';
-import { explain } from '#model/reasons.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { explain } from '#model/explain/reasons.ts';
 import { restartService } from '#ops/rollouts.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';
 import { deleteNode, leaveNode } from './delete.ts';

@@ -1,9 +1,9 @@
 // Previews, starts and cancels a rebalance, and waits for its end.
-import { count } from '#model/count.ts';
-import { encodeRecord } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import { keyOf } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import { count } from '#model/core/count.ts';
+import { encodeRecord } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import { changeOf, commitAudited, retryOnConflict } from '#ops/audit/commit.ts';
 import { compute, type OpContext } from '#ops/context.ts';
 import { type MoveInput, moveOptionsOf, movePrefixes } from '#ops/moves.ts';

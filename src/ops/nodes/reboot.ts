@@ -1,10 +1,10 @@
 // Reboots machines one after another.
 // Guarantees: all progress is in the records of the nodes, so a call may be interrupted and repeated. It outlasts an outage of the store.
-import { intentOf } from '#model/defaults.ts';
-import { asPhotonError } from '#model/errors.ts';
-import type { Node } from '#model/generated.ts';
-import { prefixOf } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import { intentOf } from '#model/apps/defaults.ts';
+import { asPhotonError } from '#model/core/errors.ts';
+import type { Node } from '#model/core/generated.ts';
+import { prefixOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import type { AgentsContext } from '#ops/agents/context.ts';
 import type { OpContext } from '#ops/context.ts';
 import { readSystems } from '#ops/doctor/nodes.ts';

@@ -1,16 +1,16 @@
 // Manages the tokens that let new machines join.
-import { encodeRecord } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import { sha256Hex } from '#model/digest.ts';
-import type { JoinToken } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import { encodeRecord } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { JoinToken } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import { commitAudited, retryOnConflict } from '#ops/audit/commit.ts';
 import { type Changed, readValid, validated } from '#ops/records/change.ts';
 import type { OpContext } from '#ops/context.ts';
 import { findJoinTarget, grantFields, type NewNodeOptions, readClaimedNode, refuseIgnoredOptions } from './join-target.ts';
 import { idOf } from '#ops/records/kinds.ts';
-import { longestDurationMs } from '#model/duration.ts';
+import { longestDurationMs } from '#model/core/duration.ts';
 
 /** What a new token allows. */
 export interface TokenOptions extends NewNodeOptions {

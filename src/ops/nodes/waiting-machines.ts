@@ -1,9 +1,9 @@
 // Lists, approves and rejects machines that ask to join without a token.
-import { encodeRecord } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { WaitingMachine } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import { encodeRecord } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { WaitingMachine } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import { type JoinRefusal, checkNodeId, nodeIdOf, nodeOfMachine } from '#plan/nodes/admission.ts';
 import { isMachine } from '#plan/nodes/waiting-machines.ts';
 import type { Write } from '#store/commit.ts';

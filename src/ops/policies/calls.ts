@@ -1,7 +1,7 @@
 // Lists the calls of a stack's services, and how the policies treat each.
-import { dependenciesOf } from '#model/defaults.ts';
-import type { MTLSPolicy, SeenCalls, Service, ServiceInstance } from '#model/generated.ts';
-import { shortened } from '#model/unit-names.ts';
+import { dependenciesOf } from '#model/apps/defaults.ts';
+import type { MTLSPolicy, SeenCalls, Service, ServiceInstance } from '#model/core/generated.ts';
+import { shortened } from '#model/apps/unit-names.ts';
 import type { OpContext } from '#ops/context.ts';
 import { documentKind } from '#ops/records/kinds.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';

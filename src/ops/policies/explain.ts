@@ -1,8 +1,8 @@
 // Explains how the policies treat a call between two services.
-import { targetSpecOf } from '#model/call-target.ts';
-import { calledProtocolOf, extraPortsOf, hasEveryPort, meshModeOf } from '#model/defaults.ts';
-import { abilitiesOf } from '#model/drivers.ts';
-import type { CallTarget, ClusterMeta, MTLSPolicy, Node, Service, ServiceInstance } from '#model/generated.ts';
+import { targetSpecOf } from '#model/network/call-target.ts';
+import { calledProtocolOf, extraPortsOf, hasEveryPort, meshModeOf } from '#model/apps/defaults.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import type { CallTarget, ClusterMeta, MTLSPolicy, Node, Service, ServiceInstance } from '#model/core/generated.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { peopleCaller, reservedService } from '#model/validation/rules.ts';
 import { accessOf, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';

@@ -1,7 +1,7 @@
 // Reads the cluster's record, whose environment selects the policies.
-import { PhotonError } from '#model/errors.ts';
-import type { ClusterMeta } from '#model/generated.ts';
-import { nextStep } from '#model/reasons/advice.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { ClusterMeta } from '#model/core/generated.ts';
+import { nextStep } from '#model/explain/advice.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, readOne } from '#ops/records/read.ts';
 

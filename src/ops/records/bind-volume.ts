@@ -1,10 +1,10 @@
 // Records which node has the data of a slot, if no record says so.
-import { runOfSlot } from '#model/defaults.ts';
-import { encodeRecord } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import { keyOf } from '#model/keys.ts';
-import { isImageVolume, mostSources } from '#model/slot-volumes.ts';
-import { timestamp } from '#model/time.ts';
+import { runOfSlot } from '#model/apps/defaults.ts';
+import { encodeRecord } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { isImageVolume, mostSources } from '#model/volumes/slot-volumes.ts';
+import { timestamp } from '#model/core/time.ts';
 import { changeOf, commitAudited } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';
 import { volumesWithData } from '#plan/volumes/unrecorded.ts';

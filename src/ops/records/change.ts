@@ -1,10 +1,10 @@
 // Changes one record for operations such as `rollout pause` and `node drain`.
 // Guarantees: writes only if the record has not changed since the read, keeps all other fields, and never writes an invalid record.
-import { type Entry, encodeRecord, parseEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Service } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import type { AnyRecord, Kind, RecordByKind } from '#model/kinds.ts';
+import { type Entry, encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import type { AnyRecord, Kind, RecordByKind } from '#model/core/kinds.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import { validateInput } from '#model/validation/input.ts';
 import { validateRecord } from '#model/validation/validate.ts';
@@ -12,7 +12,7 @@ import { type ServiceRequest, requestIn } from '#plan/apps/rollouts/request.ts';
 import { type UpdateOptions, updateRecord } from '#store/update.ts';
 import type { OpContext } from '#ops/context.ts';
 import { changeOf, commitAudited, commitChange, retryOnConflict } from '#ops/audit/commit.ts';
-import { sameJson } from '#model/json.ts';
+import { sameJson } from '#model/core/json.ts';
 import { nameOf } from './kinds.ts';
 import { entryOf, type Found, listKind, notFound, readOne } from './read.ts';
 

@@ -1,9 +1,9 @@
 // Deletes records, unless the cluster still needs them.
 // Guarantees: deletes a record only if it has not changed since the read.
-import { encodeRecord } from '#model/entry.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import { idFields } from '#model/keys.ts';
-import { type Kind, kinds } from '#model/kinds.ts';
+import { encodeRecord } from '#model/store/entry.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { idFields } from '#model/core/keys.ts';
+import { type Kind, kinds } from '#model/core/kinds.ts';
 import { dataOf, toStartWithout } from '#ops/apply/warnings.ts';
 import { changeOf, commitActs } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';

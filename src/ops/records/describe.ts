@@ -1,6 +1,6 @@
 // Reads records together with those that belong to them.
-import type { ServiceAddress, ServiceInstance, ServiceStatus } from '#model/generated.ts';
-import type { AnyRecord } from '#model/kinds.ts';
+import type { ServiceAddress, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
+import type { AnyRecord } from '#model/core/kinds.ts';
 import type { OpContext } from '#ops/context.ts';
 import { readEvents, subjectOfRecord } from '#ops/events.ts';
 import { listed, type ListedRecord, type Selection } from './get.ts';

@@ -1,5 +1,5 @@
 // Compares two JSON values field by field.
-import { isObject, ownField, sameJson } from '#model/json.ts';
+import { isObject, ownField, sameJson } from '#model/core/json.ts';
 import { childPath, show } from '#model/validation/problem.ts';
 
 /** One field that differs. */

@@ -1,7 +1,7 @@
 // Lists the records of a kind, valid or not.
-import type { Service } from '#model/generated.ts';
-import { idFields } from '#model/keys.ts';
-import type { Kind } from '#model/kinds.ts';
+import type { Service } from '#model/core/generated.ts';
+import { idFields } from '#model/core/keys.ts';
+import type { Kind } from '#model/core/kinds.ts';
 import type { UnknownField } from '#model/validation/problem.ts';
 import type { OpContext } from '#ops/context.ts';
 import { isJobName, kindOf, parseIds } from './kinds.ts';

@@ -1,6 +1,6 @@
 // Reads earlier versions of a record, as far as the store still has them.
-import { type ParsedEntry, parseEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
+import { type ParsedEntry, parseEntry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { OpContext } from '#ops/context.ts';
 
 /** Limit of invalid versions to skip in the search for a valid one. */

@@ -1,7 +1,7 @@
 // Parses kinds and ids as operators write them on the command line and in manifests.
-import { PhotonError } from '#model/errors.ts';
-import { idFields } from '#model/keys.ts';
-import { type Kind, type KindInfo, kinds } from '#model/kinds.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { idFields } from '#model/core/keys.ts';
+import { type Kind, type KindInfo, kinds } from '#model/core/kinds.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 
 export const allKinds = Object.keys(kinds) as Kind[];

@@ -1,10 +1,10 @@
 // Checks that the cluster no longer needs a node.
-import { count } from '#model/count.ts';
-import { parseEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Node } from '#model/generated.ts';
-import { clusterPrefix } from '#model/keys.ts';
-import { releaseVolumeCommand } from '#model/reasons/commands.ts';
+import { count } from '#model/core/count.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Node } from '#model/core/generated.ts';
+import { clusterPrefix } from '#model/core/keys.ts';
+import { releaseVolumeCommand } from '#model/core/commands.ts';
 import type { OpContext } from '#ops/context.ts';
 import { leftOnNodes } from '#plan/placement/drain.ts';
 import { type ClusterTables, emptyTables, putParsed } from '#plan/core/cluster/snapshot.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { specIdOf } from '#model/digest.ts';
-import type { Assignment } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import { specIdOf } from '#model/core/digest.ts';
+import type { Assignment } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { schemaOf } from '#model/validation/schema.ts';
 import { opContext, putAs } from '#ops/testing/context.ts';
 import { findUsers } from '#store/secrets/uses.ts';

@@ -1,10 +1,10 @@
 // Reads records from the store, and turns them into documents.
-import { type Entry, type InvalidRecord, type ParsedEntry, parseEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Service } from '#model/generated.ts';
-import { idFields, isReportedKind, keyOf, prefixOf, type ReportedKind, reportsPrefix, root } from '#model/keys.ts';
-import type { AnyRecord, Kind, RecordByKind } from '#model/kinds.ts';
-import { withRunSpecs } from '#model/run-specs.ts';
+import { type Entry, type InvalidRecord, type ParsedEntry, parseEntry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service } from '#model/core/generated.ts';
+import { idFields, isReportedKind, keyOf, prefixOf, type ReportedKind, reportsPrefix, root } from '#model/core/keys.ts';
+import type { AnyRecord, Kind, RecordByKind } from '#model/core/kinds.ts';
+import { withRunSpecs } from '#model/apps/run-specs.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { schemaOf } from '#model/validation/schema.ts';
 import type { OpContext } from '#ops/context.ts';

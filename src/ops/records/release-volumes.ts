@@ -1,7 +1,7 @@
 // Releases slots of services from the nodes that have their data.
 // Guarantees: deletes only the records that bind the slots; the files stay on the nodes.
-import { PhotonError } from '#model/errors.ts';
-import type { Volume } from '#model/generated.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Volume } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/context.ts';
 import { deleteFound } from './delete.ts';
 import { parseWholeIds } from './kinds.ts';

@@ -1,6 +1,6 @@
 // Completes the short names of the services of stacks. Operations that delete take only whole names.
-import { PhotonError } from '#model/errors.ts';
-import type { Service } from '#model/generated.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/context.ts';
 import { servicesNamed } from '#plan/stacks/short-names.ts';
 import { entryOf, idsOfFound, listKind, readOne } from './read.ts';

@@ -1,11 +1,11 @@
 // Lets a service start although its node lacks its data.
 // Guarantees: changes no file, and abandons only the copies that an instance or `install --restore` reports as missing.
-import { PhotonError } from '#model/errors.ts';
-import { encodeRecord, type Entry } from '#model/entry.ts';
-import type { Assignment, Volume } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import { normalizePath } from '#model/path.ts';
-import { timestamp } from '#model/time.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { encodeRecord, type Entry } from '#model/store/entry.ts';
+import type { Assignment, Volume } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { normalizePath } from '#model/core/path.ts';
+import { timestamp } from '#model/core/time.ts';
 import { changeOf, commitAudited } from '#ops/audit/commit.ts';
 import { changeRecord } from '#ops/records/change.ts';
 import { readSnapshot } from '#ops/records/snapshot.ts';

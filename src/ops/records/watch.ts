@@ -1,7 +1,7 @@
 // Follows the changes of records.
-import { parseEntry } from '#model/entry.ts';
-import { idFields, keyOf, parseKey, prefixOf } from '#model/keys.ts';
-import type { Kind } from '#model/kinds.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import { idFields, keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
+import type { Kind } from '#model/core/kinds.ts';
 import type { OpContext } from '#ops/context.ts';
 import { type StoreEvent, stream, withMirror } from '#ops/stream.ts';
 import type { Change } from '#store/follow.ts';

@@ -1,7 +1,7 @@
 // Explains which role may write a record, and checks it before a command that needs several transactions.
 import type { Operation, Store } from '#platform/ports.ts';
-import { PhotonError } from '#model/errors.ts';
-import { clusterIn, parseKey } from '#model/keys.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { clusterIn, parseKey } from '#model/core/keys.ts';
 import { roleToWrite } from '#plan/access/access-roles.ts';
 import { nameOf } from './kinds.ts';
 

@@ -1,6 +1,6 @@
 // The results of operations that write or delete several records, each of which may fail by itself.
-import type { ErrorCode } from '#model/errors.ts';
-import type { Kind } from '#model/kinds.ts';
+import type { ErrorCode } from '#model/core/errors.ts';
+import type { Kind } from '#model/core/kinds.ts';
 import type { ServiceRequest } from '#plan/apps/rollouts/request.ts';
 
 /** What happened to one record. */

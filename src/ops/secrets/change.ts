@@ -1,8 +1,8 @@
 // Stores values of secrets, and writes their versions into the services that use them.
 // Guarantees: checks all services and their grants before it stores a value. The same call again completes an interrupted one.
-import { PhotonError } from '#model/errors.ts';
-import type { Service } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import {
   isOfDeployment,
   type SecretContent,
@@ -11,7 +11,7 @@ import {
   secretName,
   secretTitle,
   type SecretVersionId,
-} from '#model/secrets.ts';
+} from '#model/secrets/secrets.ts';
 import { type Change, type PlannedChange, subjectOf } from '#ops/apply/change.ts';
 import type { Manifest } from '#ops/apply/manifest.ts';
 import { type Preview, previewChanges } from '#ops/apply/preview.ts';

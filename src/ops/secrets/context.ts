@@ -1,5 +1,5 @@
 // The port through which operations reach the values of secrets. `src/api/cluster-secrets.ts` is its real implementation.
-import type { SecretContent, SecretId } from '#model/secrets.ts';
+import type { SecretContent, SecretId } from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/context.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceTag } from '#plan/secrets/logins.ts';

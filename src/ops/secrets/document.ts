@@ -1,6 +1,6 @@
 // The manifest of a secret: `{kind: Secret, name, stack, encrypted}`.
 // Guarantees: no problem repeats the content of a field, which may be a plaintext.
-import { isUsable, scopeOf, type SecretContent } from '#model/secrets.ts';
+import { isUsable, scopeOf, type SecretContent } from '#model/secrets/secrets.ts';
 
 const fieldNames = ['kind', 'name', 'stack', 'encrypted'];
 const armored = /^\s*-----BEGIN AGE ENCRYPTED FILE-----([A-Za-z0-9+/=\s]+)-----END AGE ENCRYPTED FILE-----\s*$/;

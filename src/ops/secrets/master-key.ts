@@ -1,6 +1,6 @@
 // Rotates, seals and unseals the master key. Controllers do the work, and finish it also if the caller ends.
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import type { Controller } from '#model/generated.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { Controller } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/context.ts';
 import { readValid } from '#ops/records/change.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';

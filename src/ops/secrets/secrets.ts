@@ -1,9 +1,9 @@
 // Creates, changes, lists, reads and deletes secrets. Values are in base64.
 // Each operation throws `invalid_argument` for an invalid name; those that need a controller also throw as `Secrets`.
-import { replicasOf, updateOf } from '#model/defaults.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Secret, Service } from '#model/generated.ts';
-import { secretCommand } from '#model/reasons/commands.ts';
+import { replicasOf, updateOf } from '#model/apps/defaults.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Secret, Service } from '#model/core/generated.ts';
+import { secretCommand } from '#model/core/commands.ts';
 import {
   isReplacedInPlace,
   isUsable,
@@ -13,7 +13,7 @@ import {
   type SecretName,
   secretTitle,
   stackOfScope,
-} from '#model/secrets.ts';
+} from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/context.ts';
 import type { Consent } from '#ops/grants/requests.ts';
 import { readValid } from '#ops/records/change.ts';

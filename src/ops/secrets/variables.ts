@@ -1,6 +1,6 @@
 // Reads the variables that a deployment has put into a secret.
-import type { Run, SecretUse } from '#model/generated.ts';
-import { listedVariables } from '#model/secrets.ts';
+import type { Run, SecretUse } from '#model/core/generated.ts';
+import { listedVariables } from '#model/secrets/secrets.ts';
 
 /** The run spec with the values of `variables` in place of their fingerprints. Throws as `read` and `listedVariables`. */
 export async function revealVariables(run: Run, read: (use: SecretUse) => Promise<Buffer>): Promise<Run> {

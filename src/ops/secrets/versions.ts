@@ -1,9 +1,9 @@
 // Writes the versions of secrets into services, and checks that they exist. Needs no controller.
-import { PhotonError } from '#model/errors.ts';
-import type { Secret, Service, ServiceRevision } from '#model/generated.ts';
-import { nextStep } from '#model/reasons/advice.ts';
-import { explainReason } from '#model/reasons.ts';
-import { isOfDeployment, type SecretId, secretKey, secretTitle, type SecretVersionId } from '#model/secrets.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Secret, Service, ServiceRevision } from '#model/core/generated.ts';
+import { nextStep } from '#model/explain/advice.ts';
+import { explainReason } from '#model/explain/reasons.ts';
+import { isOfDeployment, type SecretId, secretKey, secretTitle, type SecretVersionId } from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 import { routeSecretsOf, secretsOf } from '#plan/secrets/access.ts';

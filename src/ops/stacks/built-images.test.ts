@@ -1,8 +1,8 @@
 // Which nodes get a built image, and which image a later deployment runs.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Node, Service } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import type { Node, Service } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { GrantNeeded } from '#ops/grants/requests.ts';
 import { imagesOf, MemoryAgents, putAlive } from '#ops/testing/agents.ts';
 import { collect, opContext, putAs, settle } from '#ops/testing/context.ts';

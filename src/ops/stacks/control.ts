@@ -1,9 +1,9 @@
 // Stops, starts, restarts and rolls back the services of a stack. Jobs stay as they are.
 // Guarantees: checks all services before the first write. Each operation throws `not_found` for an unknown stack or service.
-import { updateOf } from '#model/defaults.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Service } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import { updateOf } from '#model/apps/defaults.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import type { OpContext } from '#ops/context.ts';
 import { checkGranted, confirmedGrants } from '#ops/grants/plan.ts';
 import type { Consent } from '#ops/grants/requests.ts';

@@ -1,8 +1,8 @@
 // Deletes the services, jobs and policies of a stack. Its data and the secrets of people stay; those of its deployments stay with the data.
-import { count } from '#model/count.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Service, Volume } from '#model/generated.ts';
-import { isOfDeployment } from '#model/secrets.ts';
+import { count } from '#model/core/count.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service, Volume } from '#model/core/generated.ts';
+import { isOfDeployment } from '#model/secrets/secrets.ts';
 import { refuseServerInUse } from '#ops/databases/guards.ts';
 import { deleteFound } from '#ops/records/delete.ts';
 import { entryOf, idsOfFound, listKind } from '#ops/records/read.ts';

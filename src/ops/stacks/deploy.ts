@@ -2,12 +2,12 @@
 // Guarantees: checks everything before the first write; never changes a record that belongs to another stack, or to none, except the
 // policies that let other stacks on a common network call this one.
 import type { ComposeBundle } from '#compose/bundle.ts';
-import { count } from '#model/count.ts';
-import { revisionOf } from '#model/digest.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { MTLSPolicy, Service } from '#model/generated.ts';
-import { ownField } from '#model/json.ts';
-import type { AnyRecord } from '#model/kinds.ts';
+import { count } from '#model/core/count.ts';
+import { revisionOf } from '#model/core/digest.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { MTLSPolicy, Service } from '#model/core/generated.ts';
+import { ownField } from '#model/core/json.ts';
+import type { AnyRecord } from '#model/core/kinds.ts';
 import { type ImagesContext, sendBuiltImages } from '#ops/agents/images.ts';
 import { type Change, plannedOf, subjectOf } from '#ops/apply/change.ts';
 import { manifestOf } from '#ops/apply/manifest.ts';

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ComposeBundle } from '#compose/bundle.ts';
-import { sha256Hex } from '#model/digest.ts';
-import type { Service } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { Service } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { GrantNeeded } from '#ops/grants/requests.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';

@@ -3,8 +3,8 @@
 // service with the directory.
 import type { VolumeArchive } from '#api/agent-protocol.ts';
 import type { Conversion } from '#compose/convert.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import type { Volume } from '#model/generated.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { Volume } from '#model/core/generated.ts';
 import { type AgentsContext, withAgents } from '#ops/agents/context.ts';
 import type { GrantChange } from '#ops/grants/plan.ts';
 import { GrantRecords } from '#ops/grants/records.ts';

@@ -1,9 +1,9 @@
 // What a deployment does with the data that nodes report.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PhotonError } from '#model/errors.ts';
-import type { Service } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { GrantNeeded } from '#ops/grants/requests.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';

@@ -1,9 +1,9 @@
 // Asks the nodes for data that the services of a stack already have there, as from Docker Compose.
 // Guarantees: writes no record. A user who may not grant learns only whether a node has a project with the name of the stack.
 import PQueue from 'p-queue';
-import { driverOfRun } from '#model/drivers.ts';
-import { asPhotonError, type PhotonError } from '#model/errors.ts';
-import type { Node } from '#model/generated.ts';
+import { driverOfRun } from '#model/core/drivers.ts';
+import { asPhotonError, type PhotonError } from '#model/core/errors.ts';
+import type { Node } from '#model/core/generated.ts';
 import { type Agents, type AgentsContext, withAgents, withTimeLimit } from '#ops/agents/context.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { lacksDriver } from '#plan/placement/filters.ts';

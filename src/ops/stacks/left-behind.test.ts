@@ -1,8 +1,8 @@
 // What a deployment does if a service would leave a database, or the data in a volume of its image.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyOf } from '#model/keys.ts';
-import { volumeAt } from '#model/slot-volumes.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { volumeAt } from '#model/volumes/slot-volumes.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';
 import { noDirectories } from '#ops/testing/directories.ts';

@@ -1,5 +1,5 @@
 // Shows the state of stacks.
-import type { Service } from '#model/generated.ts';
+import type { Service } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 import type { MessageEvent } from './events.ts';

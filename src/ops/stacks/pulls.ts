@@ -1,7 +1,7 @@
 // Pins the services of a stack to digests of their tags.
 // Guarantees: a service that is to be updated never stays as it is because its registry did not answer.
-import { PhotonError } from '#model/errors.ts';
-import type { Service } from '#model/generated.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service } from '#model/core/generated.ts';
 import { type Change, subjectOf } from '#ops/apply/change.ts';
 import type { Manifest } from '#ops/apply/manifest.ts';
 import { GrantRecords } from '#ops/grants/records.ts';

@@ -1,6 +1,6 @@
 // The records of stacks, as the store has them.
-import { PhotonError } from '#model/errors.ts';
-import type { MTLSPolicy, Service } from '#model/generated.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { MTLSPolicy, Service } from '#model/core/generated.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import type { OpContext } from '#ops/context.ts';
 import { checkExists, entryOf, type Found, idsOfFound, listKind } from '#ops/records/read.ts';

@@ -1,7 +1,7 @@
 // What a deployment does if a service would write to the data of one that the compose files do not have.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { listKind } from '#ops/records/read.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';

@@ -1,7 +1,7 @@
 // Keeps a deployment from starting a second writer on the data of a service that its compose files do not have.
 // Guarantees: writes nothing. `--prune` is no exception, because it deletes the previous service after the new one is written.
-import { replicasOf } from '#model/defaults.ts';
-import type { Service } from '#model/generated.ts';
+import { replicasOf } from '#model/apps/defaults.ts';
+import type { Service } from '#model/core/generated.ts';
 import type { Change } from '#ops/apply/change.ts';
 import { readInstances } from '#ops/apply/warnings.ts';
 import type { OpContext } from '#ops/context.ts';

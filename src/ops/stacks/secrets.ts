@@ -1,10 +1,10 @@
 // The secrets that a deployment makes of the variables and secret files of a stack.
 // Guarantees: needs a controller only for a stack that has some. Never writes or deletes a secret that a person created.
 import type { Conversion } from '#compose/convert.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import type { Secret, Service } from '#model/generated.ts';
-import { secretCommand } from '#model/reasons/commands.ts';
-import { deploymentSecretName, encodeVariables, isOfDeployment, type SecretContent, type SecretVersionId } from '#model/secrets.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { Secret, Service } from '#model/core/generated.ts';
+import { secretCommand } from '#model/core/commands.ts';
+import { deploymentSecretName, encodeVariables, isOfDeployment, type SecretContent, type SecretVersionId } from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, type Found, idsOfFound, listKind } from '#ops/records/read.ts';
 import type { Written } from '#ops/records/written.ts';

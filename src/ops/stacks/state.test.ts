@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { listKind } from '#ops/records/read.ts';
 import { opContext, putAs } from '#ops/testing/context.ts';
 import { readStates } from './state.ts';

@@ -1,7 +1,7 @@
 // The state of the services of a stack.
-import { isGlobal, replicasOf } from '#model/defaults.ts';
-import type { Entry } from '#model/entry.ts';
-import type { JobRun, Node, Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
+import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { JobRun, Node, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { streamStates } from '#plan/explain/why/streams.ts';
 import { imageNameOf } from '#plan/stacks/built-images.ts';
 import { lastRun } from '#plan/apps/services/dependencies.ts';

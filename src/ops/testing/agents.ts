@@ -2,8 +2,8 @@
 import type { GoneInstance, LogItem, LogQuery, VolumeArchive } from '#api/agent-protocol.ts';
 import type { PushRequest } from '#api/image-protocol.ts';
 import type { TunnelRequest } from '#api/tunnel-protocol.ts';
-import { PhotonError } from '#model/errors.ts';
-import { keyOf } from '#model/keys.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { keyOf } from '#model/core/keys.ts';
 import type { Agents, PlacedInstance } from '#ops/agents/context.ts';
 import type { ImagesContext } from '#ops/agents/images.ts';
 import type { OpContext } from '#ops/context.ts';

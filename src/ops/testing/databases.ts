@@ -1,6 +1,6 @@
 // Plays the controller for operations on databases: ends each run, and reports each service as ready.
-import type { JobRun, ServiceStatus } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import type { JobRun, ServiceStatus } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { entryOf, idsOfFound, listKind } from '#ops/records/read.ts';
 import { collect, putAs, type TestOpContext } from './context.ts';
 

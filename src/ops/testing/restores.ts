@@ -1,8 +1,8 @@
 // The service `notes` after an update, and the controller's part in its restore.
 import assert from 'node:assert/strict';
-import { revisionOf } from '#model/digest.ts';
-import type { Move, Run } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import { revisionOf } from '#model/core/digest.ts';
+import type { Move, Run } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { putAlive } from './agents.ts';
 import { putAs, type TestOpContext } from './context.ts';
 

@@ -1,6 +1,6 @@
 // Runs tours: each calls some operations on a new simulated cluster, and checks their results.
 import assert from 'node:assert/strict';
-import { canonicalJson } from '#model/digest.ts';
+import { canonicalJson } from '#model/core/digest.ts';
 import * as operations from '#ops/index.ts';
 import { opContext, type TestOpContext } from './context.ts';
 import { assertSchema } from './schemas.ts';

@@ -1,6 +1,6 @@
 // A cluster with volumes of all sorts.
-import type { Service, Volume } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import type { Service, Volume } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import type { OpContext } from '#ops/context.ts';
 import { MemoryAgents } from './agents.ts';
 import { putAs } from './context.ts';

@@ -1,9 +1,9 @@
 // Ends a wait at once if a grant is missing: only an operator can change that.
-import { parseEntry } from '#model/entry.ts';
-import type { JobRun, ServiceStatus } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import type { RecordByKind } from '#model/kinds.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import type { JobRun, ServiceStatus } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import type { RecordByKind } from '#model/core/kinds.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
 import { accessBeyond } from '#plan/grants/host-access.ts';
 import type { Mirror } from '#store/mirror.ts';

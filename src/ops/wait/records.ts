@@ -1,6 +1,6 @@
 // Reads the records of a wait's mirror.
-import { type Entry, type ParsedEntry, parseEntry } from '#model/entry.ts';
-import type { Kind, RecordByKind } from '#model/kinds.ts';
+import { type Entry, type ParsedEntry, parseEntry } from '#model/store/entry.ts';
+import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import type { KeyValue } from '#platform/ports.ts';
 
 const known = new WeakMap<KeyValue, ParsedEntry | undefined>();

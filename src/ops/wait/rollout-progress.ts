@@ -1,9 +1,9 @@
 // Decides whether a service has reached its desired state, for --wait. Pure.
-import { desiredOf } from '#model/defaults.ts';
-import type { ServiceInstance, ServiceStatus } from '#model/generated.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
+import { desiredOf } from '#model/apps/defaults.ts';
+import type { ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import type { About } from '#model/core/reason-row.ts';
-import { editCommand, outputPlace, releaseCommand } from '#model/reasons/commands.ts';
+import { editCommand, outputPlace, releaseCommand } from '#model/core/commands.ts';
 import { replacementOf, type ServiceRequest } from '#plan/apps/rollouts/request.ts';
 import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';
 import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';

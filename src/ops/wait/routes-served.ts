@@ -2,15 +2,15 @@
 // Guarantees: reports done only if at least one ingress node is alive, and every live one serves all routes of the service; reports failed
 // if no node has the role ingress, because waiting does not change that.
 import type { KeyValue } from '#platform/ports.ts';
-import type { IngressTable, Node } from '#model/generated.ts';
-import { sameJson } from '#model/json.ts';
-import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/route-options.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
-import type { Kind } from '#model/kinds.ts';
+import type { IngressTable, Node } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/ingress/route-options.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
+import type { Kind } from '#model/core/kinds.ts';
 import { type Claim, describeConflict, ingressRole, settleRoutes } from '#plan/ingress/cluster/ingress.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
-import { explain } from '#model/reasons.ts';
-import { editCommand } from '#model/reasons/commands.ts';
+import { adviceOn } from '#model/explain/advice.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { editCommand } from '#model/core/commands.ts';
 import { type StreamStates, streamStates } from '#plan/explain/why/streams.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { validIn } from './records.ts';

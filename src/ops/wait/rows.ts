@@ -1,7 +1,7 @@
 // Waits until the records of a cluster show that a change is complete.
 // Guarantees: evaluates only after all watched records are listed. Reports an unreachable store and waits for it.
-import { sameJson } from '#model/json.ts';
-import { covers, leaderKey } from '#model/keys.ts';
+import { sameJson } from '#model/core/json.ts';
+import { covers, leaderKey } from '#model/core/keys.ts';
 import type { OpContext } from '#ops/context.ts';
 import { type StoreEvent, stream, withMirror } from '#ops/stream.ts';
 import type { Mirror } from '#store/mirror.ts';

@@ -1,9 +1,9 @@
 // Waits for services: until they reach their desired state, or until they are gone.
-import { count } from '#model/count.ts';
-import type { Entry } from '#model/entry.ts';
-import type { Service } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
-import { isReplacedInPlace } from '#model/secrets.ts';
+import { count } from '#model/core/count.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Service } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { isReplacedInPlace } from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/context.ts';
 import { type CrashMemory, findCrashLoop, mayNeed, type ServiceRecords } from '#plan/apps/rollouts/crash-loops.ts';
 import { requestedReplicas } from '#plan/apps/rollouts/request.ts';

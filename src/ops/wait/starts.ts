@@ -1,5 +1,5 @@
 // Ends a wait if an instance keeps failing to start.
-import type { ServiceInstance } from '#model/generated.ts';
+import type { ServiceInstance } from '#model/core/generated.ts';
 import { findFailedStarts } from '#plan/apps/rollouts/failed-starts.ts';
 import { failureOf, type Progress } from './rollout-progress.ts';
 

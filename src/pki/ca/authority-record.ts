@@ -1,6 +1,6 @@
 // A generation of the CA as the record `mtls/ca` names it: ids, fingerprints and states, never PEM.
-import type { CertificateAuthorities } from '#model/generated.ts';
-import { timestamp } from '#model/time.ts';
+import type { CertificateAuthorities } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import type { AuthorityRecord } from '#plan/certificates/ca-record.ts';
 import type { Authorities, RootAuthority } from './authority.ts';
 import { fingerprintSha256, readCertificate } from '#pki/x509/certificate.ts';

@@ -3,7 +3,7 @@ import { chmod, mkdir, mkdtemp, readdir, readFile, rename, rm, stat, writeFile }
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { after, describe, test } from 'node:test';
-import type { PhotonError } from '#model/errors.ts';
+import type { PhotonError } from '#model/core/errors.ts';
 import { createAuthorities, loadAuthorities, loadGeneration, saveAuthorities } from './authority.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { generateKey, readPrivateKey } from '#pki/x509/keys.ts';

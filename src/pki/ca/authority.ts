@@ -8,7 +8,7 @@ import { X509Certificate } from 'node:crypto';
 import { chown, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { makeDirectory } from '#platform/system/files.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { readCertificate, readCertificates } from '#pki/x509/certificate.ts';
 import { keyUsageBits } from '#pki/x509/extensions.ts';
 import { type Authority, issueAuthority } from './issue.ts';

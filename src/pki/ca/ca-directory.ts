@@ -5,8 +5,8 @@
 import type { Authority } from './issue.ts';
 import { join } from 'node:path';
 import type { Clock, Log, Timer } from '#platform/ports.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import type { CertificateAuthorities } from '#model/generated.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { CertificateAuthorities } from '#model/core/generated.ts';
 import { signingCa, trustedRoots } from '#plan/certificates/ca-record.ts';
 import { type Authorities, createdAt, listGenerations, loadGeneration, noGeneration, type RootAuthority } from './authority.ts';
 import { MasterKeyFiles } from './master-keys.ts';

@@ -3,7 +3,7 @@
 // critical; EKU serverAuth and clientAuth; a new 16-byte serial; and expires no later than its issuer. All fields come from the arguments:
 // of a request, only the public key is used.
 import { randomBytes, sign, type KeyObject, X509Certificate } from 'node:crypto';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { authorityLifetimeMs, leafLifetimeMs, type Validity, validityOf } from '#plan/certificates/lifetime.ts';
 import { type StoreClient, storeUser } from '#plan/access/access-roles.ts';
 import { fingerprintSha256, readCertificate } from '#pki/x509/certificate.ts';

@@ -3,8 +3,8 @@
 import { createPrivateKey, randomBytes } from 'node:crypto';
 import { lchown, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { sha256Hex } from '#model/digest.ts';
-import { PhotonError } from '#model/errors.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { writePrivateKey } from '#pki/x509/keys.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { readSecretFile } from './authority.ts';

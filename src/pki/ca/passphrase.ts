@@ -1,7 +1,7 @@
 // Reads the passphrase of a CA's keys: from a file, else from the environment, else from a systemd credential.
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { readSecretFile } from './authority.ts';
 
 const credential = 'photoncloud-ca-passphrase';

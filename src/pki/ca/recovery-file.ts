@@ -1,6 +1,6 @@
 // What controllers keep of the recovery key, in their CA directory. Neither part decrypts a backup.
 import { join } from 'node:path';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { diskFiles } from '#platform/system/files.ts';
 
 export interface BackupKeys {

@@ -2,7 +2,7 @@
 // Guarantees: `readCsr` checks the size before it parses; accepts one block of canonical DER, P-256, and ECDSA with SHA-256; verifies the
 // signature; refuses duplicate attributes and extensions, and requests for an authority.
 import { sign, verify, type KeyObject } from 'node:crypto';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import * as der from './der.ts';
 import { oids, readBasicConstraints, readExtensions, readSubjectAltNames } from './extensions.ts';
 import { publicKeyInfo, readPublicKeyInfo } from './keys.ts';

@@ -3,7 +3,7 @@
 // depth; accessors check tag and form; all errors are PhotonError `certificate_invalid`.
 // Callers must: limit the size of the input.
 import asn1, { type Asn1 } from 'node-forge/lib/asn1.js';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 
 export type { Asn1 };
 

@@ -1,7 +1,7 @@
 // Names and rights in etcd.
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { idFields, keyOf } from '#model/keys.ts';
+import { idFields, keyOf } from '#model/core/keys.ts';
 import {
   nodeOfRole,
   personRoleOf,

@@ -1,8 +1,8 @@
 // Access rights in the store: etcd's users, roles and permissions. Pure.
 // Guarantees: a user's name fits into a certificate's common name, and no two clients share a user, not even in different clusters. Every
 // role but `root` has rights only below the prefixes of its own cluster. A node writes no key that another node's agent or sidecar reads.
-import { sha256Hex } from '#model/digest.ts';
-import { clusterIn, clusterPrefix, covers, deployerPrefix, keyOf, prefixOf, reportsPrefix, secretsPrefix } from '#model/keys.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { clusterIn, clusterPrefix, covers, deployerPrefix, keyOf, prefixOf, reportsPrefix, secretsPrefix } from '#model/core/keys.ts';
 
 /** Roles of people, from the fewest rights to the most. */
 export const personRoles = ['viewer', 'deployer', 'operator', 'admin'] as const;

@@ -1,7 +1,7 @@
 // Decides what a person may ask of an agent's API. Pure.
 // Guarantees: an unknown, expired or revoked certificate gets nothing. A function does not compile without the role that it needs.
-import type { ClientCertificate, NodePolicy, RevokedCertificate } from '#model/generated.ts';
-import { parseTimestamp } from '#model/time.ts';
+import type { ClientCertificate, NodePolicy, RevokedCertificate } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { type PersonRole, personRoles } from './access-roles.ts';
 import { ruleAgainstPushes } from '#plan/grants/node-policy.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';

@@ -1,11 +1,11 @@
 // Decides everything that a person asks of a controller. Pure.
 // Guarantees: what no rule allows is refused. A role for the cluster allows no more than with direct access to the store, the agents and
 // the secrets: their tables decide here too. A role for a stack allows no more than the same role for the cluster, and no access to a machine.
-import { encodeRecord, parseEntry } from '#model/entry.ts';
-import { isObject } from '#model/json.ts';
-import { clusterIn, leaderKey, parseKey, reportsPrefix } from '#model/keys.ts';
-import type { AnyRecord } from '#model/kinds.ts';
-import { type SecretId, stackOfScope } from '#model/secrets.ts';
+import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { isObject } from '#model/core/json.ts';
+import { clusterIn, leaderKey, parseKey, reportsPrefix } from '#model/core/keys.ts';
+import type { AnyRecord } from '#model/core/kinds.ts';
+import { type SecretId, stackOfScope } from '#model/secrets/secrets.ts';
 import { isInstanceIdOf } from '#plan/apps/services/instances.ts';
 import { secretRefusal } from '#plan/secrets/access.ts';
 import { isAllowed, type PersonRole, roleToWrite, storeRoles } from './access-roles.ts';

@@ -1,9 +1,9 @@
 // What a service takes that another stack could need too: host names, ports of machines, volumes, networks, and names on a network. Pure.
-import { hostPortsOf, joinedNetworksOf, slotSuffix } from '#model/defaults.ts';
-import type { Service } from '#model/generated.ts';
-import { machinePortsOf } from '#model/publish.ts';
-import { streamName, streamsOf, wildcardOf } from '#model/routes.ts';
-import { volumePrefixOf } from '#model/slot-volumes.ts';
+import { hostPortsOf, joinedNetworksOf, slotSuffix } from '#model/apps/defaults.ts';
+import type { Service } from '#model/core/generated.ts';
+import { machinePortsOf } from '#model/network/publish.ts';
+import { streamName, streamsOf, wildcardOf } from '#model/ingress/routes.ts';
+import { volumePrefixOf } from '#model/volumes/slot-volumes.ts';
 import { oncePer } from '#model/once-per.ts';
 
 export interface Claim {

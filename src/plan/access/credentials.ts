@@ -1,8 +1,8 @@
 // Decides about API tokens, sessions, login links and passkeys. Pure.
 // Guarantees: a credential neither outlives nor exceeds those that it came from. Their number is bounded.
-import { sha256Hex } from '#model/digest.ts';
-import type { ClientCertificate, Credential, OidcSettings, RevokedCertificate } from '#model/generated.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { ClientCertificate, Credential, OidcSettings, RevokedCertificate } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';
 import { isAccepted } from './api-access.ts';
 import { hasRole, type RoleBinding } from './person.ts';

@@ -2,9 +2,9 @@
 // changes each field, and checks what the change needs of a grant.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Service } from '#model/generated.ts';
-import { idFields, keyOf } from '#model/keys.ts';
-import { type Kind, kinds } from '#model/kinds.ts';
+import type { Service } from '#model/core/generated.ts';
+import { idFields, keyOf } from '#model/core/keys.ts';
+import { type Kind, kinds } from '#model/core/kinds.ts';
 import { resolveSchema, type Schema, schemaOf } from '#model/validation/schema.ts';
 import { isAllowed, storeRoles } from './access-roles.ts';
 import { requestGap, workloadOfService } from '#plan/grants/grants.ts';

@@ -1,6 +1,6 @@
 // Turns the claims of an OpenID Connect provider into a person with roles. Pure.
 // Guarantees: a person without a listed group gets nothing. The name equals that of no certificate or token.
-import type { OidcSettings } from '#model/generated.ts';
+import type { OidcSettings } from '#model/core/generated.ts';
 import { type Holder, oidcSource, rolesOfGroups } from './credentials.ts';
 
 type Claims = Readonly<Record<string, unknown>>;

@@ -1,9 +1,9 @@
 // Knows to which stack a service belongs, and what the stacks have. Pure.
 // Guarantees: a name without a service belongs to the longest known stack with which it begins. A stack stays known, and a deleted service
 // stays with its stack, as long as this object lives.
-import type { ParsedEntry } from '#model/entry.ts';
-import type { MTLSPolicy, Service, Volume } from '#model/generated.ts';
-import type { ParsedKey } from '#model/keys.ts';
+import type { ParsedEntry } from '#model/store/entry.ts';
+import type { MTLSPolicy, Service, Volume } from '#model/core/generated.ts';
+import type { ParsedKey } from '#model/core/keys.ts';
 import { stackInName } from './claims.ts';
 
 /** The kinds that `put` needs. */

@@ -1,7 +1,7 @@
 // What the API adds to the roles of the store (access-roles.ts), for each kind of record. Pure.
 // Guarantees: a kind without a row does not compile. A role for stacks reads and writes only what a row allows.
-import type * as t from '#model/generated.ts';
-import type { Kind, RecordByKind } from '#model/kinds.ts';
+import type * as t from '#model/core/generated.ts';
+import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import { servicesOf } from '#plan/volumes/rebalance-step.ts';
 import { loginIn } from '#plan/secrets/logins.ts';

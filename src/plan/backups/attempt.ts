@@ -1,10 +1,10 @@
 // Advances a running backup or verification, and records its end. Pure.
 // Guarantees: each end deletes the order and releases the hold, in one transaction. A backup counts only if the agent has reported its id.
-import { changingFilesAdvice } from '#model/backup-words.ts';
-import type { Entry } from '#model/entry.ts';
-import type { Backup, VolumeOrder } from '#model/generated.ts';
-import { type OrderStatus, statusOfStep } from '#model/orders.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import { changingFilesAdvice } from '#model/backups/words.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Backup, VolumeOrder } from '#model/core/generated.ts';
+import { type OrderStatus, statusOfStep } from '#model/volumes/orders.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { planAction, type PlanContext, remove, replace } from '#plan/core/cluster/context.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { holdOfBackup, holdOn, runningUsers } from '#plan/volumes/holds.ts';

@@ -1,8 +1,8 @@
 // Recognises databases, and gives their dumps and loads as scripts for `sh` in a container of the app's image. Pure.
 // Guarantees: a script fails if its dump or load does, and puts no password into an argument. It gets the app's command as its arguments.
-import { sameJson } from '#model/json.ts';
-import type { Assignment, Run, VolumeOrder } from '#model/generated.ts';
-import { normalizePath } from '#model/path.ts';
+import { sameJson } from '#model/core/json.ts';
+import type { Assignment, Run, VolumeOrder } from '#model/core/generated.ts';
+import { normalizePath } from '#model/core/path.ts';
 import { referenceOf } from '#plan/images/reference.ts';
 import { mongo } from './scripts/mongo.ts';
 import { mysql } from './scripts/mysql.ts';

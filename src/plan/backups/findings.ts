@@ -1,8 +1,8 @@
 // What people learn about backups: their ages, what is wrong with them, and their events. Pure.
-import type { Backup, BackupContent } from '#model/generated.ts';
-import { parseKey } from '#model/keys.ts';
-import { explain } from '#model/reasons.ts';
-import { parseTimestamp } from '#model/time.ts';
+import type { Backup, BackupContent } from '#model/core/generated.ts';
+import { parseKey } from '#model/core/keys.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { EventNote } from '#plan/core/event.ts';

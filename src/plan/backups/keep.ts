@@ -1,8 +1,8 @@
 // Decides which backups of a slot stay. Pure.
 // Guarantees: the last readable and the last verified backup stay, and the target's minimum retention, whatever `keep` says.
 // Periods count only if they have a backup, so a pause deletes nothing.
-import type { Backup, BackupSettings, BackupTarget } from '#model/generated.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import type { Backup, BackupSettings, BackupTarget } from '#model/core/generated.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 
 export type Snapshot = Backup['snapshots'][number];
 type Keep = NonNullable<BackupSettings['keep']>;

@@ -1,6 +1,6 @@
 // Decides what a node may do in the repository of its order (ADR 27). Pure.
 // Guarantees: no path leaves the repository. Only a backup adds files, and never a key, the configuration or a lock. Nothing is deleted.
-import type { VolumeOrder } from '#model/generated.ts';
+import type { VolumeOrder } from '#model/core/generated.ts';
 
 /** `ignore`: the request succeeds without an effect. A node's lock could block all later backups, and the planner already orders them. */
 export function accessOf(task: VolumeOrder['task'], method: string, path: string): 'read' | 'add' | 'ignore' | 'refuse' {

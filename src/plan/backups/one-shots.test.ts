@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Run } from '#model/generated.ts';
+import type { Run } from '#model/core/generated.ts';
 import { appOf, kindOfImage, loadOf } from './dumps.ts';
 import { appSpecOf, besideApp, configuredFilesOf, forLoad, loadedFilesOf, snapshotPathOf } from './one-shots.ts';
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { PruneResult } from '#model/backups.ts';
-import { parseEntry } from '#model/entry.ts';
-import type { Backup, BackupRequest, BackupTarget, Service, VolumeOrder } from '#model/generated.ts';
-import type { OrderStatus } from '#model/orders.ts';
-import { timestamp } from '#model/time.ts';
+import type { PruneResult } from '#model/backups/backups.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import type { Backup, BackupRequest, BackupTarget, Service, VolumeOrder } from '#model/core/generated.ts';
+import type { OrderStatus } from '#model/volumes/orders.ts';
+import { timestamp } from '#model/core/time.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';

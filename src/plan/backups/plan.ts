@@ -1,12 +1,12 @@
 // Decides when the data of each slot is backed up, and when a backup is verified (ADR 22). Pure.
 // Guarantees: a slot has one attempt at a time, and none during a move. However many times of a schedule were missed, one backup follows.
 // No record of backups is ever deleted here.
-import { sha256Hex } from '#model/digest.ts';
-import type { Entry } from '#model/entry.ts';
-import type { Backup, BackupRequest, BackupTarget, VolumeOrder } from '#model/generated.ts';
-import { sameJson } from '#model/json.ts';
-import { explain } from '#model/reasons.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Backup, BackupRequest, BackupTarget, VolumeOrder } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { planAction, type PlanContext, remove } from '#plan/core/cluster/context.ts';
 import { entriesOf, type Schedule } from '#plan/core/cluster/snapshot.ts';
 import { backupBeforeUpdate } from '#plan/apps/rollouts/requested-revision.ts';

@@ -1,9 +1,9 @@
 // Lets the controller delete old backups at an S3 or SFTP target, and records which ones stay (ADR 27). Pure.
 // Guarantees: a slot has no attempt meanwhile. The repositories of one node are pruned in turn, so a node delays only its own slots.
-import type { PruneResult } from '#model/backups.ts';
-import type { Entry } from '#model/entry.ts';
-import type { Backup } from '#model/generated.ts';
-import { parseTimestamp } from '#model/time.ts';
+import type { PruneResult } from '#model/backups/backups.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Backup } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
 import { joinWarnings, lossWarning } from './findings.ts';
 import { isRemote, repositoryOf } from './repository.ts';

@@ -1,7 +1,7 @@
 // Names the restic repository of a slot. Pure.
 // Guarantees: no person chooses its path, and no two clusters, stacks or slots have the same one.
-import type { Backup, BackupRepository, BackupTarget, ClusterMeta } from '#model/generated.ts';
-import { scopeOf } from '#model/secrets.ts';
+import type { Backup, BackupRepository, BackupTarget, ClusterMeta } from '#model/core/generated.ts';
+import { scopeOf } from '#model/secrets/secrets.ts';
 
 /** Decided once, for the record of the slot. */
 export function repositoryPathOf(meta: ClusterMeta, { service, slot, stack }: Pick<Backup, 'service' | 'slot' | 'stack'>): string {

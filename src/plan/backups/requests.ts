@@ -1,7 +1,7 @@
 // Requests for a backup or a verification now. Pure.
 // Guarantees: a request is answered only by an attempt that started after it, and ends when each of its slots has a result.
-import type { BackupRequest, Volume } from '#model/generated.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import type { BackupRequest, Volume } from '#model/core/generated.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { planAction, type PlanContext, remove, replace } from '#plan/core/cluster/context.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';

@@ -1,10 +1,10 @@
 // The data of a slot, and whether an agent can work on it now. Pure.
 // Guarantees: an order names only volumes that the slot's app uses, and only commands that its grant covers.
-import { backupCommandsOf } from '#model/backups.ts';
-import { dataVolumes, isGlobal, isMachineFile, replicasOf, resolveRun, runOfSlot } from '#model/defaults.ts';
-import type { Assignment, Service, Volume } from '#model/generated.ts';
-import { withVersionsOf } from '#model/secrets.ts';
-import { isImageVolume } from '#model/slot-volumes.ts';
+import { backupCommandsOf } from '#model/backups/backups.ts';
+import { dataVolumes, isGlobal, isMachineFile, replicasOf, resolveRun, runOfSlot } from '#model/apps/defaults.ts';
+import type { Assignment, Service, Volume } from '#model/core/generated.ts';
+import { withVersionsOf } from '#model/secrets/secrets.ts';
+import { isImageVolume } from '#model/volumes/slot-volumes.ts';
 import { workloadOfAssignment } from '#plan/grants/grants.ts';
 import { hostAccessOf } from '#plan/grants/host-access.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';

@@ -1,8 +1,8 @@
 // Reads what a person says about a new target of backups. Pure.
 // Guarantees: no error repeats a key, or a location that may contain one.
-import type { TargetKeys } from '#model/backups.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { BackupStorage } from '#model/generated.ts';
+import type { TargetKeys } from '#model/backups/backups.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { BackupStorage } from '#model/core/generated.ts';
 
 export interface NewStorage {
   /** `https://HOST/BUCKET[/PATH]`, `sftp://USER@HOST[:PORT]/PATH`, or a directory of each node. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { BackupSettings, ClusterMeta, Run, Service, Volume } from '#model/generated.ts';
+import type { BackupSettings, ClusterMeta, Run, Service, Volume } from '#model/core/generated.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import type { SettingsTables } from './settings.ts';
 import { sourcesOf } from './subject.ts';

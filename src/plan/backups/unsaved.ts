@@ -1,7 +1,7 @@
 // Finds data that no schedule backs up, unless a user has opted out for it, and data for which `recover` would fail. Pure.
-import { dataVolumes, isMachineFile } from '#model/defaults.ts';
-import type { Service, Volume } from '#model/generated.ts';
-import { explain } from '#model/reasons.ts';
+import { dataVolumes, isMachineFile } from '#model/apps/defaults.ts';
+import type { Service, Volume } from '#model/core/generated.ts';
+import { explain } from '#model/explain/reasons.ts';
 import { marker } from '#plan/databases/records.ts';
 import { copiesOf, databaseSuffix } from '#plan/volumes/copy-ids.ts';
 import { isOneOff } from '#plan/stacks/one-off.ts';

@@ -1,5 +1,5 @@
 // Reads the record `mtls/ca`: which issuing CA signs, which roots are trusted, and what a change of the record means. Pure.
-import type { CertificateAuthorities } from '#model/generated.ts';
+import type { CertificateAuthorities } from '#model/core/generated.ts';
 
 export type AuthorityRecord = CertificateAuthorities['authorities'][number];
 

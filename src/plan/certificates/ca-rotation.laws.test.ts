@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import type { CertificateAuthorities, CertificateBinding } from '#model/generated.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import type { CertificateAuthorities, CertificateBinding } from '#model/core/generated.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { type AuthorityRecord, isRotating, signingCa, trustedRoots, withGeneration } from './ca-record.ts';
 import { evaluateRotation } from './ca-rotation.ts';
 import { createContext } from '#plan/core/cluster/context.ts';

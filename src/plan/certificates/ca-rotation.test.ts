@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { CertificateAuthorities } from '#model/generated.ts';
-import { timestamp } from '#model/time.ts';
+import type { CertificateAuthorities } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import { type AuthorityRecord, withGeneration } from './ca-record.ts';
 import { evaluateRotation } from './ca-rotation.ts';
 import { createContext } from '#plan/core/cluster/context.ts';

@@ -3,9 +3,9 @@
 // Guarantees: pure; each step is one write of `mtls/ca`. All state is in the store, so a new leader continues the rotation. A CA signs only
 // if every living node trusts its root and a controller has its key. A root is trusted while a certificate below it may be in use.
 // Unreadable records block a step.
-import type { CertificateAuthorities, Controller } from '#model/generated.ts';
-import { explain, type Explained, explainReason } from '#model/reasons.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import type { CertificateAuthorities, Controller } from '#model/core/generated.ts';
+import { explain, type Explained, explainReason } from '#model/explain/reasons.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import type { Act } from '#plan/access/audit/chain.ts';
 import { type AuthorityRecord, caAuditEntries, isIssuing, nextCa, signingCa, trustedRoots } from './ca-record.ts';
 import { backdateMs, type NamedCertificate } from './lifetime.ts';

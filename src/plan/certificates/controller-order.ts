@@ -1,5 +1,5 @@
 // Decides which controllers a node asks for certificates, and in which order. Pure.
-import type { Controller } from '#model/generated.ts';
+import type { Controller } from '#model/core/generated.ts';
 
 /** The URLs of controllers that an agent knows, by their source. */
 export interface KnownApis {

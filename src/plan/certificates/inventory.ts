@@ -1,6 +1,6 @@
 // Lists the certificates of nodes and services with their states, from the records of a cluster. Pure.
-import type { CertificateAuthorities, CertificateBinding, IssuedCertificate, RevokedCertificate } from '#model/generated.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import type { CertificateAuthorities, CertificateBinding, IssuedCertificate, RevokedCertificate } from '#model/core/generated.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { signingCa } from './ca-record.ts';
 import { backdateMs, renewalAt } from './lifetime.ts';
 import { isRefused, type IssuanceRecords, nodeOfBinding } from './revocation.ts';

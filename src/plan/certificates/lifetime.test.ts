@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import { sha256Hex } from '#model/digest.ts';
-import { timestamp } from '#model/time.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { timestamp } from '#model/core/time.ts';
 import { backdateMs, certificateState, jitterOf, previousCertificates, leafLifetimeMs, renewalAt, validityOf } from './lifetime.ts';
 
 const now = 1_800_000_000_000;

@@ -1,5 +1,5 @@
 // Validity and renewal times of certificates. Pure: times are Unix milliseconds, `jitter` is a random number in [0, 1).
-import { parseTimestamp } from '#model/time.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 
 const secondMs = 1000;
 const dayMs = 86_400 * secondMs;

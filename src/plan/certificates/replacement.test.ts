@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { RevokedCertificate } from '#model/generated.ts';
+import type { RevokedCertificate } from '#model/core/generated.ts';
 import { isReplaceDue, revokedView } from './replacement.ts';
 
 const record: RevokedCertificate = {

@@ -1,8 +1,8 @@
 // Decides which revoked certificates of this node are replaced, and when. Pure.
 // Guarantees: a single revoked certificate is replaced at once. If many are revoked together, their owners spread their requests. A
 // certificate revoked without reissue is not requested again.
-import type { ClusterMeta, RevokedCertificate } from '#model/generated.ts';
-import { parseTimestamp } from '#model/time.ts';
+import type { ClusterMeta, RevokedCertificate } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import type { CertificateView, IssuerView, RevokedView, SupersededView } from '#plan/core/node/snapshot.ts';
 
 /** Per revoked certificate. Controllers sign faster than this. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { CertificateBinding, IssuedCertificate } from '#model/generated.ts';
+import type { CertificateBinding, IssuedCertificate } from '#model/core/generated.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { checkReissue, revocationsOf } from './revocation.ts';
 

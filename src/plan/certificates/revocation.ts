@@ -1,7 +1,7 @@
 // Builds the records that revoke certificates, and decides from when they apply. Pure.
 // Guarantees: revokes all certificates that are valid at that time, replaced ones too, and no expired ones.
-import type { CertificateBinding, IssuedCertificate, RevokedCertificate } from '#model/generated.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import type { CertificateBinding, IssuedCertificate, RevokedCertificate } from '#model/core/generated.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 
 /** Certificate records of nodes, and of services on nodes. */
 export interface IssuanceRecords {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { IssuedCertificate, RevokedCertificate } from '#model/generated.ts';
-import { timestamp } from '#model/time.ts';
+import type { IssuedCertificate, RevokedCertificate } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import { type OwnerlessSince, planCertificates } from './revoke-orphaned.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 

@@ -3,13 +3,13 @@
 // Guarantees: pure; deletes the record of a valid certificate only if the certificate is revoked. An owner that is missing only for a
 // moment, as after a mistake or a move, keeps its certificates. An unreadable owner counts as present. Writes only what is due, and a
 // limited number of records at once.
-import type { Entry } from '#model/entry.ts';
-import type { CertificateBinding, IssuedCertificate } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import type { AnyRecord } from '#model/kinds.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { CertificateBinding, IssuedCertificate } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import type { AnyRecord } from '#model/core/kinds.ts';
 import { reservedService } from '#model/validation/rules.ts';
-import { parseTimestamp } from '#model/time.ts';
-import { sameJson } from '#model/json.ts';
+import { parseTimestamp } from '#model/core/time.ts';
+import { sameJson } from '#model/core/json.ts';
 import { isRefused, nodeDeleted, revocationsOf } from './revocation.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 import { confirmedNowMs } from '#plan/nodes/clock-skew.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { CertificateAuthorities } from '#model/generated.ts';
-import { timestamp } from '#model/time.ts';
+import type { CertificateAuthorities } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import type { AuthorityRecord } from './ca-record.ts';
 import { identityProblem } from './node-certificate.ts';
 import type { CertificateView, NodeSnapshot, ServedView } from '#plan/core/node/snapshot.ts';

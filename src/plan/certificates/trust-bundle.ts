@@ -2,8 +2,8 @@
 // Guarantees: a root is removed only if the store reports it as retired. A root is reported as trusted only if every sidecar of the node
 // trusts it. Nodes replace certificates of a previous CA at different times, so that they do not all ask at once.
 import type { Steps } from '#plan/apps/instances/local-instances.ts';
-import type { CertificateAuthorities } from '#model/generated.ts';
-import { parseTimestamp } from '#model/time.ts';
+import type { CertificateAuthorities } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { isIssuing, signingCa, trustedRoots } from './ca-record.ts';
 import type { IssuerView, NodeSnapshot, ServedView, SupersededView } from '#plan/core/node/snapshot.ts';
 

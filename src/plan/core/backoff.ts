@@ -2,7 +2,7 @@
 // Guarantees: the same inputs give the same pause; a pause is at least half of its step and never above the limit.
 // The caller must: use its own source of randomness for `chance`, and always the same clock for `now`.
 
-import type { ErrorCode } from '#model/errors.ts';
+import type { ErrorCode } from '#model/core/errors.ts';
 
 /** How the pauses grow. Durations are in ms. */
 export interface BackoffRule {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import type { Condition } from '#model/generated.ts';
+import type { Condition } from '#model/core/generated.ts';
 import { mergeConditions, type Seen, steadyConditions } from './conditions.ts';
 
 const is =

@@ -1,7 +1,7 @@
 // Merges the conditions of a record that several programs write, each with its own types. Pure.
 // Guarantees: conditions of other writers keep their place. Existing conditions keep their place and their `since`. New ones come last. So
 // writers agree on the order, and no write only changes it.
-import type { Condition } from '#model/generated.ts';
+import type { Condition } from '#model/core/generated.ts';
 
 export type ConditionView = Omit<Condition, 'since'>;
 

@@ -1,6 +1,6 @@
 // Selects among all parsed entries of a cluster. Pure.
-import type { ParsedEntry } from '#model/entry.ts';
-import type { Kind, RecordByKind } from '#model/kinds.ts';
+import type { ParsedEntry } from '#model/store/entry.ts';
+import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 
 /** Also of an invalid record. */
 export function kindOf(parsed: ParsedEntry): Kind {

@@ -1,6 +1,6 @@
 // The content of an event before it is counted and saved, and the events of conditions that begin or end.
-import type { Event, ReasonDetails } from '#model/generated.ts';
-import { explain } from '#model/reasons.ts';
+import type { Event, ReasonDetails } from '#model/core/generated.ts';
+import { explain } from '#model/explain/reasons.ts';
 
 export type EventKind = Event['kind'];
 

@@ -1,7 +1,7 @@
 // Reasons of instances and tasks, with the text that the operator reads.
 // Guarantees: an unknown code of a newer program keeps its text.
-import type { ReasonDetails } from '#model/generated.ts';
-import { readReason, type ReasonFields, reasonTextOf, sentenceOf } from '#model/reasons.ts';
+import type { ReasonDetails } from '#model/core/generated.ts';
+import { readReason, type ReasonFields, reasonTextOf, sentenceOf } from '#model/explain/reasons.ts';
 
 /** A reason with its sentence, from the catalogue or from a record. */
 export interface ExplainedReason {

@@ -1,5 +1,5 @@
 // The fields of an instance that its node observes. The agent reports exactly these, and the controller copies no others. Pure.
-import type { InstanceReport, ServiceInstance } from '#model/generated.ts';
+import type { InstanceReport, ServiceInstance } from '#model/core/generated.ts';
 
 export type ObservedInstance = Omit<InstanceReport, 'reported_at'>;
 

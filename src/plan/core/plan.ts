@@ -1,5 +1,5 @@
 // The output of every planner: actions, and work that is blocked. Plain data, without handles or promises.
-import type { Explained } from '#model/reasons.ts';
+import type { Explained } from '#model/explain/reasons.ts';
 
 /** One step. `key` names its subject: actions of one key run one after another. */
 export interface Action<Kind extends string = string> {

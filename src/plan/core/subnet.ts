@@ -1,5 +1,5 @@
 // Arithmetic on IPv4 subnets. Pure.
-import { addressOfNumber, numberOfAddress } from '#model/address.ts';
+import { addressOfNumber, numberOfAddress } from '#model/core/address.ts';
 
 /** An IPv4 network. */
 export interface Subnet {

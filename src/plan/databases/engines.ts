@@ -1,6 +1,6 @@
 // What differs between the official images of database servers: their settings, and the shell scripts that jobs run in them. Pure.
 // Guarantees: no script has a password in an argument list or prints one. Each fails if one of its commands does.
-import type { Run } from '#model/generated.ts';
+import type { Run } from '#model/core/generated.ts';
 import type { DatabaseKind } from '#plan/backups/dumps.ts';
 
 export interface Engine {

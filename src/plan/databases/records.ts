@@ -1,10 +1,10 @@
 // The ordinary records that make a database server, and a database of an app (ADR 23). Pure.
 // Guarantees: the name of a database contains its stack, so no choice of names leads to that of another stack. Only records in the server's
 // stack name the administrator's password.
-import { sha256Hex } from '#model/digest.ts';
-import type { Resources, SecretUse, Service } from '#model/generated.ts';
-import { scopeOf, type SecretId, secretKey } from '#model/secrets.ts';
-import { shortened } from '#model/unit-names.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { Resources, SecretUse, Service } from '#model/core/generated.ts';
+import { scopeOf, type SecretId, secretKey } from '#model/secrets/secrets.ts';
+import { shortened } from '#model/apps/unit-names.ts';
 import { secretsOf } from '#plan/secrets/access.ts';
 import { type Engine, loginsFile, parseImage } from './engines.ts';
 

@@ -1,7 +1,7 @@
 // The records of an upgrade: one job dumps the stopped server, another loads the dump into a new volume, and the server waits for it. Pure.
 // Guarantees: no client reaches the server of a job. A job that runs a second time fails before it changes a file.
-import type { JobRun, Run, Service } from '#model/generated.ts';
-import { upgradeCommand } from '#model/reasons/commands.ts';
+import type { JobRun, Run, Service } from '#model/core/generated.ts';
+import { upgradeCommand } from '#model/core/commands.ts';
 import { initDirectory, scriptFor } from '#plan/backups/dumps.ts';
 import { marker, type Server, volumeNameOf } from './records.ts';
 

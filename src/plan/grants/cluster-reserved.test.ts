@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Run, Service, ServiceAddress } from '#model/generated.ts';
-import { volumeAt } from '#model/slot-volumes.ts';
+import type { Run, Service, ServiceAddress } from '#model/core/generated.ts';
+import { volumeAt } from '#model/volumes/slot-volumes.ts';
 import { workloadOfService } from './grants.ts';
 import { reservedBy } from './reserved.ts';
 import { planAddresses } from '#plan/network/names/plan.ts';

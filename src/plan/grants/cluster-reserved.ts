@@ -1,5 +1,5 @@
 // What the grants of a cluster reserve.
-import { sameJson } from '#model/json.ts';
+import { sameJson } from '#model/core/json.ts';
 import { type Reserved, reservedBy } from './reserved.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 

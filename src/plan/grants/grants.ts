@@ -2,14 +2,14 @@
 // each start.
 // Guarantees: a service and each of its assignments give the same workload. The digest is a whole SHA-256, because a deployer chooses its
 // input.
-import { isLoopback } from '#model/address.ts';
-import { appAddrOf, calledProtocolOf, extraPortsOf, hasEveryPort, healthOf, healthOfRevision, meshModeOf } from '#model/defaults.ts';
-import { backupCommandsOf } from '#model/backups.ts';
-import { canonicalJson, canonicalRun, sha256Hex } from '#model/digest.ts';
-import { abilitiesOf } from '#model/drivers.ts';
-import type { Assignment, Grant, Node, Run, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
-import { type Reason, reasonOf } from '#model/reasons.ts';
-import { withVersionsOf } from '#model/secrets.ts';
+import { isLoopback } from '#model/core/address.ts';
+import { appAddrOf, calledProtocolOf, extraPortsOf, hasEveryPort, healthOf, healthOfRevision, meshModeOf } from '#model/apps/defaults.ts';
+import { backupCommandsOf } from '#model/backups/backups.ts';
+import { canonicalJson, canonicalRun, sha256Hex } from '#model/core/digest.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import type { Assignment, Grant, Node, Run, Service, ServiceInstance, ServiceRevision } from '#model/core/generated.ts';
+import { type Reason, reasonOf } from '#model/explain/reasons.ts';
+import { withVersionsOf } from '#model/secrets/secrets.ts';
 import { accessBeyond, hostAccessOf, loopbackAccessOf, routeAccessOf, unitAccessOf } from './host-access.ts';
 import { isReserved, nameAccessOf, nothingReserved, type Reserved, sharedAccessOf } from './reserved.ts';
 

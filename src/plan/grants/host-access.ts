@@ -1,13 +1,13 @@
 // What a workload uses of its machine beyond its confinement, and what that permits. Pure.
 // Guarantees: each access has one spelling, `KIND` or `KIND:VALUE`, which grants, policies and messages share. Paths are compared as text:
 // only the agent can resolve links.
-import { isLoopback } from '#model/address.ts';
-import { dockerCapabilities, type PortsSpec } from '#model/defaults.ts';
-import { abilitiesOf } from '#model/drivers.ts';
-import type { Run, Service } from '#model/generated.ts';
-import { normalizePath } from '#model/path.ts';
-import { type MachinePort, machinePortsOf } from '#model/publish.ts';
-import type { Stream } from '#model/routes.ts';
+import { isLoopback } from '#model/core/address.ts';
+import { dockerCapabilities, type PortsSpec } from '#model/apps/defaults.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import type { Run, Service } from '#model/core/generated.ts';
+import { normalizePath } from '#model/core/path.ts';
+import { type MachinePort, machinePortsOf } from '#model/network/publish.ts';
+import type { Stream } from '#model/ingress/routes.ts';
 import { registryHostOf } from '#plan/images/reference.ts';
 import { loopbackPortOf } from '#plan/images/registry-addresses.ts';
 

@@ -1,8 +1,8 @@
 // Decides whether an old runc may mount what a container has (ADR 14), and whether Docker may read its users. Pure: the caller reads the links.
 // Guarantees: follows links as runc does, through the container's own files and the mounts that come before. Accepts only targets that stay
 // outside of /dev, /proc and /sys, where runc uses files as root, and that no running container can replace meanwhile.
-import { isNetworkFile } from '#model/joins.ts';
-import { isRuntimePath, normalizePath } from '#model/path.ts';
+import { isNetworkFile } from '#model/apps/joins.ts';
+import { isRuntimePath, normalizePath } from '#model/core/path.ts';
 import { isWithin } from './host-access.ts';
 
 /** Anything that Docker mounts in a container. */

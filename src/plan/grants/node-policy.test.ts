@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Assignment, NodePolicy, Run } from '#model/generated.ts';
+import type { Assignment, NodePolicy, Run } from '#model/core/generated.ts';
 import { assignmentRefusal, policyRefusal } from './node-policy.ts';
 
 const nothing: NodePolicy = { host_access: [] };

@@ -2,13 +2,13 @@
 // and the agent before each start.
 // Guarantees: a field of the policy does not compile without its rule. Paths are compared without `.`, `..` and repeated slashes; only the
 // agent can resolve symbolic links.
-import { claimedPortsOf, type PortsSpec } from '#model/defaults.ts';
-import { abilitiesOf } from '#model/drivers.ts';
-import type { Assignment, NodePolicy, Run } from '#model/generated.ts';
+import { claimedPortsOf, type PortsSpec } from '#model/apps/defaults.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import type { Assignment, NodePolicy, Run } from '#model/core/generated.ts';
 import { isImageId, registryHostOf } from '#plan/images/reference.ts';
 import { hostAccessOf, isWithin, loopbackAccessOf, parseAccess, streamAccessOf, unitAccessOf } from './host-access.ts';
-import { normalizePath } from '#model/path.ts';
-import type { Stream } from '#model/routes.ts';
+import { normalizePath } from '#model/core/path.ts';
+import type { Stream } from '#model/ingress/routes.ts';
 import { isIndirect } from './reserved.ts';
 
 /** The rule that refuses an instance, and what it refuses. */

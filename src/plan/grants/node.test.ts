@@ -1,7 +1,7 @@
 // Tests that an agent checks the grant itself, whatever the controller has assigned.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Assignment, Grant } from '#model/generated.ts';
+import type { Assignment, Grant } from '#model/core/generated.ts';
 import { workloadOfAssignment } from './grants.ts';
 import type { Unit } from '#plan/core/unit.ts';
 import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';

@@ -1,9 +1,9 @@
 // Chooses the user of each service's processes. Pure.
 // Guarantees: a service keeps its user. No other service of the node gets it, even after the service is deleted: files of its user may
 // still exist.
-import { sha256Hex } from '#model/digest.ts';
-import { appAbilitiesOf } from '#model/drivers.ts';
-import type { Assignment } from '#model/generated.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { appAbilitiesOf } from '#model/core/drivers.ts';
+import type { Assignment } from '#model/core/generated.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 
 /** The user ids that processes get. */

@@ -1,5 +1,5 @@
 // Decides which images nodes must keep. Pure.
-import type { Kind } from '#model/kinds.ts';
+import type { Kind } from '#model/core/kinds.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { fullReference } from './reference.ts';
 

@@ -1,6 +1,6 @@
 // Decides whether a node takes an image that a person sends. Pure.
-import { bytesText } from '#model/bytes.ts';
-import { PhotonError } from '#model/errors.ts';
+import { bytesText } from '#model/core/bytes.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { DiskSpace } from '#plan/explain/usage/usage.ts';
 
 /** As many as the node's record can list. */

@@ -1,5 +1,5 @@
 // Reads image references. Pure.
-import type { Run } from '#model/generated.ts';
+import type { Run } from '#model/core/generated.ts';
 
 /** Host of Docker Hub in image references. Images without a registry come from there. */
 export const hubHost = 'docker.io';

@@ -1,7 +1,7 @@
 // Which local addresses the name of an image may lead to. Pure.
 // Guarantees: only the name itself opens a local port, never what DNS or a registry answers. Loopback without a port, as in
 // `localhost/hello:1`, opens none.
-import { addressKindOf, metadataAddresses, normalizedIp } from '#model/address.ts';
+import { addressKindOf, metadataAddresses, normalizedIp } from '#model/core/address.ts';
 
 /** A TCP port of this machine, or of its link. */
 export interface LocalPort {

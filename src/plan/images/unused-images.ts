@@ -1,8 +1,8 @@
 // Decides which images a node removes. Pure.
 // Guarantees: only images that this agent has pulled and can pull again, or that a person has pushed. A pulled image that another program
 // has used or tagged is not removed any more; of a pushed one, only the agent's tag is. No image is removed while this node needs it.
-import type { Assignment } from '#model/generated.ts';
-import { timestamp } from '#model/time.ts';
+import type { Assignment } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import type { Steps } from '#plan/apps/instances/local-instances.ts';
 import type { NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { fullReference, repositoryOf } from './reference.ts';

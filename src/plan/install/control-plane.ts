@@ -1,7 +1,7 @@
 // Decides which changes of the control plane are safe, and the settings of its machines. Each runs a member of etcd and a controller.
 // Guarantees: refuses a change without a quorum before and after it, and an etcd with a known flaw unless the operator allows that.
-import { PhotonError } from '#model/errors.ts';
-import { etcdPaths, installPaths, installPorts } from '#model/installation.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { etcdPaths, installPaths, installPorts } from '#model/install/installation.ts';
 import { type StoreLimit, storeLimits, unavoidable } from '#plan/access/etcd-caveats.ts';
 import { storeFiles } from '#plan/store/store-tls.ts';
 import type { MachineFacts } from './facts.ts';

@@ -1,5 +1,5 @@
 // What `install` and `node add` know about a machine before they change it.
-import type { UnitProgram } from '#model/installation.ts';
+import type { UnitProgram } from '#model/install/installation.ts';
 import type { EngineVersion } from '#plan/apps/instances/engine-api.ts';
 import type { Subnet } from '#plan/core/subnet.ts';
 

@@ -1,6 +1,6 @@
 // Decides which files of a machine belong to its installation.
-import { etcdPaths, installPaths } from '#model/installation.ts';
-import { defaultDataDir } from '#model/node-files.ts';
+import { etcdPaths, installPaths } from '#model/install/installation.ts';
+import { defaultDataDir } from '#model/nodes/node-files.ts';
 
 const dataDirs: string[] = [defaultDataDir, installPaths.store, installPaths.controller, installPaths.exports, etcdPaths.data];
 

@@ -1,8 +1,8 @@
 // Compares the flags of a command that is run again with what its first run has set. Pure.
 // Guarantees: a flag that would have no effect is refused, with the way to change that setting. The same command can be repeated.
-import { PhotonError } from '#model/errors.ts';
-import type { ClusterMeta, Labels, Node } from '#model/generated.ts';
-import { defaultServiceRange } from '#model/service-range.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { ClusterMeta, Labels, Node } from '#model/core/generated.ts';
+import { defaultServiceRange } from '#model/network/service-range.ts';
 
 /** The flags of `install` that only decide about a new cluster or node; absent: not given. */
 export interface CreationFlags {

@@ -1,13 +1,13 @@
 // Decides what `install` changes: on a new machine everything, later only what is missing.
 // Guarantees: never creates a cluster over the files of another one, and never replaces a file with settings.
-import { installPaths, installPorts, type UnitProgram, unitProgramNames, unitPrograms } from '#model/installation.ts';
+import { installPaths, installPorts, type UnitProgram, unitProgramNames, unitPrograms } from '#model/install/installation.ts';
 import type { Trouble } from '#plan/explain/doctor/finding.ts';
 import { subnetText } from '#plan/core/subnet.ts';
 import type { ClusterFiles, MachineFacts } from './facts.ts';
 import { describeMachineChange, failure, type MachineChange, type Planned, planMachine } from './machine.ts';
 import { freeRange, networkIn, serviceRanges } from './ranges.ts';
 import { type MeshPlace, type WireguardFacts, wireguardTroubles } from './wireguard.ts';
-import { endpointAt } from '#model/wireguard.ts';
+import { endpointAt } from '#model/network/wireguard.ts';
 
 export type ClusterChange =
   | { change: 'create_cluster'; serviceRange: string }

@@ -1,16 +1,16 @@
 // Decides whether a machine can become a node, and what must change on it first.
 // Guarantees: keeps every setting of the machine's owner. Only ufw gets rules, and only for public ports: the agent opens the others
 // (ufw.ts). For other firewalls the operator gets the list of ports.
-import { portRangeOf } from '#model/defaults.ts';
-import { installPaths, installPorts, routePorts, type UnitProgram } from '#model/installation.ts';
-import { isObject } from '#model/json.ts';
-import { defaultConfigFile } from '#model/node-files.ts';
+import { portRangeOf } from '#model/apps/defaults.ts';
+import { installPaths, installPorts, routePorts, type UnitProgram } from '#model/install/installation.ts';
+import { isObject } from '#model/core/json.ts';
+import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import type { Trouble } from '#plan/explain/doctor/finding.ts';
 import { apiMismatchOf } from '#plan/apps/instances/engine-api.ts';
 import type { MachineFacts } from './facts.ts';
 import { freeRange, networkPools } from './ranges.ts';
 import { isTested, type TestedProgram, testedVersions } from './tested-versions.ts';
-import { wireguardInterface, wireguardPort } from '#model/wireguard.ts';
+import { wireguardInterface, wireguardPort } from '#model/network/wireguard.ts';
 
 export type MachineChange =
   | { change: 'link_release' | 'disable_caddy_unit' | 'start_docker' | 'start_podman' }

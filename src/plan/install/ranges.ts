@@ -1,6 +1,6 @@
 // Chooses address ranges that the networks of a machine do not use.
-import { defaultNetworkPool } from '#model/defaults.ts';
-import { defaultServiceRange } from '#model/service-range.ts';
+import { defaultNetworkPool } from '#model/apps/defaults.ts';
+import { defaultServiceRange } from '#model/network/service-range.ts';
 import { overlaps, parseSubnet, type Subnet } from '#plan/core/subnet.ts';
 
 /** For containers, best first. Each is in another block, as a site may route a whole one. */

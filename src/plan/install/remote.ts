@@ -1,9 +1,9 @@
 // Decides how `node add` treats a machine, from what the machine says about itself. The machine may lie.
-import { dockerSnapUnit } from '#model/container-engines.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Node } from '#model/generated.ts';
-import { type Architecture, architectures, installPaths } from '#model/installation.ts';
-import { defaultConfigFile } from '#model/node-files.ts';
+import { dockerSnapUnit } from '#model/nodes/container-engines.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Node } from '#model/core/generated.ts';
+import { type Architecture, architectures, installPaths } from '#model/install/installation.ts';
+import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import { nodeIdOf } from '#plan/nodes/admission.ts';
 
 /** The Debian packages that a node needs, by a command of each. */

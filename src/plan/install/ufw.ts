@@ -1,11 +1,11 @@
 // Decides which machines ufw admits to the ports that are not public: those of the store, the agent and the sidecars. Pure.
 // Guarantees: never changes a rule of the machine's owner. Deletes a rule only if the addresses of all nodes are known, and after the rules
 // that replace it.
-import { addressKindOf, normalizedIp } from '#model/address.ts';
-import { portRangeOf } from '#model/defaults.ts';
-import type { ClusterMeta, Controller, Node } from '#model/generated.ts';
-import { installPorts } from '#model/installation.ts';
-import { wireguardRangeOf } from '#model/wireguard.ts';
+import { addressKindOf, normalizedIp } from '#model/core/address.ts';
+import { portRangeOf } from '#model/apps/defaults.ts';
+import type { ClusterMeta, Controller, Node } from '#model/core/generated.ts';
+import { installPorts } from '#model/install/installation.ts';
+import { wireguardRangeOf } from '#model/network/wireguard.ts';
 import { parseSubnet, subnetText } from '#plan/core/subnet.ts';
 
 /** Marks our rules in ufw. */

@@ -1,9 +1,9 @@
 // Events of job runs: the start, failed attempts and their retries, and the end.
 // Guarantees: pure; a subject has at most as many events as there are codes here.
-import type { JobRun, ServiceStatus } from '#model/generated.ts';
-import { keyOf, parseKey } from '#model/keys.ts';
-import { explain, type Explained, reasonTextOf } from '#model/reasons.ts';
-import { parseTimestamp } from '#model/time.ts';
+import type { JobRun, ServiceStatus } from '#model/core/generated.ts';
+import { keyOf, parseKey } from '#model/core/keys.ts';
+import { explain, type Explained, reasonTextOf } from '#model/explain/reasons.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import { eventId, type EventNote } from '#plan/core/event.ts';
 import { scheduledRunId } from './schedule.ts';

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import type { JobRun, Service, ServiceInstance } from '#model/generated.ts';
-import { timestamp } from '#model/time.ts';
+import type { JobRun, Service, ServiceInstance } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import { planCluster } from '#plan/loops/cluster/cluster.ts';
-import { sameJson } from '#model/json.ts';
+import { sameJson } from '#model/core/json.ts';
 import { hasEnded } from './run.ts';
 import { ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { LastKnownRecords } from '#plan/core/cluster/last-known.ts';

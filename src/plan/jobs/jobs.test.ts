@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { JobRun, Service } from '#model/generated.ts';
-import { reasonFields, reasonOf } from '#model/reasons.ts';
-import { reportedKeyOf } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import type { JobRun, Service } from '#model/core/generated.ts';
+import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
+import { reportedKeyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import { hasEnded } from './run.ts';
 import { clusterId, ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { scheduledRunId } from './schedule.ts';

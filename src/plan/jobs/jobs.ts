@@ -1,11 +1,11 @@
 // Plans all runs of a job: run.ts plans a single run, schedule.ts when a run starts by schedule.
 // Guarantees: an instance without an active run ends; the job's `keep` limits how many ended runs stay; a broken run
 // stays as it is, with its instances.
-import { jobOf } from '#model/defaults.ts';
-import { revisionOf } from '#model/digest.ts';
-import type { Entry } from '#model/entry.ts';
-import type { JobRun, Service } from '#model/generated.ts';
-import { explain } from '#model/reasons.ts';
+import { jobOf } from '#model/apps/defaults.ts';
+import { revisionOf } from '#model/core/digest.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { JobRun, Service } from '#model/core/generated.ts';
+import { explain } from '#model/explain/reasons.ts';
 import { planAction, type PlanContext, remove, replace } from '#plan/core/cluster/context.ts';
 import { deleteEnded, endInstance } from '#plan/apps/services/ending.ts';
 import { admitRequest } from '#plan/apps/services/grants.ts';

@@ -1,19 +1,19 @@
 // One run of a job: starts its tasks, retries failed ones, and ends when all tasks have ended.
 // Guarantees: each pass over a run is one transaction. The reason for an early end is recorded before any task stops, so that a clock
 // change can't reverse the decision. An ended run never changes.
-import { jobOf } from '#model/defaults.ts';
-import { revisionOf } from '#model/digest.ts';
-import type { Entry } from '#model/entry.ts';
-import type { JobRun } from '#model/generated.ts';
-import { type Explained, explain, reasonTextOf } from '#model/reasons.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import { jobOf } from '#model/apps/defaults.ts';
+import { revisionOf } from '#model/core/digest.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { JobRun } from '#model/core/generated.ts';
+import { type Explained, explain, reasonTextOf } from '#model/explain/reasons.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { planAction, replace } from '#plan/core/cluster/context.ts';
 import { specOf } from '#plan/apps/services/assignments.ts';
 import { dependencyWait } from '#plan/apps/services/dependencies.ts';
 import { imageOfRevision, loginWait } from '#plan/apps/rollouts/revision-image.ts';
 import { endInstance } from '#plan/apps/services/ending.ts';
 import { secretWait } from '#plan/apps/services/secrets.ts';
-import { sameJson } from '#model/json.ts';
+import { sameJson } from '#model/core/json.ts';
 import { advanceAttempt } from './attempt.ts';
 import { beginStep, type JobPass, type Step, type Task, wake } from './step.ts';
 import { startTasks } from './task.ts';

@@ -2,11 +2,11 @@
 // Guarantees: each time of a schedule starts at most one run, even if controllers fail: the run's id is derived from the time, and
 // `next_run_at` of the status changes only after the run is created. Of several missed times, only the latest starts a run, if it is recent
 // enough. Times before the last edit or resumption of the schedule do not count. A clock that is set back starts no run twice.
-import { scheduleOf } from '#model/defaults.ts';
-import type { Entry } from '#model/entry.ts';
-import type { JobRun, Service } from '#model/generated.ts';
-import { explain } from '#model/reasons.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import { scheduleOf } from '#model/apps/defaults.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { JobRun, Service } from '#model/core/generated.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
 import type { Schedule, Schedules } from '#plan/core/cluster/snapshot.ts';

@@ -1,7 +1,7 @@
 // Collects the changes of one pass over a run of a job. They become one transaction.
-import type { Entry } from '#model/entry.ts';
-import type { JobRun, Service } from '#model/generated.ts';
-import { type Explained, explain } from '#model/reasons.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { JobRun, Service } from '#model/core/generated.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import type { Placer } from '#plan/placement/placer.ts';
 import type { InstanceView, ServiceParts } from '#plan/apps/services/instances.ts';

@@ -1,10 +1,10 @@
 // Starts the tasks of a run as instances, and writes their records.
 // Guarantees: the transaction that counts an attempt also creates its instance, so that two attempts of a task never run at once.
-import { resolveRun } from '#model/defaults.ts';
-import { revisionOf } from '#model/digest.ts';
-import type { Assignment, Run, Service, ServiceInstance } from '#model/generated.ts';
-import { explain, reasonFields, reasonOf, reasonTextOf } from '#model/reasons.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import { resolveRun } from '#model/apps/defaults.ts';
+import { revisionOf } from '#model/core/digest.ts';
+import type { Assignment, Run, Service, ServiceInstance } from '#model/core/generated.ts';
+import { explain, reasonFields, reasonOf, reasonTextOf } from '#model/explain/reasons.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { replace } from '#plan/core/cluster/context.ts';
 import { isUnfit } from '#plan/nodes/faults.ts';
 import type { NodeUse } from '#plan/placement/node-usage.ts';
@@ -18,7 +18,7 @@ import { dependencyWait } from '#plan/apps/services/dependencies.ts';
 import { startWait } from '#plan/apps/services/grants.ts';
 import { type InstanceView, newInstanceId } from '#plan/apps/services/instances.ts';
 import { imageOfRevision } from '#plan/apps/rollouts/revision-image.ts';
-import { sameJson } from '#model/json.ts';
+import { sameJson } from '#model/core/json.ts';
 import { expectingCopies } from '#plan/volumes/copies.ts';
 import { type JobPass, type Step, type Task, waitFor, wake } from './step.ts';
 

@@ -1,13 +1,13 @@
 // Advances one move: preparing, copying, stopping, finishing, the switch, starting. Pure.
 // Guarantees: the last pass begins only after all users of the data have ended. One transaction switches all volume records, and only if
 // both agents are done and still no user runs. Before that, any failure leaves the data where it was, and ends the hold.
-import { replicasOf, updateOf } from '#model/defaults.ts';
-import type { Entry } from '#model/entry.ts';
-import type { Move, VolumeOrder } from '#model/generated.ts';
-import { sameJson } from '#model/json.ts';
-import { statusOfStep } from '#model/orders.ts';
-import { explain } from '#model/reasons.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import { replicasOf, updateOf } from '#model/apps/defaults.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Move, VolumeOrder } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { statusOfStep } from '#model/volumes/orders.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
 import { isAbsent, type NodeView, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import { partsOf } from '#plan/apps/services/instances.ts';

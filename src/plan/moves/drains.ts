@@ -1,8 +1,8 @@
 // Starts the moves of a draining node. Pure.
 // Guarantees: a drain never repeats a move that an operator has cancelled, and stops a service at most three times without success.
-import type { Move } from '#model/generated.ts';
-import { type Explained, explain } from '#model/reasons.ts';
-import { parseTimestamp } from '#model/time.ts';
+import type { Move } from '#model/core/generated.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { planAction, type PlanContext } from '#plan/core/cluster/context.ts';
 import type { NodeView } from '#plan/nodes/node-health.ts';
 import { type BackoffRule, pauseMs } from '#plan/core/backoff.ts';

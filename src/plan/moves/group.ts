@@ -1,9 +1,9 @@
 // What moves together with the data of a slot: its volumes, all that shares one of them on its node, and what joins these. Pure.
 // Guarantees: the group is closed: nothing outside it uses one of its volumes on that node.
-import { isMachineFile, runOfSlot, serviceKindOf, shareableVolumes } from '#model/defaults.ts';
-import type { Entry } from '#model/entry.ts';
-import type { Assignment, Service, Volume } from '#model/generated.ts';
-import { normalizePath } from '#model/path.ts';
+import { isMachineFile, runOfSlot, serviceKindOf, shareableVolumes } from '#model/apps/defaults.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Assignment, Service, Volume } from '#model/core/generated.ts';
+import { normalizePath } from '#model/core/path.ts';
 import { joinGroupsOf } from '#plan/placement/join-groups.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { type DataUsers, overlaps, type SlotId } from '#plan/volumes/holds.ts';

@@ -1,7 +1,7 @@
 // Data follows its service, or stays where it was. The model cluster checks both laws of moves with each write.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Move, Node, Service } from '#model/generated.ts';
+import type { Move, Node, Service } from '#model/core/generated.ts';
 import fc from '#model/testing/fast-check.ts';
 import { eventsOfAction } from '#plan/loops/cluster/events.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';

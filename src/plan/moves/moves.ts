@@ -1,10 +1,10 @@
 // Plans all moves of a cluster: advances them, starts those of drains, and cleans up after them. Pure.
 // Guarantees: an order is deleted only after its agent has committed or aborted it, however long its node is lost. An outdated copy is
 // deleted only at the time that an operator has set, and not while the node with the current copy is lost or lacks it.
-import type { Entry } from '#model/entry.ts';
-import type { Move, VolumeOrder } from '#model/generated.ts';
-import { statusOfStep } from '#model/orders.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Move, VolumeOrder } from '#model/core/generated.ts';
+import { statusOfStep } from '#model/volumes/orders.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { planAction, type PlanContext, remove, replace } from '#plan/core/cluster/context.ts';
 import { missingCopies } from '#plan/volumes/copies.ts';
 import { advanceMove } from './advance.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Service } from '#model/generated.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
+import type { Service } from '#model/core/generated.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
 import { explain } from '#plan/explain/why/why.ts';

@@ -1,14 +1,14 @@
 // Advances a move whose source is a backup: the target restores it beside the data in use, all users stop, and the records switch. Pure.
 // Guarantees: before the switch, a failure changes no data. The transaction of the switch orders the previous node to mark its copy,
 // however long that node is lost. The users stay stopped until the restored data is in place, and the revision for it is requested.
-import { backupCommandsOf } from '#model/backups.ts';
-import { resolveRun } from '#model/defaults.ts';
-import type { Entry } from '#model/entry.ts';
-import type { Move, Volume, VolumeOrder } from '#model/generated.ts';
-import { statusOfStep } from '#model/orders.ts';
-import { restoreCommand } from '#model/reasons/commands.ts';
-import { withVersionsOf } from '#model/secrets.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import { backupCommandsOf } from '#model/backups/backups.ts';
+import { resolveRun } from '#model/apps/defaults.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Move, Volume, VolumeOrder } from '#model/core/generated.ts';
+import { statusOfStep } from '#model/volumes/orders.ts';
+import { restoreCommand } from '#model/core/commands.ts';
+import { withVersionsOf } from '#model/secrets/secrets.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { appOf } from '#plan/backups/dumps.ts';
 import { isRemote, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
 import { whyNotLoaded } from '#plan/backups/subject.ts';
@@ -18,7 +18,7 @@ import { startWait } from '#plan/apps/services/grants.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { runningUsers } from '#plan/volumes/holds.ts';
-import { mostSources } from '#model/slot-volumes.ts';
+import { mostSources } from '#model/volumes/slot-volumes.ts';
 import { desiredDisks } from '#plan/volumes/pools.ts';
 import { expectedOn, withNewCopies, withoutCopies } from '#plan/volumes/copies.ts';
 import { awaitStart, end, orderWrite, type Step, write } from './advance.ts';

@@ -1,12 +1,12 @@
 // Advances the moves of a marked copy: it becomes current again, or is copied into a new volume. Pure.
 // Guarantees: the records switch only after the target has found its copy, and while the source does not report (`revert`) or runs no user
 // of the data (`choose`). The same transaction orders the source to mark its own copy, however long it is lost.
-import type { Move, VolumeOrder } from '#model/generated.ts';
-import { statusOfStep } from '#model/orders.ts';
+import type { Move, VolumeOrder } from '#model/core/generated.ts';
+import { statusOfStep } from '#model/volumes/orders.ts';
 import { absent, type PlanContext } from '#plan/core/cluster/context.ts';
 import { runningUsers, type SlotId } from '#plan/volumes/holds.ts';
 import { expectedOn } from '#plan/volumes/copies.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { isAbsent } from '#plan/nodes/node-health.ts';
 import { awaitStart, end, lastSteps, orderWrite, type Step, stopLimitsMs, switchOver, write } from './advance.ts';
 import { type Group, groupOf, obstacleOf } from './group.ts';

@@ -1,6 +1,6 @@
 // Which nodes can take a group: the filters of placement for all its services together, and no other copy of its volumes in use. Pure.
-import { runOfSlot, shareableVolumes } from '#model/defaults.ts';
-import type { Move, Service, ServiceRevision } from '#model/generated.ts';
+import { runOfSlot, shareableVolumes } from '#model/apps/defaults.ts';
+import type { Move, Service, ServiceRevision } from '#model/core/generated.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import { whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import { lackText } from '#plan/placement/explain.ts';

@@ -1,7 +1,7 @@
 // The orders of a move between two nodes. Pure.
-import type { Move, VolumeOrder } from '#model/generated.ts';
-import { type OrderVolume, statusOfStep } from '#model/orders.ts';
-import { normalizePath } from '#model/path.ts';
+import type { Move, VolumeOrder } from '#model/core/generated.ts';
+import { type OrderVolume, statusOfStep } from '#model/volumes/orders.ts';
+import { normalizePath } from '#model/core/path.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { usesCopy } from '#plan/volumes/mounts.ts';
 import { desiredDisks } from '#plan/volumes/pools.ts';

@@ -1,13 +1,13 @@
 // Decides whether a node gets the address that it states, when it joins or moves: sidecars and Caddy connect to it. Pure.
 // Guarantees: the address is a unicast address that no other party of the cluster has, and a connection has shown the node there. An
 // address that is not verified yet keeps no other node from getting it.
-import { addressKindOf, isLoopback, normalizedIp, numberOfAddress } from '#model/address.ts';
-import { defaultNetworkPool } from '#model/defaults.ts';
-import type { Node, NodeReport } from '#model/generated.ts';
-import { explain } from '#model/reasons.ts';
+import { addressKindOf, isLoopback, normalizedIp, numberOfAddress } from '#model/core/address.ts';
+import { defaultNetworkPool } from '#model/apps/defaults.ts';
+import type { Node, NodeReport } from '#model/core/generated.ts';
+import { explain } from '#model/explain/reasons.ts';
 import type { AddressRefusal } from '#model/nodes/reasons.ts';
-import { isInServiceRange, serviceRangeOf } from '#model/service-range.ts';
-import { timestamp } from '#model/time.ts';
+import { isInServiceRange, serviceRangeOf } from '#model/network/service-range.ts';
+import { timestamp } from '#model/core/time.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { mergeConditions } from '#plan/core/conditions.ts';
 import { overlaps, parseSubnet } from '#plan/core/subnet.ts';

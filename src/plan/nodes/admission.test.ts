@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import type { JoinToken, WaitingMachine } from '#model/generated.ts';
-import { timestamp } from '#model/time.ts';
+import type { JoinToken, WaitingMachine } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import {
   isCertified,
   checkMachine,

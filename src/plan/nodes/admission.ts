@@ -1,9 +1,9 @@
 // Decides whether a machine may join as a node, from its token or approval, the records of the node and the request. Pure.
 // Guarantees: a running node with a valid certificate keeps its id; a declared or previously joined node passes its id on only if an
 // operator allows it; a machine whose node was deleted can't join with its old token; no request works twice.
-import { addressKindOf, isLoopback } from '#model/address.ts';
-import type { CertificateBinding, JoinToken, JoinUse, Labels, Node, WaitingMachine } from '#model/generated.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import { addressKindOf, isLoopback } from '#model/core/address.ts';
+import type { CertificateBinding, JoinToken, JoinUse, Labels, Node, WaitingMachine } from '#model/core/generated.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 
 export type TokenState = 'open' | 'used' | 'expired' | 'revoked';
 

@@ -1,8 +1,8 @@
 // Detects nodes with a wrong clock. Leases, not clocks, show which nodes are alive; but a wrong clock makes recorded times wrong, and peers
 // refuse its certificates.
-import { explain } from '#model/reasons.ts';
-import type { Node } from '#model/generated.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { explain } from '#model/explain/reasons.ts';
+import type { Node } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 

@@ -1,6 +1,6 @@
 // The conditions with which a living node can't do its work. Pure.
 // Guarantees: a node's conditions affect only its own instances, and whether it gets new ones.
-import type { Condition, DriverName, Node } from '#model/generated.ts';
+import type { Condition, DriverName, Node } from '#model/core/generated.ts';
 
 interface Kind {
   /** Follows the name of the node. */

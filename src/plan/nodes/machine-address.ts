@@ -1,8 +1,8 @@
 // Reacts if the machine no longer has the address in the node's record. Pure.
 // Guarantees: the record keeps its address unless the operator permits a change.
 import type { ConditionView } from '#plan/core/conditions.ts';
-import type { NodeReport } from '#model/generated.ts';
-import { explain } from '#model/reasons.ts';
+import type { NodeReport } from '#model/core/generated.ts';
+import { explain } from '#model/explain/reasons.ts';
 
 /** The node's recorded address, compared with the addresses of the machine. */
 export interface AddressView {

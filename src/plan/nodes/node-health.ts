@@ -2,9 +2,9 @@
 // Guarantees: a node is lost only if this leader has seen that its liveness is absent, and two lease times have passed since the leader
 // took over. If too many nodes are lost at once, none counts as lost, and `massLoss` is set. A node with a broken Node or liveness record
 // is unknown, never lost.
-import { intentOf, nodeStateOf, type Timings } from '#model/defaults.ts';
-import type { Entry } from '#model/entry.ts';
-import type { DriverName, Node } from '#model/generated.ts';
+import { intentOf, nodeStateOf, type Timings } from '#model/apps/defaults.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { DriverName, Node } from '#model/core/generated.ts';
 import type { InvalidIndex } from '#plan/core/cluster/invalid-records.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { faultsOf } from './faults.ts';

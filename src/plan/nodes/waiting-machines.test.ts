@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { WaitingMachine } from '#model/generated.ts';
-import { timestamp } from '#model/time.ts';
+import type { WaitingMachine } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import { isMachine, machineToReplace, shownMachines } from './waiting-machines.ts';
 
 const now = Date.UTC(2026, 11, 1);

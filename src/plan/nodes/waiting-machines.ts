@@ -1,9 +1,9 @@
 // The list of machines that ask to join without a token. Pure.
 // Guarantees: the list is limited; invented machines, however many, neither push an honest one out of it nor hide it, unless they ask from
 // the same address. Even then an operator finds it by its key.
-import { senderOf } from '#model/address.ts';
-import type { WaitingMachine } from '#model/generated.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { senderOf } from '#model/core/address.ts';
+import type { WaitingMachine } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 
 const maxWaiting = 1000;
 const maxOfSender = 100;

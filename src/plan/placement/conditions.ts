@@ -1,7 +1,7 @@
 // Reports instances that stay on their nodes, although the constraints of their service would not place them there now.
-import { desiredOf } from '#model/defaults.ts';
-import type { Service, ServiceInstance } from '#model/generated.ts';
-import { explain } from '#model/reasons.ts';
+import { desiredOf } from '#model/apps/defaults.ts';
+import type { Service, ServiceInstance } from '#model/core/generated.ts';
+import { explain } from '#model/explain/reasons.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 import { isMet, ownAffinities, unmetConstraint } from './rules.ts';

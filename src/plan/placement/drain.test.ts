@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type ReasonFields, reasonFields, reasonOf, sentenceOf } from '#model/reasons.ts';
+import { type ReasonFields, reasonFields, reasonOf, sentenceOf } from '#model/explain/reasons.ts';
 import { holderOf, leftOnNodes } from './drain.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 

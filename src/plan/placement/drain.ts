@@ -1,9 +1,9 @@
 // Lists what is left on a draining node, and why it is still there, for the controller and the CLI.
 // Guarantees: omits nothing that may still be there. An instance with a broken record counts on the nodes of its assignments or, if its
 // node is unknown, on every node. The mesh's own assignment of an ingress node does not count.
-import type { InvalidRecord } from '#model/entry.ts';
-import type { Condition, ServiceInstance } from '#model/generated.ts';
-import { explain, reasonOf, reasonTextOf, sentenceOf } from '#model/reasons.ts';
+import type { InvalidRecord } from '#model/store/entry.ts';
+import type { Condition, ServiceInstance } from '#model/core/generated.ts';
+import { explain, reasonOf, reasonTextOf, sentenceOf } from '#model/explain/reasons.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { explainMove, moveOf } from '#plan/volumes/move-record.ts';

@@ -1,7 +1,7 @@
 // Nodes whose agents run only some of the drivers: where instances are placed, and what happens to those that can't start.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Node } from '#model/generated.ts';
+import type { Node } from '#model/core/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 function nodes(drivers: Record<string, Node['drivers']>): ModelCluster {

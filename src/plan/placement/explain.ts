@@ -1,7 +1,7 @@
 // Explains why a node can't run one more instance of a service, and what uses its ports.
-import type { Assignment, Node } from '#model/generated.ts';
-import { isSamePort, machinePortsOf } from '#model/publish.ts';
-import { sentenceOf } from '#model/reasons.ts';
+import type { Assignment, Node } from '#model/core/generated.ts';
+import { isSamePort, machinePortsOf } from '#model/network/publish.ts';
+import { sentenceOf } from '#model/explain/reasons.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import { filters, type PlacementFilter, type PortAt } from './filters.ts';
 import { heldAddressOf, localAddressOf, type NodeUse } from './node-usage.ts';

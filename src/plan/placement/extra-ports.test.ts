@@ -1,7 +1,7 @@
 // Extra ports of services: each instance gets its own on the node, for its app and for its sidecar.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Assignment, Service } from '#model/generated.ts';
+import type { Assignment, Service } from '#model/core/generated.ts';
 import { planAddresses } from '#plan/network/names/plan.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 

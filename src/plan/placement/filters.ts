@@ -1,13 +1,13 @@
 // The filters that decide which nodes may run one more instance. Each filter tests a node, explains a refusal, and can be relaxed to find
 // out what would help.
 // Guarantees: a new filter does not compile without its reason and its relaxation.
-import { calledName } from '#model/address.ts';
-import { bytesText, cpusText } from '#model/bytes.ts';
-import { appAddrOf, hostPortsOf } from '#model/defaults.ts';
-import { abilitiesOf, driverOfRun } from '#model/drivers.ts';
-import type { DriverName, Node, Run, Service } from '#model/generated.ts';
-import { type MachinePort, machinePortsOf } from '#model/publish.ts';
-import { type Reason, reasonOf } from '#model/reasons.ts';
+import { calledName } from '#model/core/address.ts';
+import { bytesText, cpusText } from '#model/core/bytes.ts';
+import { appAddrOf, hostPortsOf } from '#model/apps/defaults.ts';
+import { abilitiesOf, driverOfRun } from '#model/core/drivers.ts';
+import type { DriverName, Node, Run, Service } from '#model/core/generated.ts';
+import { type MachinePort, machinePortsOf } from '#model/network/publish.ts';
+import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { isPlaceable, type NodeView, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import { policyRefusal, type PolicyRefusal, type PolicyRequest } from '#plan/grants/node-policy.ts';
 import { usesCopy } from '#plan/volumes/mounts.ts';

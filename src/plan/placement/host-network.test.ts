@@ -1,8 +1,8 @@
 // A container on the machine's network listens at the ports of its service, on all addresses.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { updateOf } from '#model/defaults.ts';
-import type { Service } from '#model/generated.ts';
+import { updateOf } from '#model/apps/defaults.ts';
+import type { Service } from '#model/core/generated.ts';
 import { workloadOfAssignment, workloadOfService } from '#plan/grants/grants.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';

@@ -1,5 +1,5 @@
 // The services that `run.join` connects, directly or through others.
-import type { Service } from '#model/generated.ts';
+import type { Service } from '#model/core/generated.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
 /** For each service, the others of its group, by name. A job belongs to no group: no service follows it. */

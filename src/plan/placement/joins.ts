@@ -1,7 +1,7 @@
 // `run.join`: a service runs on the node of the first instance of its target, and that instance runs where their data is.
 // Guarantees: the data of a slot has precedence, so no instance starts without its data in order to join another.
-import { desiredOf, replicasOf } from '#model/defaults.ts';
-import type { Run, ServiceInstance } from '#model/generated.ts';
+import { desiredOf, replicasOf } from '#model/apps/defaults.ts';
+import type { Run, ServiceInstance } from '#model/core/generated.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import { isAbsent } from '#plan/nodes/node-health.ts';
 import { dataHomeOf } from '#plan/volumes/placement.ts';

@@ -1,7 +1,7 @@
 // Ports for the local calls of services: unique at an address. Services in containers have their own address.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Service } from '#model/generated.ts';
+import type { Service } from '#model/core/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 const postgres = { service: 'db', bind: 5432 };

@@ -1,8 +1,8 @@
 // The usage of one node: its ports, resources and instances, and the ports that the instances of a service share.
 // Guarantees: updated with each decision of a plan, so that two decisions never use the same port or the same memory.
-import { appAddrOf } from '#model/defaults.ts';
-import { abilitiesOf } from '#model/drivers.ts';
-import type { Assignment, Node, Resources, Run } from '#model/generated.ts';
+import { appAddrOf } from '#model/apps/defaults.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import type { Assignment, Node, Resources, Run } from '#model/core/generated.ts';
 import type { NodeView } from '#plan/nodes/node-health.ts';
 import type { Checkpoint } from './checkpoint.ts';
 import { type MachinePorts, portKeyOf, type PortRange, publicPortsOf } from './ports.ts';

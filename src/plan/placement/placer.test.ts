@@ -1,8 +1,8 @@
 // Nodes on which nothing starts, and placement that changes while instances run.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Node } from '#model/generated.ts';
-import { timestamp } from '#model/time.ts';
+import type { Node } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 const since = timestamp(new ModelCluster().nowMs);

@@ -5,14 +5,14 @@
 // capacity; the fewest instances; a hash.
 // An instance that is being replaced does not count, so that a rollout keeps replicas spread. Its successor may wait if a node that would
 // spread them better is about to have room.
-import { routePorts } from '#model/installation.ts';
-import { addressKindOf, normalizedIp } from '#model/address.ts';
+import { routePorts } from '#model/install/installation.ts';
+import { addressKindOf, normalizedIp } from '#model/core/address.ts';
 import { ingressRole } from '#plan/ingress/cluster/ingress.ts';
 import { isFaulty } from '#plan/nodes/node-health.ts';
-import { hostPortsOf } from '#model/defaults.ts';
-import { machinePortsOf } from '#model/publish.ts';
-import { type Explained, explain } from '#model/reasons.ts';
-import type { Resources } from '#model/generated.ts';
+import { hostPortsOf } from '#model/apps/defaults.ts';
+import { machinePortsOf } from '#model/network/publish.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
+import type { Resources } from '#model/core/generated.ts';
 import { Heap } from '#plan/core/heap.ts';
 import { isUnfit } from '#plan/nodes/faults.ts';
 import { filterNames, filters, type PlacementFilter, refusedBy } from './filters.ts';

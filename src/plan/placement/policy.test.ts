@@ -1,7 +1,7 @@
 // Nodes whose own policy refuses an instance.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Node, NodePolicy, Run } from '#model/generated.ts';
+import type { Node, NodePolicy, Run } from '#model/core/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 const closed: NodePolicy = { host_access: [] };

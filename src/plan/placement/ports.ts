@@ -3,9 +3,9 @@
 // address. Allocation continues upwards from the highest port in use and wraps around, so that a released port is not allocated again at
 // once.
 
-import type { Assignment, Node, ReasonDetails, ServiceInstance, StreamRoute } from '#model/generated.ts';
-import { type MachinePort, machinePortsOf } from '#model/publish.ts';
-import { readReason } from '#model/reasons.ts';
+import type { Assignment, Node, ReasonDetails, ServiceInstance, StreamRoute } from '#model/core/generated.ts';
+import { type MachinePort, machinePortsOf } from '#model/network/publish.ts';
+import { readReason } from '#model/explain/reasons.ts';
 import { Checkpoint } from './checkpoint.ts';
 
 const everywhere: ReadonlySet<string> = new Set(['0.0.0.0', '::']);

@@ -1,9 +1,9 @@
 // Placement knows the ports that containers publish.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { updateOf } from '#model/defaults.ts';
-import { revisionOf } from '#model/digest.ts';
-import type { Publication, Service } from '#model/generated.ts';
+import { updateOf } from '#model/apps/defaults.ts';
+import { revisionOf } from '#model/core/digest.ts';
+import type { Publication, Service } from '#model/core/generated.ts';
 import { hostAccessOf } from '#plan/grants/host-access.ts';
 import { policyRefusal } from '#plan/grants/node-policy.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';

@@ -1,7 +1,7 @@
 // What one more instance of a service needs from a node.
-import { hostPortsOf, meshModeOf } from '#model/defaults.ts';
-import { driverOfRun } from '#model/drivers.ts';
-import type { DriverName, ExtraPort, Resources, Run, Service, ServiceRevision, Upstream } from '#model/generated.ts';
+import { hostPortsOf, meshModeOf } from '#model/apps/defaults.ts';
+import { driverOfRun } from '#model/core/drivers.ts';
+import type { DriverName, ExtraPort, Resources, Run, Service, ServiceRevision, Upstream } from '#model/core/generated.ts';
 import { DiskClaims, type Disks, disksOf } from '#plan/volumes/pools.ts';
 import { type Affinity, ownAffinities, type PlacementSpec } from './rules.ts';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import type { Node, Service } from '#model/generated.ts';
+import type { Node, Service } from '#model/core/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 function clusterOf(nodes: readonly Partial<Node>[]): ModelCluster {

@@ -1,9 +1,9 @@
 // What the `placement` of a service says about a node: its constraints, its affinity to other services, and its preferences.
 // Guarantees: a node on which an expression fails gets no instance, and loses none. Affinity never moves a running instance, so two
 // services cannot chase each other. A service of a stack keeps no service of another stack from a node.
-import { parseConstraint } from '#model/constraints.ts';
-import { type NodeTest, nodeTestOf, type Verdict } from '#model/expressions.ts';
-import type { Node, Service } from '#model/generated.ts';
+import { parseConstraint } from '#model/placement/constraints.ts';
+import { type NodeTest, nodeTestOf, type Verdict } from '#model/placement/expressions.ts';
+import type { Node, Service } from '#model/core/generated.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
 export type PlacementSpec = NonNullable<Service['placement']>;

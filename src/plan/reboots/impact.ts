@@ -1,7 +1,7 @@
 // What the reboot of a node interrupts, and what forbids it. Pure.
-import { desiredOf } from '#model/defaults.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Node, ServiceInstance } from '#model/generated.ts';
+import { desiredOf } from '#model/apps/defaults.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Node, ServiceInstance } from '#model/core/generated.ts';
 import { holderOf, type LeftOver } from '#plan/placement/drain.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { compareVersions } from '#plan/install/upgrade/upgrade.ts';

@@ -1,11 +1,11 @@
 // Decides what the reboot of one node does next. Pure.
 // Guarantees: one node at a time. No reboot is ordered while an instance can still leave, or if it stops a service that the operator has
 // not accepted. A step is done only when its services have as many ready instances as before.
-import { count } from '#model/count.ts';
-import { isGlobal, replicasOf } from '#model/defaults.ts';
-import type { Node } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
+import { count } from '#model/core/count.ts';
+import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
+import type { Node } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import { holderOf, leftOnNodes } from '#plan/placement/drain.ts';
 import { faultsOf } from '#plan/nodes/faults.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';

@@ -1,10 +1,10 @@
 // Decides which machines `node reboot` reboots, in which order, and what the operator must accept for that. Pure.
 // Guarantees: refuses before the first machine changes. A run that was interrupted continues, and reboots no machine twice.
-import { isGlobal } from '#model/defaults.ts';
-import { driverOfRun } from '#model/drivers.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Node } from '#model/generated.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { isGlobal } from '#model/apps/defaults.ts';
+import { driverOfRun } from '#model/core/drivers.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Node } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { createContext, type PlanContext } from '#plan/core/cluster/context.ts';
 import { ingressRole } from '#plan/ingress/cluster/ingress.ts';
 import { type LeftOver, leftOnNodes } from '#plan/placement/drain.ts';

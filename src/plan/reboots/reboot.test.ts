@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Node } from '#model/generated.ts';
-import { timestamp } from '#model/time.ts';
+import type { Node } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { type RebootStep, stopsStore } from './impact.ts';
 import { nextOfReboot } from './next.ts';

@@ -1,11 +1,11 @@
 // What a node may state about itself and its instances, and how that changes their records. Pure.
 // Guarantees: changes only fields that agents observe. The state of an instance never goes back, except among ready, unhealthy and completed.
-import type { InstanceReport, Node, NodeReport, ServiceInstance } from '#model/generated.ts';
-import { timestamp } from '#model/time.ts';
+import type { InstanceReport, Node, NodeReport, ServiceInstance } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import { isUnfit } from '#plan/nodes/faults.ts';
 import { controllerConditions } from '#plan/loops/cluster/node-status.ts';
 import { mergeConditions } from '#plan/core/conditions.ts';
-import { sameJson } from '#model/json.ts';
+import { sameJson } from '#model/core/json.ts';
 import { observedPart, withListeningPorts } from '#plan/core/observed-instance.ts';
 
 const stage = { starting: 0, ready: 1, unhealthy: 1, completed: 1, draining: 2, gone: 3 } as const satisfies Record<

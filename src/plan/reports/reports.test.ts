@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import type { InstanceReport, NodeReport, OrderReport, ServiceInstance } from '#model/generated.ts';
-import { reportedKeyOf } from '#model/keys.ts';
-import { reasonFields, reasonOf } from '#model/reasons.ts';
-import { timestamp } from '#model/time.ts';
+import type { InstanceReport, NodeReport, OrderReport, ServiceInstance } from '#model/core/generated.ts';
+import { reportedKeyOf } from '#model/core/keys.ts';
+import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
+import { timestamp } from '#model/core/time.ts';
 import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 /** A cluster with an instance of `web` on node `a` that its agent has not reported yet. */

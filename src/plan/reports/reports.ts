@@ -1,14 +1,14 @@
 // Plans what happens to the reports of agents: they are copied into the records of their node and its instances, or deleted. Pure.
 // Guarantees: no report of a node changes a record of another node, or of an instance that is not assigned to the node. Reports count only
 // while the agent has a lease, and after it has confirmed them in its current session. Unchanged records are not written.
-import type { Entry } from '#model/entry.ts';
-import type { Node, NodeReport, ServiceInstance, VolumeOrder } from '#model/generated.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Node, NodeReport, ServiceInstance, VolumeOrder } from '#model/core/generated.ts';
 import { reportedDataWrites } from '#plan/volumes/placement.ts';
 import { withVolumes } from '#plan/volumes/unrecorded.ts';
-import { sameJson } from '#model/json.ts';
-import { keyOf } from '#model/keys.ts';
-import { statusOfStep } from '#model/orders.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { sameJson } from '#model/core/json.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { statusOfStep } from '#model/volumes/orders.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { awaitsDecision } from '#plan/apps/services/registrations.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import type { ClusterTables, InstanceReportPlace, NodeReports } from '#plan/core/cluster/snapshot.ts';

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import type { Node, Service, ServiceInstance } from '#model/generated.ts';
-import { reportedKeyOf } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import type { Node, Service, ServiceInstance } from '#model/core/generated.ts';
+import { reportedKeyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 const evil = 'evil';

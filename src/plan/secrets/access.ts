@@ -1,7 +1,7 @@
 // Decides what a person may do with a secret, and which secrets a record uses. Pure.
-import { isTargetSecret, repositoryPathIn } from '#model/backups.ts';
-import type { Assignment, Service } from '#model/generated.ts';
-import { clusterScope, isAlertSecret, isOidcSecret, scopeOf, type SecretId } from '#model/secrets.ts';
+import { isTargetSecret, repositoryPathIn } from '#model/backups/backups.ts';
+import type { Assignment, Service } from '#model/core/generated.ts';
+import { clusterScope, isAlertSecret, isOidcSecret, scopeOf, type SecretId } from '#model/secrets/secrets.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
 import { loginIn } from './logins.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { resolveRun } from '#model/defaults.ts';
-import type { Run } from '#model/generated.ts';
-import { encodeVariables } from '#model/secrets.ts';
+import { resolveRun } from '#model/apps/defaults.ts';
+import type { Run } from '#model/core/generated.ts';
+import { encodeVariables } from '#model/secrets/secrets.ts';
 import { hasRoom, secretFilesOf, unitSecretsOf, variablesOf } from './contents.ts';
 
 const mountsOf = (run: Run): string[] =>

@@ -1,11 +1,11 @@
 // Turns the secrets of an instance into files and variables. Pure.
 // Guarantees: every path stays in the directory of the instance, whatever a target says. No error contains a value.
-import type { ResolvedRun } from '#model/defaults.ts';
-import { abilitiesOf } from '#model/drivers.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { SecretUse } from '#model/generated.ts';
-import { normalizePath } from '#model/path.ts';
-import { listedVariables, secretPathOf, secretsDirectory } from '#model/secrets.ts';
+import type { ResolvedRun } from '#model/apps/defaults.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { SecretUse } from '#model/core/generated.ts';
+import { normalizePath } from '#model/core/path.ts';
+import { listedVariables, secretPathOf, secretsDirectory } from '#model/secrets/secrets.ts';
 import { isWithin } from '#plan/grants/host-access.ts';
 import type { UnitSecrets } from '#plan/core/unit.ts';
 

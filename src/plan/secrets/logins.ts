@@ -1,6 +1,6 @@
 // Decides which of the cluster's logins holds for an image. A login is the secret `registry:HOST`, which no service can name. Pure.
 // Guarantees: the login of a stack holds for no other stack, and each login only for the host and port in its name.
-import { scopeOf, type SecretId, type SecretVersionId, stackOfScope } from '#model/secrets.ts';
+import { scopeOf, type SecretId, type SecretVersionId, stackOfScope } from '#model/secrets/secrets.ts';
 import { registryHostOf } from '#plan/images/reference.ts';
 
 const prefix = 'registry:';

@@ -1,8 +1,8 @@
 // Decides the life of the master key: which controller needs which key, the steps of a rotation, and what the operator must know. Pure.
 // Guarantees: a key encrypts only after all live controllers have it. A controller deletes only keys that the record lists as retired, and
 // only if it has the current one. A sealed key is never saved.
-import type { Controller, MasterKeys } from '#model/generated.ts';
-import { type Reason, reasonOf } from '#model/reasons.ts';
+import type { Controller, MasterKeys } from '#model/core/generated.ts';
+import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 
 /**
  * What an operator asks a controller. `split` only returns the shares of a new key; `rotate` with them seals the cluster. `replace-own`

@@ -1,7 +1,7 @@
 // Decides which logins, secrets of routes and internal certificates a node gets. Pure.
-import { abilitiesOf } from '#model/drivers.ts';
-import type { Assignment, IngressTable } from '#model/generated.ts';
-import { secretKey, type SecretVersionId } from '#model/secrets.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import type { Assignment, IngressTable } from '#model/core/generated.ts';
+import { secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
 import { registryHostOf } from '#plan/images/reference.ts';
 
 /** Why the node of this instance gets no login for the registry; undefined if it does. */

@@ -1,7 +1,7 @@
 // The text of one share of a sealed master key. Pure.
 // Guarantees: a mistyped share is refused, as Shamir's scheme would give a wrong key without an error. No error contains a part of a share.
-import { sha256Hex } from '#model/digest.ts';
-import { PhotonError } from '#model/errors.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { PhotonError } from '#model/core/errors.ts';
 
 export const shareCount = 5;
 export const sharesNeeded = 3;

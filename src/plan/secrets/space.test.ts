@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Secret } from '#model/generated.ts';
+import type { Secret } from '#model/core/generated.ts';
 import { spaceRefusal } from './space.ts';
 
 const secretOf = (scope: string, name: string, ...sizes: number[]): Secret => ({

@@ -1,7 +1,7 @@
 // Decides how much of the store secrets may use. Controllers write them, so the store's own limit for deployers does not hold. Pure.
-import { PhotonError } from '#model/errors.ts';
-import type { Secret } from '#model/generated.ts';
-import { clusterScope, secretKey, secretTitle, type SecretVersionId, stackOfScope } from '#model/secrets.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Secret } from '#model/core/generated.ts';
+import { clusterScope, secretKey, secretTitle, type SecretVersionId, stackOfScope } from '#model/secrets/secrets.ts';
 
 /** A value counts in whole blocks, so that its record hides the length of a password. */
 const blockBytes = 16 * 1024;

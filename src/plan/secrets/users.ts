@@ -1,10 +1,10 @@
 // Decides which records need a secret. Pure.
 // Guarantees: an invalid record needs every version of each secret that it may name.
-import { type ParsedEntry, parseEntry } from '#model/entry.ts';
-import type { Service } from '#model/generated.ts';
-import { parseKey } from '#model/keys.ts';
-import { withRunSpec } from '#model/run-specs.ts';
-import { scopeOf, type SecretId } from '#model/secrets.ts';
+import { type ParsedEntry, parseEntry } from '#model/store/entry.ts';
+import type { Service } from '#model/core/generated.ts';
+import { parseKey } from '#model/core/keys.ts';
+import { withRunSpec } from '#model/apps/run-specs.ts';
+import { scopeOf, type SecretId } from '#model/secrets/secrets.ts';
 import { routeSecretsOf, secretsOf } from './access.ts';
 
 /** The kinds that `usersIn` reads, in the order that it needs. A revision counts because a rollback can restore it. */

@@ -1,7 +1,7 @@
 // Decides which versions of a secret are kept, and which ones a service gets. Pure.
-import type { Run, Secret, Service } from '#model/generated.ts';
-import { type Reason, reasonOf } from '#model/reasons.ts';
-import { scopeOf, withVersionsOf } from '#model/secrets.ts';
+import type { Run, Secret, Service } from '#model/core/generated.ts';
+import { type Reason, reasonOf } from '#model/explain/reasons.ts';
+import { scopeOf, withVersionsOf } from '#model/secrets/secrets.ts';
 import type { UsedSecret } from './access.ts';
 import type { SecretUser } from './users.ts';
 

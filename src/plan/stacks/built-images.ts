@@ -1,6 +1,6 @@
 // Pins the services of a stack to images that were built for it, and decides which nodes get an image. Pure.
-import { driverOfRun } from '#model/drivers.ts';
-import type { Grant, Node, Service } from '#model/generated.ts';
+import { driverOfRun } from '#model/core/drivers.ts';
+import type { Grant, Node, Service } from '#model/core/generated.ts';
 import { isGrantedAsItIs } from '#plan/grants/grants.ts';
 import { lacksDriver, refusalBy } from '#plan/placement/filters.ts';
 import { allows } from '#plan/placement/rules.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { revisionOf } from '#model/digest.ts';
-import type { JobRun, MTLSPolicy, Service } from '#model/generated.ts';
+import { revisionOf } from '#model/core/digest.ts';
+import type { JobRun, MTLSPolicy, Service } from '#model/core/generated.ts';
 import { currentRun, leftoversOf, type Stack } from './deploy.ts';
 
 const service = (name: string): Service => ({ name, stack: 'shop', protocol: 'tcp', ports: { tcp: 1 } });

@@ -1,13 +1,13 @@
 // Decides which data that already exists on the nodes the services of a stack get, and where they therefore run. Pure.
 // Guarantees: an answer attracts a service only to the machine of the command, or to a node that the operator names. Nothing is guessed
 // if data is on several machines, or if a node gives no answer. Later deployments keep the result, and ask only about new mounts.
-import { nodeIdLabel } from '#model/constraints.ts';
-import { dataVolumes, replicasOf } from '#model/defaults.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Node, Run, Service } from '#model/generated.ts';
-import { normalizePath } from '#model/path.ts';
-import { releaseVolumeCommand } from '#model/reasons/commands.ts';
-import { volumePrefixOf } from '#model/slot-volumes.ts';
+import { nodeIdLabel } from '#model/placement/constraints.ts';
+import { dataVolumes, replicasOf } from '#model/apps/defaults.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Node, Run, Service } from '#model/core/generated.ts';
+import { normalizePath } from '#model/core/path.ts';
+import { releaseVolumeCommand } from '#model/core/commands.ts';
+import { volumePrefixOf } from '#model/volumes/slot-volumes.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { type ForeignData, howToStop, isSystemPath } from '#plan/volumes/foreign.ts';
 import { constraintFor, decidePlace, isTrusted, mayRun, type Place, type PlaceFacts, type RelativePath } from './places.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { MTLSPolicy, Run, Service } from '#model/generated.ts';
+import type { MTLSPolicy, Run, Service } from '#model/core/generated.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { type OneOff, oneOffJob, oneOffPolicies } from './one-off.ts';
 

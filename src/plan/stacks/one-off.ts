@@ -1,7 +1,7 @@
 // The records with which `run` runs one command as a service would: a job, and the service's policies for it. Pure.
 // Guarantees: the job has a name of its own, so the grant of the service does not cover it. It gets no calls and no port of the machine.
-import type { MTLSPolicy, Run, SecretUse, Service } from '#model/generated.ts';
-import { abilitiesOf } from '#model/drivers.ts';
+import type { MTLSPolicy, Run, SecretUse, Service } from '#model/core/generated.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
 import { serviceOnly } from '#model/validation/rules.ts';
 
 /** What differs from the service. */

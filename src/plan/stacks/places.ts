@@ -1,10 +1,10 @@
 // Decides where the relative paths of a stack are: beside its compose file on one machine, or in volumes that are filled from there.
 // Guarantees: pure. A recorded place stays, from whichever machine the stack is deployed, and for data also after the stack was deleted.
-import { nodeIdLabel, parseConstraint } from '#model/constraints.ts';
-import { sha256Hex } from '#model/digest.ts';
-import { driverOfRun } from '#model/drivers.ts';
-import type { Grant, Node, Service, Volume } from '#model/generated.ts';
-import { ownField } from '#model/json.ts';
+import { nodeIdLabel, parseConstraint } from '#model/placement/constraints.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { driverOfRun } from '#model/core/drivers.ts';
+import type { Grant, Node, Service, Volume } from '#model/core/generated.ts';
+import { ownField } from '#model/core/json.ts';
 import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
 import { harmlessFiles, parseAccess } from '#plan/grants/host-access.ts';
 import { beyondCeiling } from '#plan/grants/node-policy.ts';

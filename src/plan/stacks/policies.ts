@@ -1,8 +1,8 @@
 // The policies that let services on a common network call each other, within a stack and between stacks. Pure.
 // Guarantees: a policy belongs to the stack of its caller, so the deployments of both stacks write the same record.
-import { calledProtocolOf, hasEveryPort, joinedNetworksOf } from '#model/defaults.ts';
-import type { Environment, MTLSPolicy, Service } from '#model/generated.ts';
-import { shortened } from '#model/unit-names.ts';
+import { calledProtocolOf, hasEveryPort, joinedNetworksOf } from '#model/apps/defaults.ts';
+import type { Environment, MTLSPolicy, Service } from '#model/core/generated.ts';
+import { shortened } from '#model/apps/unit-names.ts';
 
 /** Whether any call can reach the service. */
 export function isCalled(service: Service): boolean {

@@ -1,7 +1,7 @@
 // Says where a service publishes its ports. Pure.
-import { isUnspecified } from '#model/address.ts';
-import type { Run } from '#model/generated.ts';
-import { publicationsOf, type ResolvedPublication } from '#model/publish.ts';
+import { isUnspecified } from '#model/core/address.ts';
+import type { Run } from '#model/core/generated.ts';
+import { publicationsOf, type ResolvedPublication } from '#model/network/publish.ts';
 import { hostPort } from '#plan/network/addresses/service-addresses.ts';
 
 /** Ports that follow each other, from `first` on. */

@@ -1,6 +1,6 @@
 // Which services `stack rollback` returns to which revision. Pure.
 // Guarantees: only those that the last update of the stack changed, so that a database never returns to its version of months ago.
-import type { Service } from '#model/generated.ts';
+import type { Service } from '#model/core/generated.ts';
 
 /** The number of the last deployment that changed a revision; 0 if there was none. */
 export function lastUpdateOf(services: readonly Service[]): number {

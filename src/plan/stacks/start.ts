@@ -1,6 +1,6 @@
 // Decides which services of a stack `stack start` and `stack restart` affect. Pure.
-import { dependenciesOf } from '#model/defaults.ts';
-import type { Service } from '#model/generated.ts';
+import { dependenciesOf } from '#model/apps/defaults.ts';
+import type { Service } from '#model/core/generated.ts';
 
 /** The named services, and the stopped ones for which they wait, also through other stopped ones. */
 export function withStoppedDependencies(named: readonly Service[], all: readonly Service[]): Service[] {

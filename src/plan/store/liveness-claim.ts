@@ -3,7 +3,7 @@
 // sees another one in its place. So a record without a living agent's lease that has not changed for a lease time belongs to no agent.
 // A restarted agent and an agent with a copy of its data directory look the same: they have the same ids and the same lease. Both must
 // claim the key first: if the previous process still runs, it writes its own record again and keeps the key.
-import type { Liveness } from '#model/generated.ts';
+import type { Liveness } from '#model/core/generated.ts';
 
 /** The fields of a record that are compared. */
 export type Holder = Pick<Liveness, 'session' | 'agent_uid' | 'machine_id' | 'boot_id' | 'address' | 'claims'>;

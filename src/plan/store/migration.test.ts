@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { clusterIn } from '#model/keys.ts';
+import { clusterIn } from '#model/core/keys.ts';
 import { compareLateRecords, isChainAhead, isWrittenLast, kindOf, withRaisedEpoch } from './migration.ts';
 import { trustStore } from './store-trust.ts';
 

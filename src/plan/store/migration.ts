@@ -1,8 +1,8 @@
 // What the records of clusters need to continue in another store, or in their own store after data loss. Pure.
 // Guarantees: programs trust the restored cluster automatically, but only when it is complete; older records stay older than newer ones.
-import { clusterIn, parseKey } from '#model/keys.ts';
-import type { Kind } from '#model/kinds.ts';
-import { isObject } from '#model/json.ts';
+import { clusterIn, parseKey } from '#model/core/keys.ts';
+import type { Kind } from '#model/core/kinds.ts';
+import { isObject } from '#model/core/json.ts';
 
 /** Kinds whose order of creation matters: the older service keeps a contested route, and a run that is older than its job ends. */
 const aged: Partial<Record<Kind, number>> = { service: 1, 'job-run': 2 };

@@ -1,8 +1,8 @@
 // A node's share of the store: which keys count for it, what a write costs, and the limits. The embedded store, the controller and the
 // agent all use these numbers. Pure.
 // Guarantees: a share has separate parts, so that no output or event of a node uses the room of its states or of its liveness.
-import { clusterIn, clusterPrefix, parseKey, reportsPrefix, root } from '#model/keys.ts';
-import type { Kind } from '#model/kinds.ts';
+import { clusterIn, clusterPrefix, parseKey, reportsPrefix, root } from '#model/core/keys.ts';
+import type { Kind } from '#model/core/kinds.ts';
 
 const mib = 1_048_576;
 

@@ -1,9 +1,9 @@
 // The record that shows programs whether a store was restored from an older state. Pure.
 // Guarantees: a mark stays recognisable as long as an entry of the same age exists. A state from before the mark does not have it, even if
 // that store has grown since.
-import type { StoreHistory } from '#model/generated.ts';
-import type { Kind } from '#model/kinds.ts';
-import { timestamp } from '#model/time.ts';
+import type { StoreHistory } from '#model/core/generated.ts';
+import type { Kind } from '#model/core/kinds.ts';
+import { timestamp } from '#model/core/time.ts';
 
 /** A point in the history of a store: its last entry at that time. */
 export type HistoryMark = StoreHistory['leaders'][number];

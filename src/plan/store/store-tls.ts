@@ -1,5 +1,5 @@
 // Where a store may listen without TLS, and the names of its certificate files. Pure.
-import { isLocalHost } from '#model/address.ts';
+import { isLocalHost } from '#model/core/address.ts';
 
 /** The files of a store or a member of etcd: its certificate, the key, and the CA of its clients. */
 export const storeFiles = { cert: 'server.crt', key: 'server.key', ca: 'client-ca.crt' } as const;

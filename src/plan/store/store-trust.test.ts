@@ -1,10 +1,10 @@
 // The rule by which agents, sidecars and controllers trust a store, as a truth table with one test for each row.
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import type { StoreHistory } from '#model/generated.ts';
-import { formatVersion } from '#model/format.ts';
+import type { StoreHistory } from '#model/core/generated.ts';
+import { formatVersion } from '#model/store/format.ts';
 import { withNewMark } from './store-history.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import { parseStoreMemory, type StoreMemory, type StoreView, trustStore } from './store-trust.ts';
 
 /** The history after these controllers have written, one after another. */

@@ -2,12 +2,12 @@
 // Guarantees: a store of another cluster, an emptied one, or one restored from an older state is not trusted until its epoch is raised
 // above the remembered one. An unreadable record is unknown, not absent: the remembered values stay valid. A cluster of a newer format is
 // not trusted, whatever its epoch, and neither is one whose restore is not confirmed.
-import type { ParsedEntry } from '#model/entry.ts';
-import type { ClusterMeta, StoreHistory } from '#model/generated.ts';
-import { formatVersion, isNewerFormat } from '#model/format.ts';
-import { keyOf } from '#model/keys.ts';
-import { type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
-import { nextStep } from '#model/reasons/advice.ts';
+import type { ParsedEntry } from '#model/store/entry.ts';
+import type { ClusterMeta, StoreHistory } from '#model/core/generated.ts';
+import { formatVersion, isNewerFormat } from '#model/store/format.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { type Reason, reasonOf, sentenceOf } from '#model/explain/reasons.ts';
+import { nextStep } from '#model/explain/advice.ts';
 import type { distrustReasons } from '#model/store/reasons.ts';
 import { hasMark, type HistoryMark, latestMark } from './store-history.ts';
 

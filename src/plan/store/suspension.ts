@@ -1,9 +1,9 @@
 // The suspension of a node that wrote too much: a condition in its record, which only an operator removes. Pure.
 // Guarantees: the condition is written in one transaction with its audit record.
-import type { Entry } from '#model/entry.ts';
-import type { Condition, Node } from '#model/generated.ts';
-import { explain } from '#model/reasons.ts';
-import { timestamp } from '#model/time.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Condition, Node } from '#model/core/generated.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { timestamp } from '#model/core/time.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import type { SharePart } from './node-share.ts';
 

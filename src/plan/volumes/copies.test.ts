@@ -1,7 +1,7 @@
 // Which copies the records, assignments and orders expect.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Assignment, Volume } from '#model/generated.ts';
+import type { Assignment, Volume } from '#model/core/generated.ts';
 import type { CopyIds } from './copy-ids.ts';
 import { awaitsAbandonedCopy, withoutCopies } from './copies.ts';
 import { MovingCluster, serviceWith } from '#plan/moves/testing/moving-cluster.ts';

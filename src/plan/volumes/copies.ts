@@ -1,10 +1,10 @@
 // Which copies of volumes a node must have: records them, and passes them to assignments and orders (ADR 28). Pure.
 // Guarantees: no report replaces or removes a recorded identity, or records one for another node. Only a move, a restore or an operator does.
-import { isMachineFile } from '#model/defaults.ts';
-import type { Assignment, ServiceInstance, Volume } from '#model/generated.ts';
-import type { OrderVolume } from '#model/orders.ts';
-import { normalizePath } from '#model/path.ts';
-import { readReason } from '#model/reasons.ts';
+import { isMachineFile } from '#model/apps/defaults.ts';
+import type { Assignment, ServiceInstance, Volume } from '#model/core/generated.ts';
+import type { OrderVolume } from '#model/volumes/orders.ts';
+import { normalizePath } from '#model/core/path.ts';
+import { readReason } from '#model/explain/reasons.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { anyCopy, copiesOf, isIdentified, refines, uncheckedCopy } from './copy-ids.ts';
 import { usesCopy } from './mounts.ts';

@@ -1,7 +1,7 @@
 // Data that other programs have on a node: the question to its agent, the answer, and which containers write to the data. Pure.
-import { isMachineFile } from '#model/defaults.ts';
-import { isObject } from '#model/json.ts';
-import { normalizePath } from '#model/path.ts';
+import { isMachineFile } from '#model/apps/defaults.ts';
+import { isObject } from '#model/core/json.ts';
+import { normalizePath } from '#model/core/path.ts';
 
 /** Asks for volumes and paths, and for all that the containers of a project of Docker Compose mount. */
 export interface DataQuery {

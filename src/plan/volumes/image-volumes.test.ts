@@ -1,9 +1,9 @@
 // The volumes of an image bind a slot only after its node has reported data in them.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { InstanceReport, ServiceInstance } from '#model/generated.ts';
-import { volumeAt } from '#model/slot-volumes.ts';
-import { timestamp } from '#model/time.ts';
+import type { InstanceReport, ServiceInstance } from '#model/core/generated.ts';
+import { volumeAt } from '#model/volumes/slot-volumes.ts';
+import { timestamp } from '#model/core/time.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { volumeRows } from '#plan/explain/usage/volume-rows.ts';
 

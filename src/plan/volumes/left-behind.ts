@@ -1,9 +1,9 @@
 // Finds what a change leaves behind: databases in any volume, and other data in volumes of images, which no service record names. Pure.
 // Guarantees: data that an earlier change has left is not found again. An image that could not be read counts as having the same volumes.
-import { dataVolumes, isGlobal, replicasOf, runOfSlot, volumeOfSlot } from '#model/defaults.ts';
-import type { Run, Service, ServiceInstance, Volume } from '#model/generated.ts';
-import { normalizePath } from '#model/path.ts';
-import { isImageVolume, unmountedPaths, volumeAt, volumePrefixOf } from '#model/slot-volumes.ts';
+import { dataVolumes, isGlobal, replicasOf, runOfSlot, volumeOfSlot } from '#model/apps/defaults.ts';
+import type { Run, Service, ServiceInstance, Volume } from '#model/core/generated.ts';
+import { normalizePath } from '#model/core/path.ts';
+import { isImageVolume, unmountedPaths, volumeAt, volumePrefixOf } from '#model/volumes/slot-volumes.ts';
 import { copiesOf, holdsDatabase } from './copy-ids.ts';
 
 /** A service before and after a change. `declared`: the paths of the volumes of its new image, if that was read. */

@@ -1,10 +1,10 @@
 // Decides which apps a mark on a copy of a volume stops from starting. Pure.
 // Guarantees: a mark on a directory of the machine holds for the paths below it.
-import { sha256Hex } from '#model/digest.ts';
-import type { Assignment, NodeReport } from '#model/generated.ts';
-import type { MarkState } from '#model/orders.ts';
-import { normalizePath } from '#model/path.ts';
-import { type Reason, reasonOf } from '#model/reasons.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { Assignment, NodeReport } from '#model/core/generated.ts';
+import type { MarkState } from '#model/volumes/orders.ts';
+import { normalizePath } from '#model/core/path.ts';
+import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { mountsOf, usesCopy } from './mounts.ts';
 
 /** The marks of a node by `markName`. `source` is absent if the file of the mark is damaged. */

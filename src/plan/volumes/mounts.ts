@@ -1,8 +1,8 @@
 // Which copies of volumes an app mounts on its node.
-import { mountedVolumes, runOfSlot } from '#model/defaults.ts';
-import { isImageVolume } from '#model/slot-volumes.ts';
-import type { Assignment } from '#model/generated.ts';
-import { normalizePath } from '#model/path.ts';
+import { mountedVolumes, runOfSlot } from '#model/apps/defaults.ts';
+import { isImageVolume } from '#model/volumes/slot-volumes.ts';
+import type { Assignment } from '#model/core/generated.ts';
+import { normalizePath } from '#model/core/path.ts';
 import { isWithin } from '#plan/grants/host-access.ts';
 
 type Mounting = Pick<Assignment, 'run' | 'slot'>;

@@ -1,10 +1,10 @@
 // Reads the record of a move, and its progress from its orders. Pure.
-import { sha256Hex } from '#model/digest.ts';
-import type { Entry } from '#model/entry.ts';
-import type { Move, VolumeOrder } from '#model/generated.ts';
-import { statusOfStep } from '#model/orders.ts';
-import { type Explained, explain } from '#model/reasons.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Move, VolumeOrder } from '#model/core/generated.ts';
+import { statusOfStep } from '#model/volumes/orders.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { SlotId } from './holds.ts';
 

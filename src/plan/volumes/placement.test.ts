@@ -1,9 +1,9 @@
 // A slot with data returns to the node that has it, or waits; two instances never use the same volume of a slot.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { reasonFields, reasonOf } from '#model/reasons.ts';
+import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import fc from '#model/testing/fast-check.ts';
-import type { Node, Service } from '#model/generated.ts';
+import type { Node, Service } from '#model/core/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 const run = { image: 'db:1', volumes: [{ source: 'data', target: '/data' }] };

@@ -3,14 +3,14 @@
 // Guarantees: the transaction that creates the first instance with data also writes the volume record; for volumes of an
 // image, the one that copies the report of their data. The record outlives instances and services. If the operator releases the slot, or
 // deletes the node before an app has run there, the slot starts on another node without the data.
-import { dataVolumes, shareableVolumes, runOfSlot } from '#model/defaults.ts';
-import type { Entry } from '#model/entry.ts';
-import type { Assignment, ServiceInstance, Volume } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import { type Explained, explain } from '#model/reasons.ts';
-import { isImageVolume, mostSources } from '#model/slot-volumes.ts';
-import { timestamp } from '#model/time.ts';
-import { sameJson } from '#model/json.ts';
+import { dataVolumes, shareableVolumes, runOfSlot } from '#model/apps/defaults.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Assignment, ServiceInstance, Volume } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
+import { isImageVolume, mostSources } from '#model/volumes/slot-volumes.ts';
+import { timestamp } from '#model/core/time.ts';
+import { sameJson } from '#model/core/json.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { absent, planAction, type PlanContext, remove, replace } from '#plan/core/cluster/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';

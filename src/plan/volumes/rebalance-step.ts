@@ -1,6 +1,6 @@
 // Reads the steps of a rebalance. Pure.
-import type { Rebalance } from '#model/generated.ts';
-import { type Explained, explain } from '#model/reasons.ts';
+import type { Rebalance } from '#model/core/generated.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
 
 export type RebalanceStep = Rebalance['steps'][number];
 

@@ -1,6 +1,6 @@
 // What an agent reports about volumes.
-import { parseTimestamp } from '#model/time.ts';
-import { type MarkState, markStates } from '#model/orders.ts';
+import { parseTimestamp } from '#model/core/time.ts';
+import { type MarkState, markStates } from '#model/volumes/orders.ts';
 
 /** One volume, as its node sees it. */
 export interface NodeVolume {

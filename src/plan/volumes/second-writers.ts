@@ -1,9 +1,9 @@
 // Finds the data that a service of a stack would begin to write to, beside a service that its compose files do not have. Pure.
 // Guarantees: services of the same files, read-only mounts and system paths are never found.
-import { dataVolumes, replicasOf, runOfSlot } from '#model/defaults.ts';
-import type { Service, Volume } from '#model/generated.ts';
-import { normalizePath } from '#model/path.ts';
-import { isImageVolume } from '#model/slot-volumes.ts';
+import { dataVolumes, replicasOf, runOfSlot } from '#model/apps/defaults.ts';
+import type { Service, Volume } from '#model/core/generated.ts';
+import { normalizePath } from '#model/core/path.ts';
+import { isImageVolume } from '#model/volumes/slot-volumes.ts';
 import { holdsDatabase } from './copy-ids.ts';
 import { isSystemPath } from './foreign.ts';
 import type { ServiceChange } from './left-behind.ts';

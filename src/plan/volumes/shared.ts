@@ -2,13 +2,13 @@
 // Guarantees: is asked only about slots without data of their own, so nothing that exists moves.
 // Slot 1 of a service shares with slot 1 of the other. Slots for which another service has no replica that writes share with slot 0.
 // A service that is scaled to 0 or deleted still counts, with the slots that have data.
-import { dataVolumes, replicasOf, serviceKindOf, shareableVolumes } from '#model/defaults.ts';
-import type { Assignment, Run, Service } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import type { Explained } from '#model/reasons.ts';
+import { dataVolumes, replicasOf, serviceKindOf, shareableVolumes } from '#model/apps/defaults.ts';
+import type { Assignment, Run, Service } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import type { Explained } from '#model/explain/reasons.ts';
 import { isPlaceable, type NodeViews } from '#plan/nodes/node-health.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { normalizePath } from '#model/path.ts';
+import { normalizePath } from '#model/core/path.ts';
 import { outlivesNode } from './copies.ts';
 
 /** A slot whose volumes are looked for. */

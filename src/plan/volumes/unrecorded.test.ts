@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { volumeAt } from '#model/slot-volumes.ts';
-import { timestamp } from '#model/time.ts';
+import { volumeAt } from '#model/volumes/slot-volumes.ts';
+import { timestamp } from '#model/core/time.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { reportableVolumes } from './unrecorded.ts';
 

@@ -5,7 +5,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { collectDefaultMetrics, Counter, Registry } from 'prom-client';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { containEach, exceptionCounts } from '#platform/exceptions.ts';
 import { startListening } from './listen.ts';
 import type { Clock, Log, Timer } from '#platform/ports.ts';

@@ -10,7 +10,7 @@ import type { Duplex } from 'node:stream';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import PQueue from 'p-queue';
 import { contain, containEach } from '#platform/exceptions.ts';
-import { senderOf } from '#model/address.ts';
+import { senderOf } from '#model/core/address.ts';
 import { ConnectionRoom, type Guest } from './connection-room.ts';
 import { parseListen } from './health-server.ts';
 import { Http2Sessions } from './http2-sessions.ts';

@@ -3,7 +3,7 @@
 // server, as the next connection may succeed.
 import { createSocket } from 'node:dgram';
 import { createServer, isIPv6, type ListenOptions, type Server } from 'node:net';
-import { type ErrorDetails, PhotonError } from '#model/errors.ts';
+import { type ErrorDetails, PhotonError } from '#model/core/errors.ts';
 
 /** `details`: what to add to the error for the operator: the address, and what to do. */
 export function startListening(server: Server, at: ListenOptions, details: ErrorDetails): Promise<void> {

@@ -1,6 +1,6 @@
 // The one decision between Docker and Podman, for the installation and for the first configuration of an agent.
 import { get } from 'node:http';
-import { containerEngines } from '#model/container-engines.ts';
+import { containerEngines } from '#model/nodes/container-engines.ts';
 import { hasTool } from './exec.ts';
 
 /** Whether dockerd is installed, or answers from elsewhere, as from a snap. The socket that a removed Docker has left does not count. */

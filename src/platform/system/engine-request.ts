@@ -1,5 +1,5 @@
 // Reads from the API of Docker or Podman, for commands that need no client library.
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { type EngineVersion, negotiateApi } from '#plan/apps/instances/engine-api.ts';
 import { exchange } from '#platform/net/http-request.ts';
 

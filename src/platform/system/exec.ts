@@ -4,7 +4,7 @@ import { constants } from 'node:fs';
 import { access, realpath } from 'node:fs/promises';
 import { delimiter, dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { LineSplitter } from '#plan/explain/logs/lines.ts';
 
 /** Path of a program: in this program's own directory, or else in PATH. */

@@ -3,8 +3,8 @@
 import { chmodSync, chownSync, existsSync, mkdirSync } from 'node:fs';
 import { open, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { type ErrorCode, PhotonError } from '#model/errors.ts';
-import { nextStep } from '#model/reasons/advice.ts';
+import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
+import { nextStep } from '#model/explain/advice.ts';
 import type { Files } from '#platform/ports.ts';
 
 /** Errors that an operator can fix: disk space, the configured path, or its owner. */

@@ -1,7 +1,7 @@
 // Finds file systems of /etc/fstab and of systemd's mount units that are not mounted.
 import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { normalizePath } from '#model/path.ts';
+import { normalizePath } from '#model/core/path.ts';
 import { branchesOf, mountPointOfUnit, mountPointsIn, unmountedAbove } from '#plan/grants/new-directories.ts';
 
 /** Those of the administrator. A distribution also ships units that it does not use, such as tmp.mount. */

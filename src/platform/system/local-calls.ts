@@ -1,7 +1,7 @@
 // Runs the tools for calls that stay in the kernel: Docker's chain for rules of others, and the table of connections.
 // Guarantees: adds one rule to that chain, which all agents of the machine share, and empty chains. It changes no other rule itself.
 import { access, readFile } from 'node:fs/promises';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { localMark, probePort } from '#plan/network/firewall/local-rules.ts';
 import type { FilterView } from '#plan/core/node/network-view.ts';
 import { type LocalConnection, parseLocalConnections } from '#plan/network/firewall/local-connections.ts';

@@ -1,7 +1,7 @@
 // Runs the tools of the machine's packet filter and its routes. All agents share the family `inet`, each with its own table.
 // Guarantees: reads and changes only the named table, and the route of virtual addresses.
-import { PhotonError } from '#model/errors.ts';
-import { nextStep } from '#model/reasons/advice.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { nextStep } from '#model/explain/advice.ts';
 import { tablePrefix } from '#plan/network/firewall/packet-filter.ts';
 import { answeredSet, seenSet } from '#plan/network/firewall/local-rules.ts';
 import { trustedUsers } from '#plan/network/firewall/rules.ts';

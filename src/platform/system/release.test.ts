@@ -3,7 +3,7 @@ import { mkdir, mkdtemp, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { installPaths } from '#model/installation.ts';
+import { installPaths } from '#model/install/installation.ts';
 import { runProgram } from './exec.ts';
 import { keepScript } from './release.ts';
 

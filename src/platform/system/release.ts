@@ -3,8 +3,8 @@
 import { existsSync } from 'node:fs';
 import { readdir, readFile, readlink, realpath, rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { PhotonError } from '#model/errors.ts';
-import { installPaths, isReleaseId, linkedPrograms, type ReleaseInfo, type Unit } from '#model/installation.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { installPaths, isReleaseId, linkedPrograms, type ReleaseInfo, type Unit } from '#model/install/installation.ts';
 import { runProgram } from './exec.ts';
 import { diskFiles } from './files.ts';
 import { hasSystemd, systemctl } from './systemd.ts';

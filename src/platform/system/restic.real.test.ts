@@ -9,7 +9,7 @@ import { after, before, describe, test } from 'node:test';
 import { condaProgram } from '#e2e/harness/real-parts.ts';
 import { createScratch, freePort, type Scratch, waitFor } from '#e2e/harness/scratch.ts';
 import { type RunningS3, s3Keys, startS3 } from '#e2e/harness/servers/s3.ts';
-import type { PhotonError } from '#model/errors.ts';
+import type { PhotonError } from '#model/core/errors.ts';
 import { Restic, type ResticKeys, type ResticOptions } from './restic.ts';
 
 let s3: RunningS3;

@@ -4,8 +4,8 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { stat } from 'node:fs/promises';
-import { PhotonError } from '#model/errors.ts';
-import type { BackupRepository } from '#model/generated.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { BackupRepository } from '#model/core/generated.ts';
 import { resticLocation } from '#plan/backups/repository.ts';
 import { LineSplitter } from '#plan/explain/logs/lines.ts';
 import { type RestServer, withRestLocation } from '#platform/net/rest-relay.ts';

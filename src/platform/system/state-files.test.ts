@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { damages } from '#e2e/harness/damage.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import { diskFiles, fileError } from './files.ts';
 import { asJson, createStateFiles } from './state-files.ts';

@@ -1,7 +1,7 @@
 // The files that a program keeps for its next run.
 // Guarantees: a damaged or unreadable file is renamed, reported and treated as missing, and the reader may rebuild it; nothing else is
 // lost. A directory in the place of a file is renamed too.
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import type { BrokenFile } from '#plan/core/event.ts';
 import type { Files, Log } from '#platform/ports.ts';
 

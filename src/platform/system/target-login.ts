@@ -1,6 +1,6 @@
 // The parts of commands with which restic and rclone log in at a target of backups.
 // Guarantees: the private key is in no argument and no file.
-import type { TargetKeys } from '#model/backups.ts';
+import type { TargetKeys } from '#model/backups/backups.ts';
 
 const keyVariable = 'PHOTONCLOUD_SSH_KEY';
 

@@ -4,10 +4,10 @@ import { createPrivateKey, createPublicKey, randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
-import { PhotonError } from '#model/errors.ts';
-import { installPorts } from '#model/installation.ts';
-import type { AgentPaths } from '#model/node-files.ts';
-import { isWireguardKey, wireguardInterface as name, wireguardMtu, wireguardPort } from '#model/wireguard.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { installPorts } from '#model/install/installation.ts';
+import type { AgentPaths } from '#model/nodes/node-files.ts';
+import { isWireguardKey, wireguardInterface as name, wireguardMtu, wireguardPort } from '#model/network/wireguard.ts';
 import {
   cutOffFrom,
   isForwarding,

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { MessageChannel } from 'node:worker_threads';
 import fc from '#model/testing/fast-check.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { SimulatedClock, systemClock } from './clock.ts';
 
 const aborted = (thrown: unknown): boolean => thrown instanceof PhotonError && thrown.code === 'aborted';

@@ -2,7 +2,7 @@
 // Guarantees: timers of a SimulatedClock fire in the order of their due time, then of their creation; everything that a timer starts
 // (microtasks and immediates) runs before the next timer fires.
 // Callers must: cancel unneeded timers, as a pending one keeps a real process alive.
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { Clock, Timer } from '#platform/ports.ts';
 
 /** The longest delay of a Node timer; longer ones are chained. */

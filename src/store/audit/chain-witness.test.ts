@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from '#platform/time/clock.ts';
-import type { AuditRecord } from '#model/generated.ts';
-import { prefixOf } from '#model/keys.ts';
+import type { AuditRecord } from '#model/core/generated.ts';
+import { prefixOf } from '#model/core/keys.ts';
 import { generateKey, publicKeyInfo } from '#pki/x509/keys.ts';
 import { witnessedDigests, writerOf } from '#plan/access/audit/chain.ts';
 import { openAuditChain } from './chain.ts';

@@ -2,9 +2,9 @@
 // Guarantees: copies a chain at most once an hour, and only after new records other than such copies.
 // Callers must: call `close` before they close the chain.
 import type { Timer } from '#platform/ports.ts';
-import { parseEntry } from '#model/entry.ts';
-import type { AuditHead } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import type { AuditHead } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { publicKeyInfo } from '#pki/x509/keys.ts';
 import { chainWitnessedAct, isSigned, isWitnessRecord, formatSeq, writerOf } from '#plan/access/audit/chain.ts';
 import type { AuditChain, AuditChainOptions } from './chain.ts';

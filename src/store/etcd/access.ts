@@ -11,7 +11,7 @@ import {
   GRPCFailedPreconditionError,
   GRPCInvalidArgumentError,
 } from 'etcd3';
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import type { StoreFacts } from '#plan/access/etcd-caveats.ts';
 import type { StoreSpace } from '#plan/explain/doctor/facts.ts';
 import { parseShareAlarm } from '#plan/store/node-share.ts';

@@ -2,7 +2,7 @@
 // Guarantees: besides those of the port, a list is one consistent revision for any number of keys, and no call exceeds its deadline.
 // Callers must: call `close`, which also cancels open watches.
 import type { Guard, KeyValue, Operation, Store, TransactionResult, WatchHandlers } from '#platform/ports.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { type CallOptions, EtcdConnection } from './connection.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { compareOf, keyValue, rangeRequest, requestOf, revisionNumber } from './convert.ts';

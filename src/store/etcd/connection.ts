@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { noop } from 'cockatiel';
 import { Etcd3, type IOptions } from 'etcd3';
 import { systemClock } from '#platform/time/clock.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { isTransient, storeError } from './errors.ts';
 import { validityAdvice, readSecrets, type Secrets } from './credentials.ts';
 import type { StoreOptions } from '#store/options.ts';

@@ -2,7 +2,7 @@
 // Guarantees: revisions are exact numbers; lease ids stay decimal text.
 import { CompareResult, CompareTarget, type ICompare, type IKeyValue, type IRequestOp } from 'etcd3';
 import type { Guard, KeyValue, Operation } from '#platform/ports.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { rangeOf } from '#store/limits.ts';
 
 /** etcd3 returns 64-bit numbers as decimal text. Throws `internal` above 2^53. */

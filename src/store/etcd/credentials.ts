@@ -3,7 +3,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import type { IOptions } from 'etcd3';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { StoreOptions } from '#store/options.ts';
 
 /** Options of a client that may be renewed, unlike its endpoint. */

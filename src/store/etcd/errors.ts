@@ -16,8 +16,8 @@ import {
   GRPCUnauthenticatedError,
   GRPCUnknownError,
 } from 'etcd3';
-import { type ErrorCode, PhotonError } from '#model/errors.ts';
-import { nextStep } from '#model/reasons/advice.ts';
+import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
+import { nextStep } from '#model/explain/advice.ts';
 
 interface Rule {
   kind: new (message: string) => Error;

@@ -10,7 +10,7 @@ import { type FaultyProxy, startFaultyProxy } from '#e2e/harness/faulty-proxy.ts
 import { systemClock } from '#platform/time/clock.ts';
 import type { Operation, Store } from '#platform/ports.ts';
 import { seededRandom, systemRandom } from '#platform/random.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { commit } from '#store/commit.ts';
 import { openEtcd } from './client.ts';
 import { EtcdConnection } from './connection.ts';

@@ -2,7 +2,7 @@
 // Guarantees: each change can be repeated. A new member has no vote until it has all data, so it cannot cost the quorum.
 // Callers must: have etcd's role `root` for changes.
 import type { IMember } from 'etcd3';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { clientUrl, type Member, peerUrl } from '#plan/install/control-plane.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { type Call, EtcdConnection } from './connection.ts';

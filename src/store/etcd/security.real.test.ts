@@ -11,7 +11,7 @@ import { startEtcd } from '#e2e/harness/servers/etcd.ts';
 import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { systemRandom } from '#platform/random.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { openEtcd, type StoreOptions } from './client.ts';
 import { openMirror } from '#store/mirror.ts';
 import { TestLog } from '#store/testing/helpers.ts';

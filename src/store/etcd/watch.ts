@@ -4,7 +4,7 @@
 // which can be far ahead of the events (mvcc/watcher_group.go), so it is not used.
 import type { IEvent, IWatchRequest, IWatchResponse } from 'etcd3';
 import type { WatchEvent, WatchHandlers } from '#platform/ports.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { EtcdConnection } from './connection.ts';
 import { keyValue, rangeRequest, revisionNumber } from './convert.ts';
 import { storeError } from './errors.ts';

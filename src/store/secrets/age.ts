@@ -1,7 +1,7 @@
 // Values that people encrypt with `age` to the cluster's public key, so that a repository can have them.
 // Guarantees: a value is decrypted only as the secret that the first line of its plaintext names. All failures have the same error.
-import { PhotonError } from '#model/errors.ts';
-import { type SecretContent, type SecretId, secretTitle } from '#model/secrets.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { type SecretContent, type SecretId, secretTitle } from '#model/secrets/secrets.ts';
 import type { Vault } from './vault.ts';
 
 /** Most runs of a program never need it. */

@@ -1,7 +1,7 @@
 // Gives a controller the keys of a repository of backups.
-import { type TargetKeys, targetSecret } from '#model/backups.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { BackupRepository } from '#model/generated.ts';
+import { type TargetKeys, targetSecret } from '#model/backups/backups.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { BackupRepository } from '#model/core/generated.ts';
 import type { Vault } from './vault.ts';
 
 /** Throws as `targetKeysOf`. */

@@ -1,9 +1,9 @@
 // Encrypts the values of secrets with AES-256-GCM, under a key that HKDF derives for their scope.
 // Guarantees: a ciphertext decrypts only under the cluster, scope, name and version that it was made for.
 import { createCipheriv, createDecipheriv, hkdfSync, randomBytes } from 'node:crypto';
-import { PhotonError } from '#model/errors.ts';
-import type { SecretValue } from '#model/generated.ts';
-import { secretTitle, type SecretVersionId } from '#model/secrets.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { SecretValue } from '#model/core/generated.ts';
+import { secretTitle, type SecretVersionId } from '#model/secrets/secrets.ts';
 import type { MasterKey } from '#pki/ca/master-keys.ts';
 
 /** The next step for a value that no controller can decrypt. */

@@ -2,11 +2,11 @@
 // Guarantees: only the recovery key protects the file, so that a person needs nothing else of the lost cluster to read it. For the
 // same reason, all clusters of a target share one repository at a fixed path; a tag names the cluster of each snapshot.
 import { readFile } from 'node:fs/promises';
-import type { TargetKeys } from '#model/backups.ts';
-import { parseEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { BackupStorage, BackupTarget, ClusterMeta } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import type { TargetKeys } from '#model/backups/backups.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { BackupStorage, BackupTarget, ClusterMeta } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { folderOf, repositoryOf, resticLocation } from '#plan/backups/repository.ts';
 import { whyReadOnly } from '#plan/backups/settings.ts';
 import { surplusBackups } from '#plan/install/recovery/backups.ts';

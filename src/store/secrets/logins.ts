@@ -1,7 +1,7 @@
 // Decrypts a registry login, for a controller.
-import { PhotonError } from '#model/errors.ts';
-import { loginCommand } from '#model/reasons/commands.ts';
-import { secretTitle } from '#model/secrets.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { loginCommand } from '#model/core/commands.ts';
+import { secretTitle } from '#model/secrets/secrets.ts';
 import { chooseLogin, type ChosenLogin, loginIn, loginsFor, type RegistryPassword } from '#plan/secrets/logins.ts';
 import type { ClusterLogin } from '#platform/ports.ts';
 import { setAgain } from './cipher.ts';

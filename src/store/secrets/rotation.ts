@@ -1,10 +1,10 @@
 // The part of a rotation of the master key that is in the store.
 // Guarantees: a value is replaced only if it has not changed meanwhile, so any number of controllers may work at once, and stop anywhere.
-import { encodeRecord, type Entry, parseEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { MasterKeys } from '#model/generated.ts';
-import { keyOf, parseKey, prefixOf } from '#model/keys.ts';
-import { clusterScope } from '#model/secrets.ts';
+import { encodeRecord, type Entry, parseEntry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { MasterKeys } from '#model/core/generated.ts';
+import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
+import { clusterScope } from '#model/secrets/secrets.ts';
 import type { MasterKey } from '#pki/ca/master-keys.ts';
 import type { KeyValue, Log, Store } from '#platform/ports.ts';
 import type { Write } from '#store/commit.ts';

@@ -1,5 +1,5 @@
 // Finds the records that need secrets, in the store itself.
-import { prefixOf } from '#model/keys.ts';
+import { prefixOf } from '#model/core/keys.ts';
 import { type SecretUser, userKinds, usersIn } from '#plan/secrets/users.ts';
 import type { Store } from '#platform/ports.ts';
 

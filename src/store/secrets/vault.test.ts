@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { opContext, putAs } from '#ops/testing/context.ts';
 import { vaultOf } from '#ops/testing/secrets.ts';
 import { loginId } from '#plan/secrets/logins.ts';

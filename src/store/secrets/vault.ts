@@ -4,13 +4,20 @@
 // Callers must: check who asks.
 import { createHmac, randomBytes } from 'node:crypto';
 import PQueue from 'p-queue';
-import { isTargetSecret, repositoryPathIn } from '#model/backups.ts';
-import { encodeRecord, parseEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Secret } from '#model/generated.ts';
-import { keyOf, parseKey, prefixOf } from '#model/keys.ts';
-import { clusterScope, decodeVariables, type SecretContent, type SecretId, secretTitle, type SecretVersionId } from '#model/secrets.ts';
-import { timestamp } from '#model/time.ts';
+import { isTargetSecret, repositoryPathIn } from '#model/backups/backups.ts';
+import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Secret } from '#model/core/generated.ts';
+import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
+import {
+  clusterScope,
+  decodeVariables,
+  type SecretContent,
+  type SecretId,
+  secretTitle,
+  type SecretVersionId,
+} from '#model/secrets/secrets.ts';
+import { timestamp } from '#model/core/time.ts';
 import type { MasterKey } from '#pki/ca/master-keys.ts';
 import { blocksOf, type SecretSpace, spaceRefusal } from '#plan/secrets/space.ts';
 import { describeUsers } from '#plan/secrets/users.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import type { Store, WatchEvent } from '#platform/ports.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 
 /** A running store under test. */
 export interface Subject {

@@ -2,10 +2,10 @@
 // Guarantees: revisions, versions and events count as in etcd, with one revision per transaction that changes anything. The same calls at
 // the same times give the same results.
 import type { Clock, Guard, KeyValue, Operation, Timer, TransactionResult, WatchEvent } from '#platform/ports.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { KeyMap } from '#store/key-map.ts';
 import { checkTransaction } from '#store/limits.ts';
-import { covers } from '#model/keys.ts';
+import { covers } from '#model/core/keys.ts';
 
 /** etcd's shortest lease. */
 const leastTtlS = 2;

@@ -2,7 +2,7 @@
 // Guarantees: passes the same conformance suite as etcd; depends only on the clock and the calls. Without a delay, calls return in the same
 // turn of the event loop, so that the clock need not advance.
 import type { Clock, Guard, KeyValue, Operation, Store, TransactionResult, WatchHandlers } from '#platform/ports.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { type MemoryImage, MemoryServer } from './memory-server.ts';
 
 export type { MemoryImage } from './memory-server.ts';

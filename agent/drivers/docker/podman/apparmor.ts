@@ -1,7 +1,7 @@
 // The AppArmor profile of Podman's containers. With `no-new-privileges`, crun stacks its own profile on that of the container. Podman's
 // default profile does not know that label, so the processes of an app could not signal each other (container-libs, issue 805).
 // Guarantees: it denies mounts, and the files of the kernel that the default profiles of Docker and Podman deny.
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { hasTool, runProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
 

@@ -5,8 +5,8 @@
 import { writeFile } from 'node:fs/promises';
 import type Docker from 'dockerode';
 import PQueue from 'p-queue';
-import { sha256Hex } from '#model/digest.ts';
-import { PhotonError } from '#model/errors.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { interfaceNames } from '#platform/net/host-subnets.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';

@@ -3,7 +3,7 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { type Duplex, duplexPair } from 'node:stream';
 import type Docker from 'dockerode';
-import { sha256Hex } from '#model/digest.ts';
+import { sha256Hex } from '#model/core/digest.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { loadAppArmorProfile } from './apparmor.ts';

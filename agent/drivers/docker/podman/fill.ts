@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import type Docker from 'dockerode';
 import { fillContainerBody } from '#agent/drivers/docker/container-spec.ts';
 import { archiveRoot } from '#api/agent-protocol.ts';
-import { normalizePath } from '#model/path.ts';
+import { normalizePath } from '#model/core/path.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import type { Dialer } from './requests.ts';

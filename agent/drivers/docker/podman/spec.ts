@@ -3,9 +3,9 @@
 // Guarantees: a container gets no right that Docker would not give it for the same body, whatever its image says.
 import { constants } from 'node:os';
 import type { ContainerCreateOptions, HealthConfig, HostConfig, MountSettings } from 'dockerode';
-import { dockerCapabilities } from '#model/defaults.ts';
-import { PhotonError } from '#model/errors.ts';
-import { capabilities } from '#model/validation/startable.ts';
+import { dockerCapabilities } from '#model/apps/defaults.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { capabilities } from '#model/apps/startable.ts';
 
 /** What Podman knows of an image. */
 export interface PodmanImage {

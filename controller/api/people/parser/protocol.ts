@@ -1,5 +1,5 @@
 // What the controller and its worker send each other.
-import type { ErrorCode, ErrorDetails } from '#model/errors.ts';
+import type { ErrorCode, ErrorDetails } from '#model/core/errors.ts';
 
 /** Makes the controller's program run as the worker. */
 export const workerArgument = 'parser-worker';

@@ -4,7 +4,7 @@
 // Callers must: call `close`.
 import { type ChildProcess, spawn } from 'node:child_process';
 import PQueue from 'p-queue';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { Clock, Timer } from '#platform/ports.ts';
 import { tooCostly } from '#controller/api/people/time-limit.ts';
 import { workerProgram } from './program.ts';

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { text } from 'node:stream/consumers';
 import { loginPaths, sessionKeyHeader } from '#api/people-protocol.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import type { AuditRecord } from '#model/generated.ts';
-import { prefixOf } from '#model/keys.ts';
+import type { AuditRecord } from '#model/core/generated.ts';
+import { prefixOf } from '#model/core/keys.ts';
 import type { CredentialSummary } from '#ops/credentials.ts';
 import type { TestApi, TestRequest } from './api.ts';
 

@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { startChainfire } from '#chainfire/testing/subjects.ts';
 import { runHere } from '#cli/testing/run.ts';
-import type { AuditRecord } from '#model/generated.ts';
+import type { AuditRecord } from '#model/core/generated.ts';
 
 test('each change of a record has an audit record with the changed fields and the person from the certificate', async () => {
   const certificates = new StoreCertificates('demo');

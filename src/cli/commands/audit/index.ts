@@ -1,7 +1,7 @@
 // audit list, audit verify: lists audit records, and checks whether records were changed or removed.
 import type { Command } from '@commander-js/extra-typings';
-import { count } from '#model/count.ts';
-import { exitCodes } from '#model/errors.ts';
+import { count } from '#model/core/count.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import type { AuditFault, AuditFilter } from '#ops/audit/read.ts';
 import { type Action, positiveNumber } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';

@@ -1,8 +1,8 @@
 // backup run|verify|list|access: backs up the volumes of services, and shows their backups.
 import type { Command } from '@commander-js/extra-typings';
-import { changingFilesNote, contentWords } from '#model/backup-words.ts';
-import { bytesText } from '#model/bytes.ts';
-import { exitCodes } from '#model/errors.ts';
+import { changingFilesNote, contentWords } from '#model/backups/words.ts';
+import { bytesText } from '#model/core/bytes.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import type { BackupRun, ListedBackups } from '#ops/backups/backups.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
 import type { Action } from '#cli/command.ts';

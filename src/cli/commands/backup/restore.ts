@@ -1,6 +1,6 @@
 // backup restore: restores the data of a service, and with it a previous revision.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes, PhotonError } from '#model/errors.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { RestoreRevisionInput } from '#ops/backups/restore.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
 import type { Action } from '#cli/command.ts';

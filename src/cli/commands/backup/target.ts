@@ -1,6 +1,6 @@
 // backup target add|list|remove: manages the places for backups. Keys never come from arguments.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import { type NewStorage, storageOf } from '#plan/backups/targets.ts';
 import { type Action, idArgument, wholeNumber } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';

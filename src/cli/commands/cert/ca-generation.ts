@@ -3,9 +3,9 @@
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { PhotonError } from '#model/errors.ts';
-import { keyOf } from '#model/keys.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import type { FirstKeys } from '#ops/certificates/ca.ts';
 import type { AuthorityRecord } from '#plan/certificates/ca-record.ts';
 import { type Authorities, createAuthorities, listGenerations, loadAuthorities, saveAuthorities } from '#pki/ca/authority.ts';

@@ -1,6 +1,6 @@
 // cert init, cert rotate-ca: creates the keys of a CA in the CA directory, and has them recorded in the cluster.
 // Guarantees: keys and PEM data never reach the store or the terminal.
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import type { CaStatus } from '#ops/certificates/ca.ts';
 import { listGenerations } from '#pki/ca/authority.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';

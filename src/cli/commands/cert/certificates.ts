@@ -1,9 +1,9 @@
 // cert list|show|revoke|renew|root|verify: calls the operations on certificates, and prints their results.
 import { readFile } from 'node:fs/promises';
 import { askForTrustedRoots } from '#api/find-root.ts';
-import { count } from '#model/count.ts';
-import { exitCodes, PhotonError } from '#model/errors.ts';
-import type { CertificateAuthorities, Controller } from '#model/generated.ts';
+import { count } from '#model/core/count.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import type { CertificateAuthorities, Controller } from '#model/core/generated.ts';
 import type { CertificateFilter } from '#ops/certificates/inventory.ts';
 import type { CertificateSelector, CertificatesChanged } from '#ops/certificates/revoke.ts';
 import type { WarningEvent } from '#ops/stream.ts';

@@ -1,7 +1,7 @@
 // Command line definitions of `cert`.
 import { type Command, Option } from '@commander-js/extra-typings';
-import { parseDuration } from '#model/duration.ts';
-import { PhotonError } from '#model/errors.ts';
+import { parseDuration } from '#model/core/duration.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { Action } from '#cli/command.ts';
 import type { Environment } from '#cli/options.ts';
 import { finishRotation, initCa, rotateCa, showRotation } from './ca.ts';

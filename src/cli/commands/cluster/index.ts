@@ -1,7 +1,7 @@
 // Command line definitions of `cluster`. Its commands load on demand.
 import { isIPv4 } from 'node:net';
 import { type Command, InvalidArgumentError } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
 import type { Action } from '#cli/command.ts';
 import { addSealCommands } from '#cli/commands/master-key.ts';

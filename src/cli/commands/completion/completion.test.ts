@@ -4,7 +4,7 @@ import { readdirSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { runHere } from '#cli/testing/run.ts';
 import { checkShell, type Sample, startSample } from '#cli/testing/completion.ts';
 import { systemClock } from '#platform/time/clock.ts';

@@ -1,6 +1,6 @@
 // Finds what can continue an incomplete command line, from the definitions of the commands.
 import type { Argument, CommandUnknownOpts as Command, Option } from '@commander-js/extra-typings';
-import type { Kind } from '#model/kinds.ts';
+import type { Kind } from '#model/core/kinds.ts';
 import { allKinds, findKind, isJobName } from '#ops/records/kinds.ts';
 
 /** Records whose ids can be offered. `job`: only services that are jobs. `stack`: the stacks of services. */

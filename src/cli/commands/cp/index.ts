@@ -1,6 +1,6 @@
 // cp SOURCE DESTINATION: copies files to and from the container of an app, as `docker compose cp` does.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes, PhotonError } from '#model/errors.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { type Action, positiveNumber } from '#cli/command.ts';
 import type { Streams } from '#cli/commands/debug/index.ts';
 

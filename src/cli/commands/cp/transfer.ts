@@ -5,7 +5,7 @@ import { PassThrough, type Readable, Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { plainText } from '#api/agent-protocol.ts';
 import type { CopyRequest } from '#api/debug-protocol.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { PlacedInstance } from '#ops/agents/context.ts';
 import { withDebugChannel } from '#ops/agents/debug.ts';
 import { converse, type Streams } from '#cli/commands/debug/index.ts';

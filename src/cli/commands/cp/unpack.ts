@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { PassThrough, type Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import tar, { type Header } from 'tar-stream';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 
 /** `targetOf`: the path for the first entry, below which all others are. `skip` gets each entry that is left out, and why. */
 export interface UnpackOptions {

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import type { Readable, Writable } from 'node:stream';
 import type { Command } from '@commander-js/extra-typings';
 import { createWebSocketStream, type WebSocket } from 'ws';
-import { exitCodes, PhotonError } from '#model/errors.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { type DebugRequest, outputStreams, parseDebugEnd, type TerminalSize } from '#api/debug-protocol.ts';
 import type { PlacedInstance } from '#ops/agents/context.ts';
 import { withDebugChannel } from '#ops/agents/debug.ts';

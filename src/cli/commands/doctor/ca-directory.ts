@@ -1,7 +1,7 @@
 // Reads the CA directory of a controller's machine, for doctor.
 import { access, constants, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { authorityFiles, listGenerations, loadGeneration } from '#pki/ca/authority.ts';
 import { isEncrypted } from '#pki/x509/keys.ts';
 import type { DirectoryFacts } from '#plan/explain/doctor/facts.ts';

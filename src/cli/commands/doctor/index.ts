@@ -2,8 +2,8 @@
 // Guarantees: writes nothing in the store, and leaves nothing on this machine.
 import { existsSync } from 'node:fs';
 import { Argument, type Command } from '@commander-js/extra-typings';
-import { exitCodes, PhotonError } from '#model/errors.ts';
-import { defaultConfigFile, pathsOf } from '#model/node-files.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
 import { type Topic, topics } from '#plan/explain/doctor/doctor.ts';
 import type { AgentFacts } from '#plan/explain/doctor/facts.ts';

@@ -1,7 +1,7 @@
 // Sends the requests of `doctor ingress`.
 // Guarantees: sends no credentials, and reads no body.
-import { isIp } from '#model/address.ts';
-import { routeErrorHeader } from '#model/route-options.ts';
+import { isIp } from '#model/core/address.ts';
+import { routeErrorHeader } from '#model/ingress/route-options.ts';
 import type { FetchRoute } from '#ops/doctor/routes.ts';
 import { openResponse } from '#platform/net/http-request.ts';
 

@@ -1,8 +1,8 @@
 // Queries the sidecars of this machine over their admin sockets.
 import { readdir } from 'node:fs/promises';
 import { exchange } from '#platform/net/http-request.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import { pathsOf } from '#model/node-files.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { pathsOf } from '#model/nodes/node-files.ts';
 
 const bounds = { timeoutMs: 5000, largestAnswer: 64 * 1024 * 1024 };
 

@@ -1,13 +1,13 @@
 // Command line definitions of `install` and `uninstall`, and of the hidden `machine`, which packages and SSH call. All load on demand.
 import { type Command, Option } from '@commander-js/extra-typings';
-import { PhotonError } from '#model/errors.ts';
-import { installPaths } from '#model/installation.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { installPaths } from '#model/install/installation.ts';
 import { parseBackupKeys } from '#pki/ca/recovery-file.ts';
 import type { DirectAction } from '#cli/command.ts';
 import type { DirectContext, Terminal } from '#cli/context.ts';
 import type { Environment, GlobalFlags } from '#cli/options.ts';
-import { defaultWireguardRange } from '#model/wireguard.ts';
-import type { Peer } from '#model/generated.ts';
+import { defaultWireguardRange } from '#model/network/wireguard.ts';
+import type { Peer } from '#model/core/generated.ts';
 
 /** What these commands get from the program. */
 export interface InstallHost {

@@ -1,8 +1,8 @@
 // logs SUBJECT… [-f]: prints the output of instances, which their agents send.
 import { type Command, InvalidArgumentError } from '@commander-js/extra-typings';
 import { mostTail } from '#api/agent-protocol.ts';
-import { parseDuration } from '#model/duration.ts';
-import { exitCodes } from '#model/errors.ts';
+import { parseDuration } from '#model/core/duration.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import type { LogsInput } from '#ops/agents/logs/read.ts';
 import type { Action } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';

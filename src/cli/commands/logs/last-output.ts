@@ -1,5 +1,5 @@
 // Prints the last output of instances that failed, after the explanation of a failure.
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import type { PlacedInstance } from '#ops/agents/context.ts';
 import type { LastOutput } from '#ops/agents/logs/last-output.ts';
 import type { Wait } from '#ops/wait/rows.ts';

@@ -1,7 +1,7 @@
 // Command line definitions of `node`, and the commands that drain and remove nodes.
 import { type Command, Option } from '@commander-js/extra-typings';
-import { count } from '#model/count.ts';
-import { exitCodes, PhotonError } from '#model/errors.ts';
+import { count } from '#model/core/count.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { NodeDeleted } from '#ops/nodes/delete.ts';
 import type { DrainStarted } from '#ops/nodes/intent.ts';
 import type { InputOf } from '#ops/types.ts';

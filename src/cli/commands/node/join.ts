@@ -1,9 +1,9 @@
 // node add, node token …, node approve|reject, node list --pending: the commands that let machines join.
 import type { Command } from '@commander-js/extra-typings';
-import { count } from '#model/count.ts';
-import { age } from '#model/duration.ts';
-import { exitCodes, PhotonError } from '#model/errors.ts';
-import type { Labels } from '#model/generated.ts';
+import { count } from '#model/core/count.ts';
+import { age } from '#model/core/duration.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import type { Labels } from '#model/core/generated.ts';
 import type { TokenOptions } from '#ops/nodes/tokens.ts';
 import { type Action, collect, durationFlag, positiveNumber } from '#cli/command.ts';
 import { get } from '#cli/commands/get.ts';

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sha256Hex } from '#model/digest.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { AuditRecord, JoinToken, Node, RevokedCertificate, WaitingMachine } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
-import type { Kind } from '#model/kinds.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { AuditRecord, JoinToken, Node, RevokedCertificate, WaitingMachine } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
+import type { Kind } from '#model/core/kinds.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';

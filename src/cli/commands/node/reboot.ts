@@ -1,7 +1,7 @@
 // node reboot: drains, reboots and uncordons machines, one after another.
 import type { Command } from '@commander-js/extra-typings';
-import { count } from '#model/count.ts';
-import { exitCodes, PhotonError } from '#model/errors.ts';
+import { count } from '#model/core/count.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
 import { type Action, durationFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';

@@ -5,7 +5,7 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import type { WebSocket } from 'ws';
 import { carry } from '#platform/net/carry.ts';
 import { startListening } from '#platform/net/listen.ts';
-import { asPhotonError, type PhotonError } from '#model/errors.ts';
+import { asPhotonError, type PhotonError } from '#model/core/errors.ts';
 import type { Tunnels } from '#ops/agents/tunnels.ts';
 
 export class Forwarder {

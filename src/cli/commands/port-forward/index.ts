@@ -1,7 +1,7 @@
 // port-forward SERVICE|INSTANCE [LOCAL[:REMOTE]…]: leads ports of this machine to an app, through the agent of its node.
 // Guarantees: listens on loopback only.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import { whenAborted } from '#ops/agents/context.ts';
 import { type Action, onService } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';

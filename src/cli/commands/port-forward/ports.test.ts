@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { PhotonError } from '#model/errors.ts';
+import type { PhotonError } from '#model/core/errors.ts';
 import { parsePorts } from './ports.ts';
 
 test('pairs of ports are LOCAL, LOCAL:REMOTE or :REMOTE', () => {

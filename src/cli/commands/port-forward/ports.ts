@@ -1,5 +1,5 @@
 // Parses pairs of ports as operators write them.
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { highestPort } from '#api/tunnel-protocol.ts';
 
 export interface PortPair {

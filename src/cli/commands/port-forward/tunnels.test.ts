@@ -1,7 +1,7 @@
 // The choice of instances for tunnels.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { MemoryAgents, putWebOn } from '#ops/testing/agents.ts';
 import { testContext } from '#cli/testing/context.ts';
 import { withTunnels } from './tunnels.ts';

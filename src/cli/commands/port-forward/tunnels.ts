@@ -1,6 +1,6 @@
 // Keeps the instances to which tunnels lead up to date.
 import type { WebSocket } from 'ws';
-import type { ServiceInstance } from '#model/generated.ts';
+import type { ServiceInstance } from '#model/core/generated.ts';
 import { withAgents } from '#ops/agents/context.ts';
 import { type TunnelDestination, Tunnels } from '#ops/agents/tunnels.ts';
 import type { ListedRecord } from '#ops/records/get.ts';

@@ -1,10 +1,10 @@
 // store credentials [--name NAME]: creates, renews or revokes a person's credentials for the store, or lists the people.
 import { join, resolve } from 'node:path';
-import { exitCodes, PhotonError } from '#model/errors.ts';
-import { type Entry, encodeRecord } from '#model/entry.ts';
-import type { ClientCertificate } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { type Entry, encodeRecord } from '#model/store/entry.ts';
+import type { ClientCertificate } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { type PersonRole, type StoreClient, storeUser } from '#plan/access/access-roles.ts';
 import { includesRoles } from '#plan/access/credentials.ts';

@@ -1,6 +1,6 @@
 // Command line definitions of `store`.
 import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { personRoles } from '#plan/access/access-roles.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
 import type { CaSource } from '#install/store/certificates.ts';

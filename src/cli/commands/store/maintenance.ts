@@ -1,7 +1,7 @@
 // store status, compact, defrag: shows the state of the store and frees disk space.
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import { EtcdMaintenance, type MemberStatus } from '#store/etcd/maintenance.ts';
-import { bytesText } from '#model/bytes.ts';
+import { bytesText } from '#model/core/bytes.ts';
 import type { StoreContext } from '#cli/context.ts';
 import { printResult } from '#cli/output/result.ts';
 import { type Cell, renderTable } from '#cli/output/table.ts';

@@ -3,7 +3,7 @@
 // Guarantees: turns authentication on only if every member accepts the cluster's certificates and the operator has one, so that no client
 // is locked out. Another run only fixes differences. With `dryRun`, writes nothing.
 import { join } from 'node:path';
-import { exitCodes, PhotonError } from '#model/errors.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { storeFilesDir } from '#plan/store/store-tls.ts';
 import { isEmbedded, nameOfStore, type StoreFacts, type StoreLimit, storeLimits } from '#plan/access/etcd-caveats.ts';
 import { clientsOf, type NodeClient, type StoreClient } from '#plan/access/access-roles.ts';
@@ -17,7 +17,7 @@ import { type Administrator, asAdministrator, renewOperatorCredentials } from '#
 import type { CaSource } from '#install/store/certificates.ts';
 import { type Checked, checkRights } from './verify-access.ts';
 import { flagsFor, lacksOf, writeMemberFiles } from '#install/store/members.ts';
-import { count } from '#model/count.ts';
+import { count } from '#model/core/count.ts';
 
 export interface SecureOptions {
   ca: CaSource;

@@ -2,9 +2,9 @@
 // Guarantees: changes nothing.
 import type { Store } from '#platform/ports.ts';
 import { testWrite } from '#ops/records/write-access.ts';
-import { asPhotonError } from '#model/errors.ts';
-import { idFields, keyOf } from '#model/keys.ts';
-import { type Kind, kinds } from '#model/kinds.ts';
+import { asPhotonError } from '#model/core/errors.ts';
+import { idFields, keyOf } from '#model/core/keys.ts';
+import { type Kind, kinds } from '#model/core/kinds.ts';
 import { isAllowed, type StoreClient, storeRoles, storeUser } from '#plan/access/access-roles.ts';
 
 const atOnce = 16;

@@ -1,6 +1,6 @@
 // top [services|nodes|instances]: prints the current usage, as the agents of all nodes report it.
 import { Argument, type Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import type { Unanswered } from '#ops/agents/context.ts';
 import { type Subject, subjects } from '#plan/explain/usage/rows.ts';
 import type { Action } from '#cli/command.ts';

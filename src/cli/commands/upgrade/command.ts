@@ -1,6 +1,6 @@
 // Command line definition of `upgrade`, which loads on demand.
 import { type Command, Option } from '@commander-js/extra-typings';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { DirectAction } from '#cli/command.ts';
 import type { Environment } from '#cli/options.ts';
 

@@ -1,7 +1,7 @@
 // Finds instances that are gone: only their nodes still know them.
 import PQueue from 'p-queue';
 import type { GoneInstance } from '#api/agent-protocol.ts';
-import { asPhotonError } from '#model/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import type { Agents, PlacedInstance, Unanswered } from '#ops/agents/context.ts';
 import type { OpContext } from '#ops/context.ts';
 import { idsOfFound, listKind } from '#ops/records/read.ts';

@@ -1,9 +1,9 @@
 // Reads the last output of instances that failed, as an addition to the explanation of a failure.
 // Guarantees: takes a limited time, and a slow node does not use up that of the others.
 import { logsPath, parseLogsPath } from '#api/agent-protocol.ts';
-import { desiredOf } from '#model/defaults.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import type { JobRun } from '#model/generated.ts';
+import { desiredOf } from '#model/apps/defaults.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { JobRun } from '#model/core/generated.ts';
 import { type Agents, type AgentsContext, type PlacedInstance, type Unanswered, withAgents, withTimeLimit } from '#ops/agents/context.ts';
 import { outputsOf } from '#ops/jobs/output.ts';
 import { runsOf } from '#ops/jobs/runs.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { LogItem } from '#api/agent-protocol.ts';
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { whenAborted } from '#ops/agents/context.ts';
 import { lineAt, MemoryAgents, type MemoryNode, putWebOn } from '#ops/testing/agents.ts';
 import { collect, opContext, settle } from '#ops/testing/context.ts';

@@ -1,7 +1,7 @@
 // Merges the output of several instances by time.
 // Guarantees: keeps one line of each instance. An instance is not read further until the caller has taken that line, so memory is limited.
 import type { LogItem } from '#api/agent-protocol.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import type { PlacedInstance, UnansweredEvent } from '#ops/agents/context.ts';
 import type { StoreEvent } from '#ops/stream.ts';
 import { type LogSource, nextSource } from '#plan/explain/logs/order.ts';

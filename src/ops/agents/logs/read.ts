@@ -1,8 +1,8 @@
 // Reads the output of instances, which their agents send.
 // Guarantees: with `follow`, no line is lost or doubled, also after lost connections, and new instances join in.
 import { invalidParameterOf, type LogQuery, mostTail } from '#api/agent-protocol.ts';
-import { PhotonError } from '#model/errors.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { type AgentsContext, whenAborted, withAgents } from '#ops/agents/context.ts';
 import type { OpContext } from '#ops/context.ts';
 import { findKind, parseIds } from '#ops/records/kinds.ts';

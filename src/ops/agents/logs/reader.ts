@@ -2,10 +2,10 @@
 // Guarantees: an instance's lines arrive once and in order, also after lost connections. After the end of an instance, its last lines are
 // read from what its node keeps.
 import { type LogQuery, ownPrograms } from '#api/agent-protocol.ts';
-import { parseEntry } from '#model/entry.ts';
-import { asPhotonError, type ErrorCode } from '#model/errors.ts';
-import type { JobRun } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import { asPhotonError, type ErrorCode } from '#model/core/errors.ts';
+import type { JobRun } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { type Agents, type PlacedInstance, whenAborted } from '#ops/agents/context.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, findRecords, listKind, notFound, readOne } from '#ops/records/read.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { AuditRecord, Service, Volume } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import type { AuditRecord, Service, Volume } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';
 import { measured_at, putVolumes } from '#ops/testing/volumes.ts';
 import { deleteVolume } from './delete.ts';

@@ -1,9 +1,9 @@
 // Deletes a volume with its data, through the agents of its nodes.
 // Guarantees: deletes nothing while a service uses the volume, or while one of its nodes does not answer. The volume records change only after
 // the data is gone, so that a repeated command completes an interrupted one.
-import { encodeRecord } from '#model/entry.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
-import type { Volume } from '#model/generated.ts';
+import { encodeRecord } from '#model/store/entry.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { Volume } from '#model/core/generated.ts';
 import { machineOf } from '#plan/nodes/node-health.ts';
 import { isLeftBehind, type VolumeRow } from '#plan/explain/usage/volume-rows.ts';
 import { type Agents, type AgentsContext, withAgents } from '#ops/agents/context.ts';
@@ -11,10 +11,10 @@ import { changeOf, commitAudited } from '#ops/audit/commit.ts';
 import { refuseNewerCluster } from '#store/format-guard.ts';
 import type { OpContext } from '#ops/context.ts';
 import { nameOf } from '#ops/records/kinds.ts';
-import { bytesText } from '#model/bytes.ts';
+import { bytesText } from '#model/core/bytes.ts';
 import { checkExists } from '#ops/records/read.ts';
 import { withoutCopies } from '#plan/volumes/copies.ts';
-import { releaseVolumeCommand } from '#model/reasons/commands.ts';
+import { releaseVolumeCommand } from '#model/core/commands.ts';
 import { readVolumes, rowsNamed, type Volumes } from './read.ts';
 
 /** Selects the volume, and confirms its deletion. */

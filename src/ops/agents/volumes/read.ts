@@ -1,6 +1,6 @@
 // Reads the volumes of the cluster: from the records, and their sizes from the agents.
 // Guarantees: a node that does not answer delays the others by a few seconds at most.
-import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { type VolumeRow, volumeRows } from '#plan/explain/usage/volume-rows.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';

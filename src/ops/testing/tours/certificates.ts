@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { keyOf } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import { collect, putAs } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 import { createAuthorities } from '#pki/ca/authority.ts';

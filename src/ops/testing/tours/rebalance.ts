@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { keyOf } from '#model/keys.ts';
-import { explain } from '#model/reasons.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { explain } from '#model/explain/reasons.ts';
 import { putAlive } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { keyOf } from '#model/keys.ts';
-import type { Node } from '#model/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import type { Node } from '#model/core/generated.ts';
 import { readValid } from '#ops/records/change.ts';
 import { MemoryAgents, putWebOn } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';

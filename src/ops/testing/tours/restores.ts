@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { putAlive } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
 import { putUpdatedService, restoreReaches } from '#ops/testing/restores.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { revisionOf } from '#model/digest.ts';
-import type { Service } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import { revisionOf } from '#model/core/digest.ts';
+import type { Service } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { ComposeBundle } from '#compose/bundle.ts';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
 import { noDirectories } from '#ops/testing/directories.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { formatVersion } from '#model/format.ts';
-import { keyOf } from '#model/keys.ts';
+import { formatVersion } from '#model/store/format.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { putAs } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 

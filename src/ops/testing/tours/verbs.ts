@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { revisionOf } from '#model/digest.ts';
-import { keyOf } from '#model/keys.ts';
+import { revisionOf } from '#model/core/digest.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
 import { memorySecrets } from '#ops/testing/secrets.ts';

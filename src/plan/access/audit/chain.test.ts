@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { generateKeyPairSync, sign } from 'node:crypto';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import { canonicalJson, sha256Hex } from '#model/digest.ts';
-import type { AuditHead, AuditRecord } from '#model/generated.ts';
+import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
+import type { AuditHead, AuditRecord } from '#model/core/generated.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { type Act, appendActs, type Finding, noRecord, signedText, formatSeq, verifyChain, writerOf } from './chain.ts';
 

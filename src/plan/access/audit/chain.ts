@@ -2,9 +2,9 @@
 // Guarantees: without the writer's key, no record can be removed, changed or reordered unnoticed. Only an end that no other writer has
 // witnessed yet can be removed, together with the restoration of an older head.
 import { createHash, createPublicKey, verify } from 'node:crypto';
-import { canonicalJson, sha256Hex } from '#model/digest.ts';
-import type { AuditHead, AuditRecord } from '#model/generated.ts';
-import { timestamp } from '#model/time.ts';
+import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
+import type { AuditHead, AuditRecord } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import type { AuditedChanges } from './record-changes.ts';
 
 /** One audited action, successful or refused. */

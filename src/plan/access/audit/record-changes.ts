@@ -1,6 +1,6 @@
 // Describes the changed fields of a record for the audit. Pure.
 // Guarantees: the result contains no value of an environment variable, and has at most 60 kB.
-import type { AuditRecord } from '#model/generated.ts';
+import type { AuditRecord } from '#model/core/generated.ts';
 
 export type AuditedChanges = Pick<AuditRecord, 'changes' | 'more_changes'>;
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Health } from '#model/generated.ts';
+import type { Health } from '#model/core/generated.ts';
 import type { ProbeState } from '#plan/core/node/snapshot.ts';
 import { assignment, unit } from '#plan/loops/node/testing/fixtures.ts';
 import type { UnitHealth } from '#plan/core/unit.ts';

@@ -1,8 +1,8 @@
 // Health checks that Docker runs in a container: the command of a service, or the HEALTHCHECK of its image. Pure.
 // Guarantees: Docker counts passes and failures, so the result survives restarts of the agent. While Docker does not answer, and after its
 // restart beside running containers, the last result stays.
-import { healthOf } from '#model/defaults.ts';
-import type { Assignment } from '#model/generated.ts';
+import { healthOf } from '#model/apps/defaults.ts';
+import type { Assignment } from '#model/core/generated.ts';
 import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
 import type { ProbeState } from '#plan/core/node/snapshot.ts';
 import type { CheckFailure, UnitCheck } from '#plan/core/unit.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sentenceOf } from '#model/reasons.ts';
-import { healthOf } from '#model/defaults.ts';
+import { sentenceOf } from '#model/explain/reasons.ts';
+import { healthOf } from '#model/apps/defaults.ts';
 import { afterCrash, afterProbe, exitReason, firstProbeState, probePauseMs, sharedPauseMs } from './health.ts';
 import { unit } from '#plan/loops/node/testing/fixtures.ts';
 

@@ -1,9 +1,9 @@
 // Derives readiness from probe results, and restart pauses from crashes. Pure.
 // Guarantees: until a unit is ready for the first time, failures within its start period do not count. Then `unhealthy_after` failures in a
 // row make an instance unready, and `healthy_after` passes in a row make it ready. Each crash counts once.
-import type { Resources } from '#model/generated.ts';
-import type { ResolvedHealth } from '#model/defaults.ts';
-import { type Reason, reasonOf } from '#model/reasons.ts';
+import type { Resources } from '#model/core/generated.ts';
+import type { ResolvedHealth } from '#model/apps/defaults.ts';
+import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import type { Unit } from '#plan/core/unit.ts';
 import { afterFailure, crashBackoff } from '#plan/core/backoff.ts';
 import type { InstanceMemory, ProbeState } from '#plan/core/node/snapshot.ts';

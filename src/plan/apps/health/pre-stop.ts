@@ -1,6 +1,6 @@
 // `pre_stop`: calls an app over HTTP after its drain, before the agent stops it. Pure.
 // Guarantees: one call per run of a unit, and only if the unit is running. After any answer or a timeout, the agent stops the app.
-import { type Reason, reasonOf } from '#model/reasons.ts';
+import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { appEndpoint } from '#plan/network/addresses/container-addresses.ts';
 import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
 import type { Unit } from '#plan/core/unit.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { healthOf } from '#model/defaults.ts';
+import { healthOf } from '#model/apps/defaults.ts';
 import { misplacedListener, misplacedProcess, probeTargetOf } from './probing.ts';
 import { assignment, unit } from '#plan/loops/node/testing/fixtures.ts';
 

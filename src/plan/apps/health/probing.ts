@@ -1,9 +1,9 @@
 // Decides where an app is probed, and explains why its probe failed. Pure.
 // Guarantees: an app is probed where its sidecar reaches it. Messages name only listeners that were found.
-import { isLoopback } from '#model/address.ts';
-import type { ResolvedHealth } from '#model/defaults.ts';
-import { abilitiesOf, driverOf } from '#model/drivers.ts';
-import type { Assignment, DriverName } from '#model/generated.ts';
+import { isLoopback } from '#model/core/address.ts';
+import type { ResolvedHealth } from '#model/apps/defaults.ts';
+import { abilitiesOf, driverOf } from '#model/core/drivers.ts';
+import type { Assignment, DriverName } from '#model/core/generated.ts';
 import { type AppEndpoint, appEndpoint, type ReachedApp } from '#plan/network/addresses/container-addresses.ts';
 import { listens } from '#plan/apps/instances/task.ts';
 import { hostPort } from '#plan/network/addresses/service-addresses.ts';

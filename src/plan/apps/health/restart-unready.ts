@@ -3,9 +3,9 @@
 // leaving instances are not restarted. A restart counts as a crash, so pauses between restarts grow.
 import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
 import type { ProbeState, Restart } from '#plan/core/node/snapshot.ts';
-import { healthOf } from '#model/defaults.ts';
-import { driverOf } from '#model/drivers.ts';
-import { reasonOf } from '#model/reasons.ts';
+import { healthOf } from '#model/apps/defaults.ts';
+import { driverOf } from '#model/core/drivers.ts';
+import { reasonOf } from '#model/explain/reasons.ts';
 import { whyRejoin } from '#plan/apps/instances/joins.ts';
 import { runKey } from './health.ts';
 

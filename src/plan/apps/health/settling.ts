@@ -1,6 +1,6 @@
 // Decides when an app without a port is ready: nothing can probe it from outside, so it must run for a while, or open a port. Pure.
 // Guarantees: an app that ends sooner was never ready. If the clock was set back, a running app does not wait.
-import { healthOf } from '#model/defaults.ts';
+import { healthOf } from '#model/apps/defaults.ts';
 import { listens } from '#plan/apps/instances/task.ts';
 import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
 

@@ -1,7 +1,7 @@
 // The addresses that an agent tries after a boot.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ServiceInstance } from '#model/generated.ts';
+import type { ServiceInstance } from '#model/core/generated.ts';
 import { calledAddressOf } from './boot.ts';
 
 test('the port of a dependency is tried only if it is ready: until then another program may have it', () => {

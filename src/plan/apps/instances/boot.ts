@@ -1,10 +1,10 @@
 // After a boot: which apps have not run since, and the order in which they start. Pure.
 // Guarantees: an app that ended with its machine has not crashed. It starts after the sidecar and after its dependencies, but waits for
 // a dependency five minutes at most, and not for one on another node while the store is unreachable.
-import { dependenciesOf, desiredOf } from '#model/defaults.ts';
-import { driverOf } from '#model/drivers.ts';
-import type { Assignment, ServiceInstance } from '#model/generated.ts';
-import { explainReason, type Reason, reasonOf } from '#model/reasons.ts';
+import { dependenciesOf, desiredOf } from '#model/apps/defaults.ts';
+import { driverOf } from '#model/core/drivers.ts';
+import type { Assignment, ServiceInstance } from '#model/core/generated.ts';
+import { explainReason, type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { mayAnswer } from '#plan/core/observed-instance.ts';
 import { isLeaving, type LocalInstance, type Steps } from './local-instances.ts';
 import { isReadyHere } from './report.ts';

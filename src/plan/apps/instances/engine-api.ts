@@ -1,5 +1,5 @@
 // Chooses the version of Docker's Engine API for an engine, and recognises its image store. Pure.
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 
 /**
  * The oldest is that of Docker 20.10 and of Podman. The newest is that of the newest engine that the tests boot, Docker 28.5. Before you

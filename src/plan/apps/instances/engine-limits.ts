@@ -1,7 +1,7 @@
 // What an engine can't do with a container, from Docker's answer to `GET /info`.
-import { resolveRun } from '#model/defaults.ts';
-import { abilitiesOf } from '#model/drivers.ts';
-import type { Service } from '#model/generated.ts';
+import { resolveRun } from '#model/apps/defaults.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import type { Service } from '#model/core/generated.ts';
 
 /** A part of that answer. */
 export interface EngineInfo {

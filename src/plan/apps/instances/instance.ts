@@ -14,14 +14,14 @@ import {
   tableOf,
 } from '#plan/network/firewall/packet-filter.ts';
 import { cgroupNameOf } from '#plan/network/firewall/host-network.ts';
-import { capabilitiesOf, containerOptionsOf, type ResolvedRun, resolveRun, runOfSlot } from '#model/defaults.ts';
-import { abilitiesOf, driverOf } from '#model/drivers.ts';
-import type { Assignment, DriverName } from '#model/generated.ts';
-import { explainReason, type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
+import { capabilitiesOf, containerOptionsOf, type ResolvedRun, resolveRun, runOfSlot } from '#model/apps/defaults.ts';
+import { abilitiesOf, driverOf } from '#model/core/drivers.ts';
+import type { Assignment, DriverName } from '#model/core/generated.ts';
+import { explainReason, type Reason, reasonOf, sentenceOf } from '#model/explain/reasons.ts';
 import { directoryOf, unitSecretsOf } from '#plan/secrets/contents.ts';
 import type { PublishedPort, Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
 import { isPublished, needsOtherAddress } from '#plan/network/addresses/container-addresses.ts';
-import { hostnameOf } from '#model/unit-names.ts';
+import { hostnameOf } from '#model/apps/unit-names.ts';
 import { dnsOf, isResolvConfLost, isResolvConfPending, joinedResolvConfOf } from '#plan/network/names/resolv-conf.ts';
 import { checkOf } from '#plan/apps/health/container-check.ts';
 import { hookStep } from '#plan/apps/health/pre-stop.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Assignment, Grant, Run } from '#model/generated.ts';
+import type { Assignment, Grant, Run } from '#model/core/generated.ts';
 import { workloadOfAssignment } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
 import { imageKey } from '#plan/core/node/images-view.ts';

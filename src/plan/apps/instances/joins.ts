@@ -1,8 +1,8 @@
 // `run.join`: chooses the container whose namespaces an instance joins, and notices when they are lost. Pure.
 // Guarantees: the target runs, stays, belongs to the same stack, and may start itself. No join leads to a namespace of the machine.
-import type { Assignment } from '#model/generated.ts';
-import { networkFilesOf } from '#model/joins.ts';
-import { type Reason, reasonOf } from '#model/reasons.ts';
+import type { Assignment } from '#model/core/generated.ts';
+import { networkFilesOf } from '#model/apps/joins.ts';
+import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import type { Observed } from '#plan/core/node/snapshot.ts';
 import type { Unit } from '#plan/core/unit.ts';
 

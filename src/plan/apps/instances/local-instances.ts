@@ -1,10 +1,10 @@
 // Lists every instance that is assigned to this node, or has left something here. Pure.
-import type { Assignment, DriverName } from '#model/generated.ts';
-import { dependenciesOf } from '#model/defaults.ts';
-import { driverNames, driverOf } from '#model/drivers.ts';
-import { machinePortsOf } from '#model/publish.ts';
-import { type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
-import { isOnTrial } from '#model/trial.ts';
+import type { Assignment, DriverName } from '#model/core/generated.ts';
+import { dependenciesOf } from '#model/apps/defaults.ts';
+import { driverNames, driverOf } from '#model/core/drivers.ts';
+import { machinePortsOf } from '#model/network/publish.ts';
+import { type Reason, reasonOf, sentenceOf } from '#model/explain/reasons.ts';
+import { isOnTrial } from '#model/network/trial.ts';
 import { grantMissing, runGap, workloadOfAssignment } from '#plan/grants/grants.ts';
 import { assignmentRefusal } from '#plan/grants/node-policy.ts';
 import type { Unit } from '#plan/core/unit.ts';

@@ -3,9 +3,9 @@
 // disappears, it is kept until nothing of its instance is left. If its record becomes unreadable, its last valid version is kept.
 import { containerAddresses } from '#plan/network/addresses/container-addresses.ts';
 import { isEnding, isLeaving, type LocalInstance } from './local-instances.ts';
-import type { Assignment, DriverName, Grant, IngressTable } from '#model/generated.ts';
-import { driverOf } from '#model/drivers.ts';
-import { sameJson } from '#model/json.ts';
+import type { Assignment, DriverName, Grant, IngressTable } from '#model/core/generated.ts';
+import { driverOf } from '#model/core/drivers.ts';
+import { sameJson } from '#model/core/json.ts';
 import { afterCrash, exitReason, runKey } from '#plan/apps/health/health.ts';
 import { phaseOf } from './instance.ts';
 import { begunAfter, taskEnd } from './task.ts';

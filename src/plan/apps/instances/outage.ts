@@ -2,9 +2,9 @@
 // the store is reachable and still has their assignments. A shutdown of the machine stops all instances in the same way. Pure.
 // Guarantees: an outage affects no other service. Nothing stops before this run of the agent has tried for a while to reach the store. A
 // stopped instance stays stopped until the store is reachable.
-import type { Assignment } from '#model/generated.ts';
-import { driverOf } from '#model/drivers.ts';
-import { type Reason, reasonOf } from '#model/reasons.ts';
+import type { Assignment } from '#model/core/generated.ts';
+import { driverOf } from '#model/core/drivers.ts';
+import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 
 /** stay: it is not started, but keeps running for now; stop: it is drained and stopped. */

@@ -2,8 +2,8 @@
 // Guarantees: states only move forward, except among ready, unhealthy and completed. Unknown facts change nothing. Of unchanged reports,
 // only the node's is written, for its heartbeat.
 import { driverOff, isLeaving, type LocalInstance } from './local-instances.ts';
-import type { InstanceReport, NodeReport, ServiceInstance } from '#model/generated.ts';
-import { driverNames, driverOf } from '#model/drivers.ts';
+import type { InstanceReport, NodeReport, ServiceInstance } from '#model/core/generated.ts';
+import { driverNames, driverOf } from '#model/core/drivers.ts';
 import { enabledDrivers, whyLost } from '#plan/core/node/engines.ts';
 import {
   explainedFields,
@@ -17,14 +17,14 @@ import {
   reasonOf,
   sentenceOf,
   withDetails,
-} from '#model/reasons.ts';
+} from '#model/explain/reasons.ts';
 import { reservedService } from '#model/validation/rules.ts';
-import { timestamp } from '#model/time.ts';
+import { timestamp } from '#model/core/time.ts';
 import type { Unit } from '#plan/core/unit.ts';
 import { isTransientFailure, lastingAttempts } from '#plan/core/backoff.ts';
 import { type ConditionView, mergeConditions } from '#plan/core/conditions.ts';
-import { mostSources } from '#model/slot-volumes.ts';
-import { sameJson } from '#model/json.ts';
+import { mostSources } from '#model/volumes/slot-volumes.ts';
+import { sameJson } from '#model/core/json.ts';
 import { closedStreams, servedStreams } from '#plan/ingress/node/streams.ts';
 import { isSlow, observedPart, withListeningPorts } from '#plan/core/observed-instance.ts';
 import type { CopyIds } from '#plan/volumes/copy-ids.ts';

@@ -2,9 +2,9 @@
 // Guarantees: an exited unit is never started again, and a missing one is not replaced. No task starts while the store is not trusted,
 // because the task may run elsewhere by then. A task is `gone` only after its output is saved, or can't be saved.
 import type { LocalInstance } from './local-instances.ts';
-import type { Assignment, ServiceInstance } from '#model/generated.ts';
-import { type Reason, reasonFields, type ReasonFields, reasonFieldsOf, reasonOf } from '#model/reasons.ts';
-import { timestamp } from '#model/time.ts';
+import type { Assignment, ServiceInstance } from '#model/core/generated.ts';
+import { type Reason, reasonFields, type ReasonFields, reasonFieldsOf, reasonOf } from '#model/explain/reasons.ts';
+import { timestamp } from '#model/core/time.ts';
 import { needsOtherAddress } from '#plan/network/addresses/container-addresses.ts';
 import { exitReason } from '#plan/apps/health/health.ts';
 import { frozen } from './outage.ts';

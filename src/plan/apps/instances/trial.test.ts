@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { trialMs, trialService } from '#model/trial.ts';
+import { trialMs, trialService } from '#model/network/trial.ts';
 import { planNode } from '#plan/loops/node/node.ts';
 import { nodeState } from '#plan/loops/node/testing/fixtures.ts';
 

@@ -1,15 +1,15 @@
 // Adopts instances of a managed service that an operator wrote by hand: pins them to their node and gives them a slot.
 // Guarantees: an instance whose port is in use by another one is not adopted, and the status of the service reports it. Nor is one that
 // is registered for another program: a deployer can add `run`. No call reaches an adopted instance before its agent reports it.
-import { extraPortsOf, meshModeOf } from '#model/defaults.ts';
-import type { Service, ServiceInstance } from '#model/generated.ts';
-import { explain } from '#model/reasons.ts';
+import { extraPortsOf, meshModeOf } from '#model/apps/defaults.ts';
+import type { Service, ServiceInstance } from '#model/core/generated.ts';
+import { explain } from '#model/explain/reasons.ts';
 import { volumeWrites } from '#plan/volumes/placement.ts';
 import { planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
 import type { NodeUse } from '#plan/placement/node-usage.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import type { BlockedSlot } from '#plan/core/cluster/status.ts';
-import { sameJson } from '#model/json.ts';
+import { sameJson } from '#model/core/json.ts';
 import { appAddressOf, type InstanceSpec, managedAssignment, takeExtraPorts, withLocalPorts } from '#plan/apps/services/assignments.ts';
 import type { InstanceView, ServiceParts } from '#plan/apps/services/instances.ts';
 import { expectingCopies } from '#plan/volumes/copies.ts';

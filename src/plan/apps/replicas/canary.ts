@@ -1,7 +1,7 @@
 // Divides a service whose rollout awaits its promotion into two groups, which the same steps plan: the replicas, and the canaries.
 // Guarantees: a canary never fills the place of a replica, so replicas that are missing or move keep the previous revision. Together the
 // groups have the budget of the service, plus one instance for each canary. No canary starts on the data of another instance.
-import { type Explained, explain } from '#model/reasons.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
 import { specOf } from '#plan/apps/services/assignments.ts';
 import { exists, type InstanceView, type ServiceParts } from '#plan/apps/services/instances.ts';
 import { type Budget, isKnownToWork } from './budget.ts';

@@ -1,9 +1,9 @@
 // Step 1 for a managed service: gives each of its instances a state, with the reason.
 // Guarantees: pure; an instance in doubt counts as current, so that it is left alone.
-import { hostPortsOf, meshModeOf } from '#model/defaults.ts';
-import { driverOfRun } from '#model/drivers.ts';
-import type { Assignment, DriverName, Node, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
-import { explain } from '#model/reasons.ts';
+import { hostPortsOf, meshModeOf } from '#model/apps/defaults.ts';
+import { driverOfRun } from '#model/core/drivers.ts';
+import type { Assignment, DriverName, Node, Service, ServiceInstance, ServiceRevision } from '#model/core/generated.ts';
+import { explain } from '#model/explain/reasons.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import { isInDoubt } from '#plan/nodes/node-health.ts';
 import { lacksDriver, lacksImage, markedCopyOn, refusalBy } from '#plan/placement/filters.ts';

@@ -1,8 +1,8 @@
 // Nodes that can't do their work.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Condition, Node, Service, ServiceInstance } from '#model/generated.ts';
-import { timestamp } from '#model/time.ts';
+import type { Condition, Node, Service, ServiceInstance } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import { withNodeReport } from '#plan/reports/copy.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 

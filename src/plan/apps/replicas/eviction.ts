@@ -1,9 +1,9 @@
 // Decides whether an instance leaves a node that can't do its work. Pure.
 // Guarantees: an instance leaves only after the fault has lasted, and for a node without a fault. One that works leaves only if its
 // successor can start first. One that may have data, or must never run twice, stays while its engine can't answer for it.
-import { driverOfRun } from '#model/drivers.ts';
-import type { Node } from '#model/generated.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { driverOfRun } from '#model/core/drivers.ts';
+import type { Node } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { faultsOf, isUnfit, lacksEngine } from '#plan/nodes/faults.ts';
 import { hasReason, type InstanceView } from '#plan/apps/services/instances.ts';
 import { hasWritableVolumes } from '#plan/volumes/placement.ts';

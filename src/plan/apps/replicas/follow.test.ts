@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Service } from '#model/generated.ts';
-import { timestamp } from '#model/time.ts';
+import type { Service } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
 import { recordedRevisions } from '#plan/apps/rollouts/requested-revision.ts';

@@ -1,11 +1,11 @@
 // `update.follow`: asks the registry on a schedule, and records a new revision if the tag has moved (requested-revision.ts).
 // Guarantees: no update of a service with data without a backup that has just succeeded, none beyond a grant, and none to an image that
 // has failed. A check that is due waits for the end of a rollout. An image that a person has undone stays undone until the tag moves again.
-import { sha256Hex } from '#model/digest.ts';
-import type { ServiceRevision, ServiceStatus } from '#model/generated.ts';
-import { type Explained, explain } from '#model/reasons.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
+import { adviceOn } from '#model/explain/advice.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import { requestBackup } from '#plan/backups/requests.ts';
 import { coverageOf } from '#plan/backups/settings.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Node, Service } from '#model/generated.ts';
+import type { Node, Service } from '#model/core/generated.ts';
 import fc from '#model/testing/fast-check.ts';
 import { holderOf, leftOnNodes } from '#plan/placement/drain.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';

@@ -1,8 +1,8 @@
 // `mode: global`: gives a slot to each node that runs an instance of the service.
 // Guarantees: a node keeps its slot while it has an instance or data of the service, and no other node gets that slot. A cordon changes
 // nothing. A draining node keeps its slot until only instances of global services are left there.
-import { driverOfRun } from '#model/drivers.ts';
-import type { Service, ServiceRevision } from '#model/generated.ts';
+import { driverOfRun } from '#model/core/drivers.ts';
+import type { Service, ServiceRevision } from '#model/core/generated.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import { leftOnNodes } from '#plan/placement/drain.ts';
 import { lacksDriver } from '#plan/placement/filters.ts';

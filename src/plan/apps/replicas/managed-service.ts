@@ -1,11 +1,11 @@
 // The state of a managed service in one pass: what its record requests, its instances, and the revision that they should run.
 // Guarantees: decides nothing about instances, and writes nothing.
-import { isGlobal, replicasOf, updateOf } from '#model/defaults.ts';
-import { revisionOf } from '#model/digest.ts';
-import type { Entry } from '#model/entry.ts';
-import type { Service } from '#model/generated.ts';
-import type { Explained } from '#model/reasons.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { isGlobal, replicasOf, updateOf } from '#model/apps/defaults.ts';
+import { revisionOf } from '#model/core/digest.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Service } from '#model/core/generated.ts';
+import type { Explained } from '#model/explain/reasons.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import { type PlacementRequest, requestOf } from '#plan/placement/request.ts';
 import { Placer } from '#plan/placement/placer.ts';

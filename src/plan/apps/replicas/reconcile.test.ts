@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { reasonFields, reasonOf } from '#model/reasons.ts';
-import type { Service } from '#model/generated.ts';
+import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
+import type { Service } from '#model/core/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 const revisionOf = (cluster: ModelCluster, image: string): string | undefined =>

@@ -1,9 +1,9 @@
 // Plans a managed service: its instances get the number, the revision and the placement that its record requests, in three steps.
 // 1. classify: each instance and slot gets a state, with its reason. 2. budget: how many instances may start and stop now.
 // 3. act: the actions on each slot, within the budget.
-import type { Entry } from '#model/entry.ts';
-import type { Assignment, Service } from '#model/generated.ts';
-import { explain } from '#model/reasons.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Assignment, Service } from '#model/core/generated.ts';
+import { explain } from '#model/explain/reasons.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import type { ServiceReport } from '#plan/core/cluster/status.ts';
 import { actOnSlots } from './act.ts';

@@ -1,6 +1,6 @@
 // The status of a managed service for the operator, and the times when it changes without an event.
 // Guarantees: the image digests that nodes report are compared, and decide nothing.
-import { explain } from '#model/reasons.ts';
+import { explain } from '#model/explain/reasons.ts';
 import type { BlockedSlot, ReportedCondition, ServiceReport } from '#plan/core/cluster/status.ts';
 import { secretWait } from '#plan/apps/services/secrets.ts';
 import { planFollow } from './follow.ts';

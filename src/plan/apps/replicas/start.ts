@@ -1,8 +1,8 @@
 // Starts the instances of a managed service, within the budget and on the most suitable nodes, and reports what they wait for.
-import { driverOfRun } from '#model/drivers.ts';
-import type { ServiceInstance } from '#model/generated.ts';
-import { type Explained, explain } from '#model/reasons.ts';
-import { timestamp } from '#model/time.ts';
+import { driverOfRun } from '#model/core/drivers.ts';
+import type { ServiceInstance } from '#model/core/generated.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
+import { timestamp } from '#model/core/time.ts';
 import { planAction, type PlanContext } from '#plan/core/cluster/context.ts';
 import { faultsOf, isUnfit } from '#plan/nodes/faults.ts';
 import { isFaulty, isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';

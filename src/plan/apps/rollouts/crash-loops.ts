@@ -1,8 +1,8 @@
 // Decides whether a service is in a crash loop, so that a wait for it can end. Pure.
 // Guarantees: an app may crash for its start period, and for as long as a service that it may need is starting. After that service is
 // ready, the app gets another start. In doubt there is no crash loop, and the wait ends at its timeout.
-import { dependenciesOf, desiredOf, healthOf } from '#model/defaults.ts';
-import type { Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
+import { dependenciesOf, desiredOf, healthOf } from '#model/apps/defaults.ts';
+import type { Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { crashBackoff, pauseMs } from '#plan/core/backoff.ts';
 
 /** Reasons after which the agent restarts an app. */

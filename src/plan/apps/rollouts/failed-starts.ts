@@ -1,7 +1,7 @@
 // Decides whether an instance keeps failing to start, for example without its image or its command, so that a wait for it can end. Pure.
 // Guarantees: a failure from before the wait never ends it. Its cause may be fixed, and the agent retries only after a pause.
-import { desiredOf } from '#model/defaults.ts';
-import type { ServiceInstance } from '#model/generated.ts';
+import { desiredOf } from '#model/apps/defaults.ts';
+import type { ServiceInstance } from '#model/core/generated.ts';
 
 /**
  * Returns the instances of a service that began to fail during a wait, and `earlier` for the next call: the ids of those that have

@@ -1,8 +1,8 @@
 // Decides whether a later change of a service has replaced an earlier one. Pure.
-import { count } from '#model/count.ts';
-import { isGlobal, replicasOf } from '#model/defaults.ts';
-import { revisionOf } from '#model/digest.ts';
-import type { Service, ServiceStatus } from '#model/generated.ts';
+import { count } from '#model/core/count.ts';
+import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
+import { revisionOf } from '#model/core/digest.ts';
+import type { Service, ServiceStatus } from '#model/core/generated.ts';
 
 /** What a change requests of a service. */
 export interface ServiceRequest {

@@ -1,7 +1,7 @@
 // Decides which revision a service requests: that of its spec, or a later one with the same spec that `update.follow` has added. Pure.
 // Guarantees: the result depends on records alone, and the controller changes it without a write to the service.
-import { revisionOf } from '#model/digest.ts';
-import type { Condition, Service, ServiceRevision, ServiceStatus } from '#model/generated.ts';
+import { revisionOf } from '#model/core/digest.ts';
+import type { Condition, Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
 /** The recorded revisions with the spec whose revision is `base`. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ServiceRevision } from '#model/generated.ts';
+import type { ServiceRevision } from '#model/core/generated.ts';
 import { eventsOfAction } from '#plan/loops/cluster/events.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 

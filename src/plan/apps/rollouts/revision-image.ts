@@ -2,9 +2,9 @@
 // Guarantees: the digest is known before the first instance starts, and never changes. It comes from the registry alone, never from a node.
 // If the registry does not answer, the revision runs the tag, and its record says why. If it requires a login, the revision waits.
 // A grant's image wins over the pin of a deployment, and both win over the registry.
-import type { Service, ServiceRevision } from '#model/generated.ts';
-import { type Explained, explain } from '#model/reasons.ts';
-import { secretKey } from '#model/secrets.ts';
+import type { Service, ServiceRevision } from '#model/core/generated.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
+import { secretKey } from '#model/secrets/secrets.ts';
 import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import type { ClusterTables, ImageQuestion } from '#plan/core/cluster/snapshot.ts';

@@ -1,9 +1,9 @@
 // Records the revisions of a service, for rollbacks and for new instances of a previous revision.
 // Guarantees: a revision in use is never deleted; the last requested revision has the highest number.
-import type { Entry } from '#model/entry.ts';
-import type { Service, ServiceRevision } from '#model/generated.ts';
-import { withVersionsOf } from '#model/secrets.ts';
-import { timestamp } from '#model/time.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Service, ServiceRevision } from '#model/core/generated.ts';
+import { withVersionsOf } from '#model/secrets/secrets.ts';
+import { timestamp } from '#model/core/time.ts';
 import { specOf } from '#plan/apps/services/assignments.ts';
 import { planAction, type PlanContext, remove, replace } from '#plan/core/cluster/context.ts';
 import type { ServiceParts } from '#plan/apps/services/instances.ts';

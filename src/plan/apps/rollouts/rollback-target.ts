@@ -1,5 +1,5 @@
 // The revision to which `rollout undo` returns.
-import type { Service, ServiceRevision, ServiceStatus } from '#model/generated.ts';
+import type { Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import { requestedRevision } from './requested-revision.ts';
 
 /** The previous revision of an incomplete rollout, else the newest other revision that did not fail. `revisions`: newest first. */

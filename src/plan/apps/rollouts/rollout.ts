@@ -5,10 +5,10 @@
 // previous revision. Broken or lost status and revision records do not change this, as the running instances show their revisions.
 // A revision of `update.follow` is rolled back without being asked; if the service has data, the previous image never starts by itself.
 // With `update.canary`, nothing is replaced before the promotion. The deadline applies until the canaries are ready; then the rollout is paused.
-import { updateOf } from '#model/defaults.ts';
-import type { Entry } from '#model/entry.ts';
-import type { Service, ServiceRevision, ServiceStatus } from '#model/generated.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import { updateOf } from '#model/apps/defaults.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { describeVersions } from '#plan/secrets/versions.ts';
 import { type InstanceSpec, specOf } from '#plan/apps/services/assignments.ts';
 import { isPromoted } from './requested-revision.ts';

@@ -3,10 +3,10 @@
 // Guarantees: run, resources, app and revision of an assignment never change; health, drain, sidecar, the recorded image digest and the
 // versions of secrets that are not part of the revision may.
 // Ports that the instances of a service on a node share are allocated once and stay.
-import { backupCommandsOf } from '#model/backups.ts';
+import { backupCommandsOf } from '#model/backups/backups.ts';
 import { reservedService } from '#model/validation/rules.ts';
-import { calledName } from '#model/address.ts';
-import { abilitiesOf } from '#model/drivers.ts';
+import { calledName } from '#model/core/address.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
 import {
   appAddrOf,
   calledProtocolOf,
@@ -20,12 +20,12 @@ import {
   meshModeOf,
   type ResolvedExtraPort,
   resolveRun,
-} from '#model/defaults.ts';
-import type { Assignment, InstancePort, Run, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
-import { sameJson } from '#model/json.ts';
-import { withVersionsOf } from '#model/secrets.ts';
+} from '#model/apps/defaults.ts';
+import type { Assignment, InstancePort, Run, Service, ServiceInstance, ServiceRevision } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { withVersionsOf } from '#model/secrets/secrets.ts';
 import { needsSidecars } from '#plan/network/policies/local-calls.ts';
-import { machinePortsOf } from '#model/publish.ts';
+import { machinePortsOf } from '#model/network/publish.ts';
 import { portKeyOf } from '#plan/placement/ports.ts';
 import {
   heldAddressOf,

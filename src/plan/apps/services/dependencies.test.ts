@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import type { JobRun, Service } from '#model/generated.ts';
+import type { JobRun, Service } from '#model/core/generated.ts';
 import { cycleOf } from './dependencies.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 

@@ -1,8 +1,8 @@
 // `after`, `after_started` and `run.join`: the services that must be ready, or have started, before an instance of a service starts.
 // Guarantees: running instances are never affected; a cycle, which can never start, is reported with its services.
-import { dependenciesOf, dependencyFieldOf, type Dependent, desiredOf } from '#model/defaults.ts';
-import type { JobRun } from '#model/generated.ts';
-import { type Explained, explain } from '#model/reasons.ts';
+import { dependenciesOf, dependencyFieldOf, type Dependent, desiredOf } from '#model/apps/defaults.ts';
+import type { JobRun } from '#model/core/generated.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import { isAbsent } from '#plan/nodes/node-health.ts';
 import { isReady } from './instances.ts';

@@ -1,7 +1,7 @@
 // Operators and deployers change a service in any order, while the controller's planner runs.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Grant, Run, Service } from '#model/generated.ts';
+import type { Grant, Run, Service } from '#model/core/generated.ts';
 import fc from '#model/testing/fast-check.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { grantAfter, grantVerdict, requestedWorkload, type ServiceChange } from './grant-changes.ts';

@@ -1,9 +1,9 @@
 // Decides what a change of a service does to its grant. Pure.
 // Guarantees: an instance that the grant covers stays covered by the next grant. Without a confirmation, the next grant covers no access
 // that the service did not have, and nothing that a deployer wrote without a grant.
-import { canonicalJson } from '#model/digest.ts';
-import type { Assignment, Grant, JobRun, Service, ServiceRevision } from '#model/generated.ts';
-import { sameJson } from '#model/json.ts';
+import { canonicalJson } from '#model/core/digest.ts';
+import type { Assignment, Grant, JobRun, Service, ServiceRevision } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
 import { inPlace } from './assignments.ts';
 import { requestedRevision } from '#plan/apps/rollouts/requested-revision.ts';
 import {

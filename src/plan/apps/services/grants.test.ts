@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { revisionOf } from '#model/digest.ts';
-import type { Grant, JobRun, Run, Service, ServiceInstance } from '#model/generated.ts';
-import { reasonFields, reasonOf } from '#model/reasons.ts';
+import { revisionOf } from '#model/core/digest.ts';
+import type { Grant, JobRun, Run, Service, ServiceInstance } from '#model/core/generated.ts';
+import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import { workloadOfAssignment, workloadOfService } from '#plan/grants/grants.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';

@@ -1,11 +1,11 @@
 // The instances of one service, with the state that follows from their records, their nodes and the clock.
 // Guarantees: an instance with a broken record or assignment is marked, so that no decision depends on the other half alone.
-import { desiredOf } from '#model/defaults.ts';
-import { driverOfRun } from '#model/drivers.ts';
-import { sha256Hex } from '#model/digest.ts';
-import type { Entry, InvalidRecord } from '#model/entry.ts';
-import type { Assignment, Node, Service, ServiceInstance } from '#model/generated.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { desiredOf } from '#model/apps/defaults.ts';
+import { driverOfRun } from '#model/core/drivers.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { Entry, InvalidRecord } from '#model/store/entry.ts';
+import type { Assignment, Node, Service, ServiceInstance } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import { heldUntilMs } from '#plan/nodes/disconnect.ts';
 import { lacksEngine } from '#plan/nodes/faults.ts';

@@ -1,10 +1,10 @@
 // Handles assignments without an instance record: an operator deleted the record, and the agent may still run the instance.
 // Guarantees: no running instance is forgotten. Its record is restored, so that the instance serves or drains; its assignment is deleted
 // only if nothing can run for it.
-import type { Entry } from '#model/entry.ts';
-import type { Assignment, ServiceInstance } from '#model/generated.ts';
-import { reasonFields, reasonOf } from '#model/reasons.ts';
-import { timestamp } from '#model/time.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Assignment, ServiceInstance } from '#model/core/generated.ts';
+import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
+import { timestamp } from '#model/core/time.ts';
 import { absent, planAction, type PlanContext, remove, replace } from '#plan/core/cluster/context.ts';
 import { isInDoubt } from '#plan/nodes/node-health.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';

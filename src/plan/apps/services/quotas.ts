@@ -1,11 +1,11 @@
 // Keeps the instances of a stack within its quota. Pure.
 // Guarantees: the instances of one slot count as their largest, so that a full stack can still be updated. With those that end, a stack
 // has at most twice as much. A lower quota stops no instance.
-import { isGlobal, replicasOf } from '#model/defaults.ts';
-import type { Quota, Resources, Service } from '#model/generated.ts';
-import { type Explained, explain } from '#model/reasons.ts';
+import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
+import type { Quota, Resources, Service } from '#model/core/generated.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { keyOf } from '#model/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { resourceNames } from '#plan/explain/usage/usage.ts';
 
 type Resource = (typeof resourceNames)[number];

@@ -1,9 +1,9 @@
 // Records what an operator has granted by writing an instance: its port, for the service as the operator saw it (ADR 13).
 // Guarantees: no later change of the service changes the result, even one that precedes the controller's first plan.
 // Callers must: write no instance for which `awaitsDecision` holds, as its revision shows which service the operator saw.
-import { desiredOf } from '#model/defaults.ts';
-import type { Entry } from '#model/entry.ts';
-import type { Assignment, Service, ServiceInstance } from '#model/generated.ts';
+import { desiredOf } from '#model/apps/defaults.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Assignment, Service, ServiceInstance } from '#model/core/generated.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import { grantedByRegistering } from '#plan/grants/grants.ts';
 import { planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';

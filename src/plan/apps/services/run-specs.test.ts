@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseEntry } from '#model/entry.ts';
-import type { Service } from '#model/generated.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import type { Service } from '#model/core/generated.ts';
 import { emptyTables, putParsed } from '#plan/core/cluster/snapshot.ts';
 import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 

@@ -1,8 +1,8 @@
 // Keeps instances from starting without their secrets (ADR 18).
 // Guarantees: a missing secret stops no instance, and changes no assignment.
-import type { Service } from '#model/generated.ts';
-import { type Explained, explainReason } from '#model/reasons.ts';
-import { secretKey } from '#model/secrets.ts';
+import type { Service } from '#model/core/generated.ts';
+import { type Explained, explainReason } from '#model/explain/reasons.ts';
+import { secretKey } from '#model/secrets/secrets.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import { invalidReason } from '#plan/core/cluster/status.ts';
 import { secretsOf } from '#plan/secrets/access.ts';

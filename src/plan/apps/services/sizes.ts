@@ -1,9 +1,9 @@
 // Limits size × instances: controllers and agents process the run spec of a service once for each of its instances. Pure.
 // Guarantees: whatever the records request, no instance starts if its service or its stack would then have more than twice its limit.
-import { backupCommandsOf } from '#model/backups.ts';
-import { jobOf, resolveRun } from '#model/defaults.ts';
-import type { Assignment, Run, Service } from '#model/generated.ts';
-import { type Explained, explain } from '#model/reasons.ts';
+import { backupCommandsOf } from '#model/backups/backups.ts';
+import { jobOf, resolveRun } from '#model/apps/defaults.ts';
+import type { Assignment, Run, Service } from '#model/core/generated.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { oncePer } from '#model/once-per.ts';
 

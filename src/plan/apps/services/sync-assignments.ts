@@ -1,9 +1,9 @@
 // Updates the assignments of running instances in place if their service changes without a new revision.
 // Guarantees: an assignment that is up to date is not evaluated again until it, its service or its node's address changes.
 import { portsTaken } from '#plan/placement/ports.ts';
-import { hasEveryPort, meshModeOf } from '#model/defaults.ts';
-import type { Entry } from '#model/entry.ts';
-import type { Assignment, Service } from '#model/generated.ts';
+import { hasEveryPort, meshModeOf } from '#model/apps/defaults.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Assignment, Service } from '#model/core/generated.ts';
 import {
   endingOf,
   healthNow,
@@ -19,7 +19,7 @@ import {
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { volumeWrites } from '#plan/volumes/placement.ts';
 import { planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
-import { sameJson } from '#model/json.ts';
+import { sameJson } from '#model/core/json.ts';
 import { workloadOfAssignment } from '#plan/grants/grants.ts';
 import { needsSidecars } from '#plan/network/policies/local-calls.ts';
 import { expectingCopies } from '#plan/volumes/copies.ts';

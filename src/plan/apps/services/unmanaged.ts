@@ -1,10 +1,10 @@
 // Services without a valid `run`: unmanaged ones, whose instances an operator registers; broken and ungranted ones, whose instances
 // stay as they are; deleted ones, whose instances end.
 // Guarantees: only the operator deletes an instance that no agent runs; a broken service ends no instance.
-import { drainOf, extraPortsOf, meshModeOf, replicasOf } from '#model/defaults.ts';
-import type { Entry, InvalidRecord } from '#model/entry.ts';
-import type { InstancePort, Service, ServiceInstance } from '#model/generated.ts';
-import { type Explained, explain, explainedFields, explainReason, readReason } from '#model/reasons.ts';
+import { drainOf, extraPortsOf, meshModeOf, replicasOf } from '#model/apps/defaults.ts';
+import type { Entry, InvalidRecord } from '#model/store/entry.ts';
+import type { InstancePort, Service, ServiceInstance } from '#model/core/generated.ts';
+import { type Explained, explain, explainedFields, explainReason, readReason } from '#model/explain/reasons.ts';
 import { registeredAccessOf, workloadOfAssignment } from '#plan/grants/grants.ts';
 import { loopbackAccessOf, routeAccessOf } from '#plan/grants/host-access.ts';
 import { neverHadAgent } from '#plan/nodes/node-health.ts';
@@ -12,7 +12,7 @@ import { sharedPorts } from '#plan/placement/node-usage.ts';
 import { grantWait } from './grants.ts';
 import { appAddressOf, unmanagedAssignment, withLocalPorts } from './assignments.ts';
 import { planAction, type PlanContext, remove, replace } from '#plan/core/cluster/context.ts';
-import { sameJson } from '#model/json.ts';
+import { sameJson } from '#model/core/json.ts';
 import { deleteEnded, endInstance } from './ending.ts';
 import { hasReason, type InstanceView, partsOf, type ServiceParts } from './instances.ts';
 import { endOrphan, fateOf, restoreOrphan } from './orphans.ts';

@@ -1,5 +1,5 @@
 // The kinds of actions of the controller. The writes of an action are one transaction.
-import type { AnyRecord } from '#model/kinds.ts';
+import type { AnyRecord } from '#model/core/kinds.ts';
 import type { Act } from '#plan/access/audit/chain.ts';
 import type { Action } from '#plan/core/plan.ts';
 

@@ -1,11 +1,11 @@
 // The state of one plan: the snapshot, what follows from it, and the actions so far.
 // Guarantees: the usage of the nodes is evaluated at most once, and only if something is placed or allocated.
-import type { Prune } from '#model/backups.ts';
-import { type Timings, timingsOf } from '#model/defaults.ts';
-import type { Entry } from '#model/entry.ts';
-import { keyOf } from '#model/keys.ts';
-import type { AnyRecord, Kind } from '#model/kinds.ts';
-import type { Explained } from '#model/reasons.ts';
+import type { Prune } from '#model/backups/backups.ts';
+import { type Timings, timingsOf } from '#model/apps/defaults.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { keyOf } from '#model/core/keys.ts';
+import type { AnyRecord, Kind } from '#model/core/kinds.ts';
+import type { Explained } from '#model/explain/reasons.ts';
 import type { ClusterAction, ClusterActionKind, RecordWrite } from './actions.ts';
 import { ClusterUsage } from '#plan/placement/cluster-usage.ts';
 import type { Fleet } from '#plan/placement/node-usage.ts';
@@ -19,7 +19,7 @@ import type { PlanCache } from '#plan/loops/cluster/plan-cache.ts';
 import { findUnaddressed } from '#plan/network/names/facts.ts';
 import type { ClusterSnapshot, ImageQuestion } from './snapshot.ts';
 import type { Reserved } from '#plan/grants/reserved.ts';
-import type { Move, Service } from '#model/generated.ts';
+import type { Move, Service } from '#model/core/generated.ts';
 import { joinGroupsOf } from '#plan/placement/join-groups.ts';
 import type { RebalanceStep } from '#plan/volumes/rebalance-step.ts';
 import { type Affinity, imposedAffinities, ownAffinities } from '#plan/placement/rules.ts';
@@ -27,7 +27,7 @@ import type { AgentAddress } from '#plan/nodes/address.ts';
 import { StackQuotas } from '#plan/apps/services/quotas.ts';
 import { reservedIn } from '#plan/grants/cluster-reserved.ts';
 import { InstanceSizes } from '#plan/apps/services/sizes.ts';
-import { type ServiceRange, serviceRangeOf } from '#model/service-range.ts';
+import { type ServiceRange, serviceRangeOf } from '#model/network/service-range.ts';
 
 /** Shared by all parts of the cluster planner, which add their actions to it. */
 export interface PlanContext {

@@ -1,5 +1,5 @@
 // Broken records by the node or service that they affect. A broken record is unknown, never absent.
-import type { InvalidRecord } from '#model/entry.ts';
+import type { InvalidRecord } from '#model/store/entry.ts';
 
 /** The result of `indexInvalid`. */
 export interface InvalidIndex {

@@ -2,8 +2,8 @@
 // but is never required: a new controller starts without it.
 // Guarantees: keeps nothing for a key with a valid record, nor for an instance whose assignment is deleted.
 // The caller must: report every change of an instance or an assignment, one by one, in order.
-import type { Assignment, ServiceInstance } from '#model/generated.ts';
-import { keyOf, parseKey } from '#model/keys.ts';
+import type { Assignment, ServiceInstance } from '#model/core/generated.ts';
+import { keyOf, parseKey } from '#model/core/keys.ts';
 import type { ClusterTables, LastKnown } from './snapshot.ts';
 
 /** Updated by the controller for each change of the tables. */

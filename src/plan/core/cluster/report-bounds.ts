@@ -1,8 +1,8 @@
 // Leaves out the parts of a report that are too large. Pure.
 // Guarantees: no report makes the record of a node or an instance large. The controller writes these records again with each small change,
 // and all sidecars read the instances.
-import type { InstanceReport, NodeReport, OrderReport } from '#model/generated.ts';
-import type { OrderStatus } from '#model/orders.ts';
+import type { InstanceReport, NodeReport, OrderReport } from '#model/core/generated.ts';
+import type { OrderStatus } from '#model/volumes/orders.ts';
 import { observedPart } from '#plan/core/observed-instance.ts';
 
 /** As JSON. */

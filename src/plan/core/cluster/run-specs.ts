@@ -1,7 +1,7 @@
 // The run specs of all nodes, and the assignments that name them.
 // Guarantees: the order in which both arrive does not matter. An assignment keeps its `run` if its run spec is deleted or damaged later.
-import type { ParsedEntry } from '#model/entry.ts';
-import { specKeyOf, withRunSpec } from '#model/run-specs.ts';
+import type { ParsedEntry } from '#model/store/entry.ts';
+import { specKeyOf, withRunSpec } from '#model/apps/run-specs.ts';
 
 /** A run spec that is stored, or that an assignment names. */
 export interface SpecState {

@@ -3,13 +3,13 @@
 // Guarantees: putParsed and removeKey change one record, at a cost that does not depend on the size of the cluster. An unchanged entry
 // stays the same object, so that results may be cached by it.
 // The caller must: parse each record once per change (parseEntry), and never change an entry or a table during a plan.
-import type { PruneResult } from '#model/backups.ts';
-import { expressionProblems } from '#model/expressions.ts';
-import type { Entry, InvalidRecord, ParsedEntry } from '#model/entry.ts';
-import type * as t from '#model/generated.ts';
-import { isReportedKind, parseKey } from '#model/keys.ts';
-import { type Kind, kinds } from '#model/kinds.ts';
-import { secretKey } from '#model/secrets.ts';
+import type { PruneResult } from '#model/backups/backups.ts';
+import { expressionProblems } from '#model/placement/expressions.ts';
+import type { Entry, InvalidRecord, ParsedEntry } from '#model/store/entry.ts';
+import type * as t from '#model/core/generated.ts';
+import { isReportedKind, parseKey } from '#model/core/keys.ts';
+import { type Kind, kinds } from '#model/core/kinds.ts';
+import { secretKey } from '#model/secrets/secrets.ts';
 import type { ChosenLogin } from '#plan/secrets/logins.ts';
 import { boundedInstanceReport, boundedNodeReport, boundedOrderStatus } from './report-bounds.ts';
 import { RunSpecs } from './run-specs.ts';

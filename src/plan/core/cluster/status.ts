@@ -1,11 +1,11 @@
 // The status of each service, for the operator.
 // Guarantees: unchanged statuses are not written; `since` stays the same while a condition or a blocked slot exists.
-import type { Entry, InvalidRecord } from '#model/entry.ts';
-import type { Condition, ServiceStatus } from '#model/generated.ts';
-import { explain, type Explained, explainReason, type Reason, reasonOf } from '#model/reasons.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import type { Entry, InvalidRecord } from '#model/store/entry.ts';
+import type { Condition, ServiceStatus } from '#model/core/generated.ts';
+import { explain, type Explained, explainReason, type Reason, reasonOf } from '#model/explain/reasons.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { planAction, type PlanContext } from './context.ts';
-import { sameJson } from '#model/json.ts';
+import { sameJson } from '#model/core/json.ts';
 
 /** With `since` if the condition is known to be older than its first report. */
 export type ReportedCondition = Omit<Condition, 'since'> & Partial<Pick<Condition, 'since'>>;

@@ -1,8 +1,8 @@
 // The engines in the snapshot of a node. Pure.
 import type { Unit } from '#plan/core/unit.ts';
-import { abilitiesOf, driverNames } from '#model/drivers.ts';
-import { type Reason, reasonOf } from '#model/reasons.ts';
-import type { DriverName } from '#model/generated.ts';
+import { abilitiesOf, driverNames } from '#model/core/drivers.ts';
+import { type Reason, reasonOf } from '#model/explain/reasons.ts';
+import type { DriverName } from '#model/core/generated.ts';
 import type { NodeSnapshot } from './snapshot.ts';
 
 type Seen = Pick<NodeSnapshot, 'engines'>;

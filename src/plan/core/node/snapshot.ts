@@ -1,6 +1,6 @@
 // The input of the node planner: the node's desired state, its actual state, and what the agent remembers.
 // Plain data. Durations use the agent's monotonic clock (`monotonicMs`); `nowMs` is for timestamps only.
-import type { ErrorFacts } from '#model/errors.ts';
+import type { ErrorFacts } from '#model/core/errors.ts';
 import type {
   Assignment,
   CaddyFeature,
@@ -11,9 +11,9 @@ import type {
   NodePolicy,
   SecretUse,
   ServiceInstance,
-} from '#model/generated.ts';
-import type { Reason } from '#model/reasons.ts';
-import type { SecretId, SecretVersionId } from '#model/secrets.ts';
+} from '#model/core/generated.ts';
+import type { Reason } from '#model/explain/reasons.ts';
+import type { SecretId, SecretVersionId } from '#model/secrets/secrets.ts';
 import type { SecretFile } from '#plan/secrets/contents.ts';
 import type { Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
 import type { Backoff } from '#plan/core/backoff.ts';

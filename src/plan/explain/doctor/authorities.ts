@@ -1,9 +1,9 @@
 // Checks the CA: whether the signing CA is in this machine's CA directory, and when each CA expires.
-import type { CertificateAuthorities } from '#model/generated.ts';
-import { parseTimestamp } from '#model/time.ts';
+import type { CertificateAuthorities } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { isIssuing, signingCa } from '#plan/certificates/ca-record.ts';
 import { leafLifetimeMs } from '#plan/certificates/lifetime.ts';
-import { reasonOf } from '#model/reasons.ts';
+import { reasonOf } from '#model/explain/reasons.ts';
 import type { DirectoryFacts, StoreFacts } from './facts.ts';
 import { checkSecrets } from './key-files.ts';
 import { checkFindings, type Finding, isKnown, type Known, notChecked, span, type Trouble, troubleOf, troublesOf } from './finding.ts';

@@ -1,5 +1,5 @@
 // Checks whether the backups of volumes would outlive an intruder.
-import { reasonOf } from '#model/reasons.ts';
+import { reasonOf } from '#model/explain/reasons.ts';
 import { isRemote } from '#plan/backups/repository.ts';
 import type { StoreFacts } from './facts.ts';
 import { checkFindings, type Finding, isKnown, notChecked, troubleOf } from './finding.ts';

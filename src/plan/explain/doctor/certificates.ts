@@ -1,11 +1,11 @@
 // Checks every certificate in use, from this machine's files and the records of live nodes: its validity, revocation and issuer.
-import type { CertificateAuthorities, RevokedCertificate } from '#model/generated.ts';
-import { parseTimestamp } from '#model/time.ts';
+import type { CertificateAuthorities, RevokedCertificate } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { signingCa } from '#plan/certificates/ca-record.ts';
 import { backdateMs, renewalAt } from '#plan/certificates/lifetime.ts';
 import { certificateInventory, type InventoryEntry } from '#plan/certificates/inventory.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';
-import { reasonOf } from '#model/reasons.ts';
+import { reasonOf } from '#model/explain/reasons.ts';
 import type { AgentFacts, DoctorFacts, StoreFacts } from './facts.ts';
 import { checkFindings, type Finding, isKnown, type Known, notChecked, type Trouble, troubleOf, troublesOf } from './finding.ts';
 import { ownedCertificates } from './own-certificates.ts';

@@ -1,9 +1,9 @@
 // Compares this machine's clock with the heartbeats of live nodes, as the store has no clock.
-import { timingsOf } from '#model/defaults.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { timingsOf } from '#model/apps/defaults.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { backdateMs } from '#plan/certificates/lifetime.ts';
-import { reasonOf } from '#model/reasons.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
+import { reasonOf } from '#model/explain/reasons.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import type { DoctorFacts } from './facts.ts';
 import { checkFindings, fail, type Finding, isKnown, notChecked, span, type Trouble, troubleOf, troublesOf } from './finding.ts';
 

@@ -1,9 +1,9 @@
 // A machine and a cluster without problems, and each problem that they can have.
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import type { IssuedCertificate, Node } from '#model/generated.ts';
-import { timestamp } from '#model/time.ts';
-import { explain } from '#model/reasons.ts';
+import type { IssuedCertificate, Node } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
+import { explain } from '#model/explain/reasons.ts';
 import { diagnose, topics } from './doctor.ts';
 import type { AgentFacts, DirectoryFacts, DoctorFacts, FileFacts, HolderFacts, OwnCertificate } from './facts.ts';
 import type { Finding, Known } from './finding.ts';

@@ -1,7 +1,7 @@
 // Diagnoses certificates, store access and this machine. Pure: the caller gathers the facts.
 // Guarantees: every check of a topic has a finding if there is anything to check; what could not be checked never passes.
 import { checkDirectory, checkExpiry } from './authorities.ts';
-import { reasonOf } from '#model/reasons.ts';
+import { reasonOf } from '#model/explain/reasons.ts';
 import { checkBackupTargets } from './backup-targets.ts';
 import { checkClock } from './clock.ts';
 import type { DoctorFacts } from './facts.ts';

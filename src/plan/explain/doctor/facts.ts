@@ -9,7 +9,7 @@ import type {
   MasterKeys,
   Node,
   RevokedCertificate,
-} from '#model/generated.ts';
+} from '#model/core/generated.ts';
 import type { StoreFacts as EtcdFacts } from '#plan/access/etcd-caveats.ts';
 import type { StorePerson } from '#plan/access/user-changes.ts';
 import type { ShareUsage } from '#plan/store/node-share.ts';

@@ -1,7 +1,7 @@
 // Findings of doctor: one for each problem and each impossible check, and one for each check without problems.
 // Guarantees: a problem has advice; what could not be checked never passes.
-import { type Reason, sentenceOf } from '#model/reasons.ts';
-import { adviceOn, severityOf } from '#model/reasons/advice.ts';
+import { type Reason, sentenceOf } from '#model/explain/reasons.ts';
+import { adviceOn, severityOf } from '#model/explain/advice.ts';
 import type { About } from '#model/core/reason-row.ts';
 
 /** One line of `doctor`. */

@@ -1,11 +1,11 @@
 // Checks each route on each ingress node with a request.
 // Guarantees: a node passes only if its Caddy answered for every route. Requests go only to the address in the node's record, whatever the
 // node reports.
-import { isUnspecified, normalizedIp } from '#model/address.ts';
-import type { IngressTable, Node } from '#model/generated.ts';
-import { installPorts } from '#model/installation.ts';
-import { reasonOf } from '#model/reasons.ts';
-import { noRoute } from '#model/route-options.ts';
+import { isUnspecified, normalizedIp } from '#model/core/address.ts';
+import type { IngressTable, Node } from '#model/core/generated.ts';
+import { installPorts } from '#model/install/installation.ts';
+import { reasonOf } from '#model/explain/reasons.ts';
+import { noRoute } from '#model/ingress/route-options.ts';
 import { checkFindings, fail, type Finding, isKnown, type Known, notChecked, type Trouble, troubleOf } from './finding.ts';
 
 /** A GET request to an ingress node. */

@@ -1,5 +1,5 @@
 // Checks files with keys and the directories above them: only their owner may read or replace them, and only the sidecars may read theirs.
-import { reasonOf } from '#model/reasons.ts';
+import { reasonOf } from '#model/explain/reasons.ts';
 import type { FileFacts } from './facts.ts';
 import { checkFindings, type Finding, isKnown, type Known, type Trouble, troubleOf, troublesOf } from './finding.ts';
 

@@ -1,5 +1,5 @@
 // Checks settings of this machine that would stop its workloads, or expose them.
-import { reasonOf } from '#model/reasons.ts';
+import { reasonOf } from '#model/explain/reasons.ts';
 import { isRuncFixed } from '#plan/grants/runc.ts';
 import type { MachineFacts } from './facts.ts';
 import { checkFindings, type Finding, isKnown, troubleOf, troublesOf } from './finding.ts';

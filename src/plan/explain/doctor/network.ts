@@ -1,8 +1,8 @@
 // Checks isolation, names and the way out of containers.
 // Guarantees: each of them passes only after real packets have shown it.
-import type { Node } from '#model/generated.ts';
-import { reasonOf } from '#model/reasons.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
+import type { Node } from '#model/core/generated.ts';
+import { reasonOf } from '#model/explain/reasons.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import type { MachineFacts, Packets } from './facts.ts';
 import { checkFindings, type Finding, isKnown, type Known, notChecked, type Trouble, troubleOf, troublesOf } from './finding.ts';
 

@@ -1,6 +1,6 @@
 // Reports the system and the kernel of each node, and whether it needs a reboot.
 // Guarantees: a node's answer has only short texts of known characters.
-import { reasonOf } from '#model/reasons.ts';
+import { reasonOf } from '#model/explain/reasons.ts';
 import { type Finding, isKnown, type Known, notChecked, troubleOf } from './finding.ts';
 
 /** What an agent reads of its machine. */

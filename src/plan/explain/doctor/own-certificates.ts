@@ -1,6 +1,6 @@
 // Checks the certificates of this machine: whether peers accept them, and whether the store knows them.
-import type { CertificateBinding, IssuedCertificate } from '#model/generated.ts';
-import { reasonOf } from '#model/reasons.ts';
+import type { CertificateBinding, IssuedCertificate } from '#model/core/generated.ts';
+import { reasonOf } from '#model/explain/reasons.ts';
 import { trustedRoots } from '#plan/certificates/ca-record.ts';
 import type { AgentFacts, HolderFacts, OwnCertificate, StoreFacts } from './facts.ts';
 import { checkFindings, type Finding, isKnown, type Known, notChecked, type Trouble, troubleOf, troublesOf } from './finding.ts';

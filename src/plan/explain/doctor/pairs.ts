@@ -1,6 +1,6 @@
 // Checks the paths between nodes: connections in each direction, and the MTU.
 // Guarantees: a pair passes only after packets have shown it. Beyond 32 nodes, only a sample of the pairs is tried, and a finding says so.
-import { reasonOf } from '#model/reasons.ts';
+import { reasonOf } from '#model/explain/reasons.ts';
 import { checkFindings, type Finding, isKnown, type Known, notChecked, type Trouble, troubleOf } from './finding.ts';
 
 /** Of one agent in one request. */

@@ -1,6 +1,6 @@
 // Checks the store: whether it accepts writes, whether it has access control, and the limits of that.
-import { reasonOf } from '#model/reasons.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
+import { reasonOf } from '#model/explain/reasons.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import { nameOfStore, storeLimits, unavoidable } from '#plan/access/etcd-caveats.ts';
 import { suspensionOf } from '#plan/store/suspension.ts';
 import { backupProblems } from '#plan/install/recovery/backups.ts';

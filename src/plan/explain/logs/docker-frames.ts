@@ -1,6 +1,6 @@
 // Separates the streams of a container without a terminal, and reads a container's lines from Docker's stream with timestamps. Pure.
 // Guarantees: joins the pieces in which Docker stores a long line, and keeps stdout and stderr apart. Keeps at most one frame.
-import { timestamp, parseTimestamp } from '#model/time.ts';
+import { timestamp, parseTimestamp } from '#model/core/time.ts';
 import { LineSplitter, type SplitLine } from './lines.ts';
 
 /** One line of a container's output. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ServiceInstance } from '#model/generated.ts';
+import type { ServiceInstance } from '#model/core/generated.ts';
 import { type LogSource, nextSource } from './order.ts';
 import { isSelected, type LogSubject } from './subjects.ts';
 

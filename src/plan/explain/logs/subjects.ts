@@ -1,5 +1,5 @@
 // Selects the instances whose output an operator wants to read. Pure.
-import type { ServiceInstance } from '#model/generated.ts';
+import type { ServiceInstance } from '#model/core/generated.ts';
 
 /** `any`: the name of a service, an instance or a run of a job. `node`: the programs of PhotonCloud there. */
 export type LogSubject =

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { alertSecret } from '#model/secrets.ts';
+import { alertSecret } from '#model/secrets/secrets.ts';
 import { personRoles } from '#plan/access/access-roles.ts';
 import { secretRefusal } from '#plan/secrets/access.ts';
 

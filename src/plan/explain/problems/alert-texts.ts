@@ -1,7 +1,7 @@
 // Words an alert for each kind of receiver.
 // Guarantees: pure. Text from nodes and apps reaches no header, starts no line and is no markup; each message has a bounded length.
-import { count } from '#model/count.ts';
-import type { AlertChannel, AlertState } from '#model/generated.ts';
+import { count } from '#model/core/count.ts';
+import type { AlertChannel, AlertState } from '#model/core/generated.ts';
 
 type Alert = NonNullable<AlertState['pending']>;
 

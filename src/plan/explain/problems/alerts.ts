@@ -1,9 +1,9 @@
 // Decides when a channel gets an alert, and about which problems.
 // Guarantees: pure. A problem gets one alert, another if it becomes critical, and one when it is over. Alerts are at least the channel's
 // delay apart. The size of the state is bounded. One node takes only a few of its places, and services never all.
-import type { AlertChannel, AlertState } from '#model/generated.ts';
-import type { ReasonCode } from '#model/reasons.ts';
-import { timestamp } from '#model/time.ts';
+import type { AlertChannel, AlertState } from '#model/core/generated.ts';
+import type { ReasonCode } from '#model/explain/reasons.ts';
+import { timestamp } from '#model/core/time.ts';
 import { plainText } from './alert-texts.ts';
 import { type ClusterProblem, recordOfSubject } from './problem.ts';
 

@@ -1,6 +1,6 @@
 // Problems of the store, the controllers and certificates. `doctor` and `why` decide them with the same functions.
-import { explain, explainReason, reasonOf } from '#model/reasons.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { explain, explainReason, reasonOf } from '#model/explain/reasons.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { expiryTroubles } from '#plan/explain/doctor/authorities.ts';
 import { renewalTroubles } from '#plan/explain/doctor/certificates.ts';
 import type { Trouble } from '#plan/explain/doctor/finding.ts';

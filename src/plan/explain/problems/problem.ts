@@ -1,8 +1,8 @@
 // One thing that is wrong now, and how severe it is.
-import type { ParsedEntry } from '#model/entry.ts';
-import type { ClusterMeta, ReasonDetails } from '#model/generated.ts';
+import type { ParsedEntry } from '#model/store/entry.ts';
+import type { ClusterMeta, ReasonDetails } from '#model/core/generated.ts';
 import { type About, severities, type Severity } from '#model/core/reason-row.ts';
-import { adviceOn, severityOf } from '#model/reasons/advice.ts';
+import { adviceOn, severityOf } from '#model/explain/advice.ts';
 import type { StoreAccessFacts } from '#plan/explain/doctor/facts.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseEntry } from '#model/entry.ts';
-import { explain, reasonFields, reasonOf } from '#model/reasons.ts';
-import { timestamp } from '#model/time.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import { explain, reasonFields, reasonOf } from '#model/explain/reasons.ts';
+import { timestamp } from '#model/core/time.ts';
 import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import type { ClusterProblem, ProblemFacts } from './problem.ts';
 import { findProblems } from './problems.ts';

@@ -1,7 +1,7 @@
 // Lists what is wrong now: for `problems`, `status`, the dashboard and alerts. A new kind of problem is one more entry of `checks`.
 // Guarantees: pure; linear in the number of records; each problem once, the most severe first. A normal rollout is no problem.
-import { explain, explainReason } from '#model/reasons.ts';
-import { editCommand } from '#model/reasons/commands.ts';
+import { explain, explainReason } from '#model/explain/reasons.ts';
+import { editCommand } from '#model/core/commands.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import { formatOf, formatRefusal } from '#plan/store/store-trust.ts';
 import { byId, idsOf, kindOf } from '#plan/core/entries.ts';

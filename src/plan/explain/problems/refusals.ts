@@ -1,6 +1,6 @@
 // Decides whether a problem makes an operation harmful. Pure.
-import { PhotonError } from '#model/errors.ts';
-import type { Condition } from '#model/generated.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Condition } from '#model/core/generated.ts';
 
 /**
  * During a mass loss the controller replaces no lost instance, so the remaining ones must keep running. `records`: nodes or statuses of

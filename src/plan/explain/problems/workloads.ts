@@ -1,11 +1,11 @@
 // Problems of nodes, services and jobs, from what controllers and agents have recorded.
-import { desiredOf, nodeStateOf, updateOf } from '#model/defaults.ts';
-import { lastFailedRuns } from '#model/failed-runs.ts';
-import type { Condition, Service, ServiceInstance } from '#model/generated.ts';
-import { explain, type ReasonCode } from '#model/reasons.ts';
+import { desiredOf, nodeStateOf, updateOf } from '#model/apps/defaults.ts';
+import { lastFailedRuns } from '#model/jobs/failed-runs.ts';
+import type { Condition, Service, ServiceInstance } from '#model/core/generated.ts';
+import { explain, type ReasonCode } from '#model/explain/reasons.ts';
 import type { About } from '#model/core/reason-row.ts';
-import { editCommand, outputPlace } from '#model/reasons/commands.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { editCommand, outputPlace } from '#model/core/commands.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { backupFindings } from '#plan/backups/findings.ts';
 import { settingsTablesOf } from '#plan/backups/settings.ts';
 import { unsavedData } from '#plan/backups/unsaved.ts';

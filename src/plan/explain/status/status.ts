@@ -1,5 +1,5 @@
 // Summarizes a cluster. Pure.
-import type { ClusterMeta, Node } from '#model/generated.ts';
+import type { ClusterMeta, Node } from '#model/core/generated.ts';
 import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/problem.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { formatOf, formatRefusal } from '#plan/store/store-trust.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ServiceInstance } from '#model/generated.ts';
+import type { ServiceInstance } from '#model/core/generated.ts';
 import { callsByRevision, describeCalls, parseCallCount } from './calls.ts';
 
 const instance = (instance_id: string, node_id: string, revision: string) => ({ instance_id, node_id, revision }) as ServiceInstance;

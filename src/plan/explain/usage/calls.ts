@@ -1,7 +1,7 @@
 // The calls that sidecars have passed to instances, and the error rates of revisions. Pure.
 // Guarantees: a node's figures count only for its own instances, and can't hide the rate of another instance. Unknown is not zero.
-import { count } from '#model/count.ts';
-import type { ServiceInstance } from '#model/generated.ts';
+import { count } from '#model/core/count.ts';
+import type { ServiceInstance } from '#model/core/generated.ts';
 
 /** Sidecars count the calls of this time, so that old and new instances can be compared. */
 export const callWindowMs = 300_000;

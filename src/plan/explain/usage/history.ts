@@ -1,6 +1,6 @@
 // The usage of a service over the last hour. Pure.
 // Guarantees: a minute without an instance or a measurement has no value, never zero. No clock of a node counts: only the order of its minutes.
-import type { Resources } from '#model/generated.ts';
+import type { Resources } from '#model/core/generated.ts';
 import { sumOf } from './rows.ts';
 import { amountsIn, type NodeLoad, resourceNames } from './usage.ts';
 

@@ -1,5 +1,5 @@
 // Lists the usage of services, nodes or instances, the busiest first. Pure.
-import type { Resources } from '#model/generated.ts';
+import type { Resources } from '#model/core/generated.ts';
 import { type DiskSpace, type Load, loadNames, type NodeLoad, resourceNames } from './usage.ts';
 
 export const subjects = ['services', 'nodes', 'instances'] as const;

@@ -1,6 +1,6 @@
 // The usage of instances and nodes: processor time, memory, network and disks. Pure.
 // Guarantees: an unknown value is absent, never zero.
-import type { Resources } from '#model/generated.ts';
+import type { Resources } from '#model/core/generated.ts';
 
 const counters = ['cpuS', 'receivedBytes', 'sentBytes', 'readBytes', 'writtenBytes'] as const;
 type Counter = (typeof counters)[number];

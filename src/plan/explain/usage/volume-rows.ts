@@ -1,7 +1,7 @@
 // All volumes of a cluster, by name and node: from the records, and from what the agents report about their own nodes.
-import { mountedVolumes, runOfSlot, slotSuffix } from '#model/defaults.ts';
-import type { Run } from '#model/generated.ts';
-import { isImageVolume, volumePrefixOf } from '#model/slot-volumes.ts';
+import { mountedVolumes, runOfSlot, slotSuffix } from '#model/apps/defaults.ts';
+import type { Run } from '#model/core/generated.ts';
+import { isImageVolume, volumePrefixOf } from '#model/volumes/slot-volumes.ts';
 import { agesOf, type BackupAges } from '#plan/backups/findings.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';

@@ -1,8 +1,8 @@
 // Explains the backups of a service.
-import { changingFilesAdvice } from '#model/backup-words.ts';
-import { age } from '#model/duration.ts';
-import { explain } from '#model/reasons.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import { changingFilesAdvice } from '#model/backups/words.ts';
+import { age } from '#model/core/duration.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { agesOf, backupFindings } from '#plan/backups/findings.ts';
 import { nextAttemptMs } from '#plan/backups/plan.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';

@@ -1,8 +1,8 @@
 // Finds the capabilities that a container lacks, from its output after the kernel refused a call.
 // Guarantees: names only capabilities that the container lacks; names none for a process, or for an app that does not start as root.
-import type { Run } from '#model/generated.ts';
-import { abilitiesOf } from '#model/drivers.ts';
-import { capabilitiesOf } from '#model/defaults.ts';
+import type { Run } from '#model/core/generated.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import { capabilitiesOf } from '#model/apps/defaults.ts';
 
 interface Refusal {
   says: RegExp;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseEntry } from '#model/entry.ts';
-import { keyOf } from '#model/keys.ts';
+import { parseEntry } from '#model/store/entry.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { nextReport } from '#plan/network/policies/seen-calls.ts';
 import { suggestPolicies } from '#plan/network/policies/suggested-policies.ts';
 import { summarizeCluster } from '#plan/explain/status/status.ts';

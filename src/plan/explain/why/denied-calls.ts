@@ -1,7 +1,7 @@
 // Finds recent calls that failed because no policy allows them. A TCP caller sees only a reset.
 // Guarantees: pure. A call counts only while no policy decides about it, and only if the node that reports it runs the called service.
-import type { ParsedEntry } from '#model/entry.ts';
-import { parseTimestamp } from '#model/time.ts';
+import type { ParsedEntry } from '#model/store/entry.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { accessOf, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import { silentMs } from '#plan/network/policies/seen-calls.ts';
 import { byId, recordsOf } from '#plan/core/entries.ts';

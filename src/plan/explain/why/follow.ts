@@ -1,10 +1,10 @@
 // What happens next to an instance without the operator: its agent retries or stops it; its node returns or counts as failed.
 // Guarantees: a time is given only if it is known; otherwise the condition, or the latest possible time.
-import { desiredOf, healthOf, resolveRun, timingsOf } from '#model/defaults.ts';
-import type { ErrorCode } from '#model/errors.ts';
-import type { Event, ServiceInstance, ServiceStatus } from '#model/generated.ts';
-import type { AnyRecord } from '#model/kinds.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import { desiredOf, healthOf, resolveRun, timingsOf } from '#model/apps/defaults.ts';
+import type { ErrorCode } from '#model/core/errors.ts';
+import type { Event, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
+import type { AnyRecord } from '#model/core/kinds.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { crashes } from '#plan/apps/rollouts/crash-loops.ts';
 import { backoffFor, type BackoffRule, crashBackoff } from '#plan/core/backoff.ts';
 import { assignmentOf, type Why } from './parts.ts';

@@ -1,5 +1,5 @@
 // Explains the host access of a service, and its grant.
-import type { Grant, Service } from '#model/generated.ts';
+import type { Grant, Service } from '#model/core/generated.ts';
 import { describeHostAccess } from '#plan/grants/describe-access.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import type { Reserved } from '#plan/grants/reserved.ts';

@@ -1,9 +1,9 @@
 // The certificate of each host on each ingress node, and what is wrong with it.
 // Guarantees: pure. A report counts only for its own node, and only for the hosts in the node's table.
-import type { ParsedEntry } from '#model/entry.ts';
-import type { IngressTable, TlsReport } from '#model/generated.ts';
-import { explain, type Explained } from '#model/reasons.ts';
-import { parseTimestamp } from '#model/time.ts';
+import type { ParsedEntry } from '#model/store/entry.ts';
+import type { IngressTable, TlsReport } from '#model/core/generated.ts';
+import { explain, type Explained } from '#model/explain/reasons.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { byId, recordsOf } from '#plan/core/entries.ts';
 
 export interface HostCertificate extends Pick<NonNullable<IngressTable['https']>['hosts'][number], 'host' | 'tls'> {

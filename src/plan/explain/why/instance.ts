@@ -1,16 +1,16 @@
 // Explains an instance.
-import { desiredOf, meshModeOf, timingsOf } from '#model/defaults.ts';
-import type { Assignment, Event, ServiceInstance } from '#model/generated.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import { desiredOf, meshModeOf, timingsOf } from '#model/apps/defaults.ts';
+import type { Assignment, Event, ServiceInstance } from '#model/core/generated.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { crashes } from '#plan/apps/rollouts/crash-loops.ts';
 import { crashBackoff } from '#plan/core/backoff.ts';
 import { blockWaiting } from './placement.ts';
-import { driverOfRun } from '#model/drivers.ts';
+import { driverOfRun } from '#model/core/drivers.ts';
 import { faultsOf } from '#plan/nodes/faults.ts';
 import { isAbsent, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import type { About } from '#model/core/reason-row.ts';
-import { editCommand, outputPlace } from '#model/reasons/commands.ts';
-import { explain } from '#model/reasons.ts';
+import { editCommand, outputPlace } from '#model/core/commands.ts';
+import { explain } from '#model/explain/reasons.ts';
 import { capabilityRemedy } from './capabilities.ts';
 import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';
 import { failsAt, fateOf, followAttempt, followInstance } from './follow.ts';

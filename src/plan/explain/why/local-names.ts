@@ -1,8 +1,8 @@
 // Says where the `.local` names of a service are announced, and why not. Pure.
 // Guarantees: a name counts as announced only by a node whose agent lives and reports that.
-import type { Node } from '#model/generated.ts';
-import { isLocalName, localNamesOf } from '#model/local-names.ts';
-import { explain, type Explained } from '#model/reasons.ts';
+import type { Node } from '#model/core/generated.ts';
+import { isLocalName, localNamesOf } from '#model/ingress/local-names.ts';
+import { explain, type Explained } from '#model/explain/reasons.ts';
 import { ingressRole } from '#plan/ingress/cluster/ingress.ts';
 
 /** Why no node can announce a host, if it is the name of a node that serves no routes. */

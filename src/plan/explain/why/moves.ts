@@ -1,6 +1,6 @@
 // Explains moves of data, and the steps of a rebalance.
-import type { Move } from '#model/generated.ts';
-import { parseTimestamp } from '#model/time.ts';
+import type { Move } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { describeStep, isOpen, type RebalanceStep } from '#plan/volumes/rebalance-step.ts';
 import { explainMove, failedMoves, hasEnded, isBeforeSwitch, movesOf, slotName, usesOldCopy } from '#plan/volumes/move-record.ts';
 import type { Why } from './parts.ts';

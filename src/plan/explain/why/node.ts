@@ -4,13 +4,13 @@ import { type NodeView, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import { hasEnded, movesOf } from '#plan/volumes/move-record.ts';
 import { whyNoNode } from './placement.ts';
 import { isRebooting } from '#plan/reboots/record.ts';
-import { explain } from '#model/reasons.ts';
-import { editCommand } from '#model/reasons/commands.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { editCommand } from '#model/core/commands.ts';
 import { failsAt, followInstance } from './follow.ts';
 import { absentAgentReason, blockInstance } from './instance.ts';
 import { explainMoves, explainRebalance } from './moves.ts';
 import { blockCertificates, brokenSince, followPlan, invalidRecordReason, releaseOf, type Why } from './parts.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import { checkMeshPath } from '#model/network/reasons.ts';
 
 const mostLeft = 12;

@@ -1,9 +1,9 @@
 // Shared parts of explanations: their types, and common look-ups.
-import type { Entry, InvalidRecord } from '#model/entry.ts';
-import { dependenciesOf, dependencyFieldOf, desiredOf, serviceKindOf } from '#model/defaults.ts';
-import type { Assignment, Event, JobRun, Service, ServiceInstance } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import type { Entry, InvalidRecord } from '#model/store/entry.ts';
+import { dependenciesOf, dependencyFieldOf, desiredOf, serviceKindOf } from '#model/apps/defaults.ts';
+import type { Assignment, Event, JobRun, Service, ServiceInstance } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { clusterActionKinds } from '#plan/core/cluster/actions.ts';
 import type { ClusterPlan } from '#plan/loops/cluster/cluster.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
@@ -15,12 +15,12 @@ import { failedUpgradeAdvice, upgradeOf } from '#plan/databases/upgrade.ts';
 import type { EventKind } from '#plan/core/event.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import type { About } from '#model/core/reason-row.ts';
 import type { DeniedCall } from './denied-calls.ts';
 import type { HostCertificate } from './https.ts';
 import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';
-import { editCommand, releaseVolumeCommand, releaseCommand } from '#model/reasons/commands.ts';
+import { editCommand, releaseVolumeCommand, releaseCommand } from '#model/core/commands.ts';
 
 /** `ids`: the names in the record's key. An instance has its service and id, a run its service and run. */
 export interface WhySubject {

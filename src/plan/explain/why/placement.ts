@@ -1,8 +1,8 @@
 // Explains why no node fits one more instance of a service.
-import type { Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
-import { age } from '#model/duration.ts';
-import { explain, readReason } from '#model/reasons.ts';
-import { parseTimestamp } from '#model/time.ts';
+import type { Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
+import { age } from '#model/core/duration.ts';
+import { explain, readReason } from '#model/explain/reasons.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { specOf } from '#plan/apps/services/assignments.ts';
 import { dependencyWait } from '#plan/apps/services/dependencies.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
@@ -12,8 +12,8 @@ import { requestOf } from '#plan/placement/request.ts';
 import { joinedHomeOf } from '#plan/placement/joins.ts';
 import { dataHomeOf } from '#plan/volumes/placement.ts';
 import { nodesWithOldCopy } from '#plan/moves/revert.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
-import { editCommand, releaseVolumeCommand, revertCommand } from '#model/reasons/commands.ts';
+import { adviceOn } from '#model/explain/advice.ts';
+import { editCommand, releaseVolumeCommand, revertCommand } from '#model/core/commands.ts';
 import { activeRun, dependencyAdvice, isBound, releaseOf, type Why } from './parts.ts';
 import { type NodeSearch, refusalsOf, remedyOf } from './remedy.ts';
 

@@ -6,10 +6,10 @@ import { isPlaceable, type NodeView, whyNotPlaceable } from '#plan/nodes/node-he
 import { filters, missingPort, type PlacementFilter, refusalBy, type Search, unmetAffinity } from '#plan/placement/filters.ts';
 import type { PlacementRequest } from '#plan/placement/request.ts';
 import { Placer } from '#plan/placement/placer.ts';
-import { hostPortsOf } from '#model/defaults.ts';
-import { machinePortsOf } from '#model/publish.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
-import { editCommand, pushCommand, uncordonCommand } from '#model/reasons/commands.ts';
+import { hostPortsOf } from '#model/apps/defaults.ts';
+import { machinePortsOf } from '#model/network/publish.ts';
+import { adviceOn } from '#model/explain/advice.ts';
+import { editCommand, pushCommand, uncordonCommand } from '#model/core/commands.ts';
 import { type Why } from './parts.ts';
 
 /** A search for a node. */

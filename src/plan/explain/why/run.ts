@@ -1,8 +1,8 @@
 // Explains a run of a job.
-import { abilitiesOf, moduleFailure } from '#model/drivers.ts';
-import type { JobRun, Service } from '#model/generated.ts';
-import { explain, type Explained } from '#model/reasons.ts';
-import { editCommand } from '#model/reasons/commands.ts';
+import { abilitiesOf, moduleFailure } from '#model/core/drivers.ts';
+import type { JobRun, Service } from '#model/core/generated.ts';
+import { explain, type Explained } from '#model/explain/reasons.ts';
+import { editCommand } from '#model/core/commands.ts';
 import { followInstance } from './follow.ts';
 import { blockInstance } from './instance.ts';
 import { blockStart, whyNoNode } from './placement.ts';

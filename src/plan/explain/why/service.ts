@@ -1,16 +1,16 @@
 // Explains a service.
-import { dependenciesOf, desiredOf, isGlobal, replicasOf, runOf, scheduleOf, serviceKindOf, updateOf } from '#model/defaults.ts';
-import type { Event, JobRun, Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
-import { parseKey } from '#model/keys.ts';
+import { dependenciesOf, desiredOf, isGlobal, replicasOf, runOf, scheduleOf, serviceKindOf, updateOf } from '#model/apps/defaults.ts';
+import type { Event, JobRun, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
+import { parseKey } from '#model/core/keys.ts';
 import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';
 import { isAbsent } from '#plan/nodes/node-health.ts';
 import { missingModuleDriver } from '#plan/placement/filters.ts';
 import { servicesOf } from '#plan/volumes/rebalance-step.ts';
 import { sitesOf } from '#plan/network/sidecars/sites.ts';
 import { ignoredLimits } from '#plan/apps/instances/engine-limits.ts';
-import { explain, readReason } from '#model/reasons.ts';
+import { explain, readReason } from '#model/explain/reasons.ts';
 import { enableDriver } from '#model/nodes/reasons.ts';
-import { editCommand } from '#model/reasons/commands.ts';
+import { editCommand } from '#model/core/commands.ts';
 import { explainBackups } from './backups.ts';
 import { capabilityRemedy } from './capabilities.ts';
 import { followInstance } from './follow.ts';

@@ -1,8 +1,8 @@
 // Says where the TCP and UDP routes of a service are served, and why not. Pure.
 // Guarantees: a route counts as served only on nodes whose agents report that.
-import type { Condition, Node, Service } from '#model/generated.ts';
-import { explain, type Explained } from '#model/reasons.ts';
-import { placeOfStream, type Stream, streamName, streamsOf } from '#model/routes.ts';
+import type { Condition, Node, Service } from '#model/core/generated.ts';
+import { explain, type Explained } from '#model/explain/reasons.ts';
+import { placeOfStream, type Stream, streamName, streamsOf } from '#model/ingress/routes.ts';
 import { ingressRole } from '#plan/ingress/cluster/ingress.ts';
 import { hostPort } from '#plan/network/addresses/service-addresses.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { JobRun } from '#model/generated.ts';
+import type { JobRun } from '#model/core/generated.ts';
 import { ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { newServer } from '#plan/databases/records.ts';
 import { planUpgrade } from '#plan/databases/upgrade.ts';

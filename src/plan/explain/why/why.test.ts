@@ -1,13 +1,13 @@
 // The explanation of each possible obstacle, in a cluster in memory, so that the answers come from real plans.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Event, ReasonDetails, ServiceInstance } from '#model/generated.ts';
-import { timestamp } from '#model/time.ts';
+import type { Event, ReasonDetails, ServiceInstance } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import { planCluster } from '#plan/loops/cluster/cluster.ts';
 import { agentConditions } from '#plan/apps/instances/report.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { explain, memoryOfRecords } from './why.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import type { Explanation, Obstacle, WhySubject } from './parts.ts';
 
 interface Asked {

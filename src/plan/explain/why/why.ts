@@ -2,10 +2,10 @@
 // come from the plan of the same snapshot, statuses, reasons that agents reported, and recent events.
 // Guarantees: pure; decides nothing; every obstacle has advice for the operator.
 // The caller must: pass the plan of the same snapshot.
-import type { Entry } from '#model/entry.ts';
-import type { Event } from '#model/generated.ts';
-import { timingsOf } from '#model/defaults.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Event } from '#model/core/generated.ts';
+import { timingsOf } from '#model/apps/defaults.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { type ClusterPlan, planCluster } from '#plan/loops/cluster/cluster.ts';
 import { createContext } from '#plan/core/cluster/context.ts';
 import { eventId } from '#plan/core/event.ts';
@@ -16,9 +16,9 @@ import { signingApis } from '#plan/certificates/controller-order.ts';
 import { secretsOf } from '#plan/secrets/access.ts';
 import { keyProblems } from '#plan/secrets/master-keys.ts';
 import { formatRefusal } from '#plan/store/store-trust.ts';
-import { explain as explainCode, explainReason } from '#model/reasons.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
-import { editCommand } from '#model/reasons/commands.ts';
+import { explain as explainCode, explainReason } from '#model/explain/reasons.ts';
+import { adviceOn } from '#model/explain/advice.ts';
+import { editCommand } from '#model/core/commands.ts';
 import { explainInstance } from './instance.ts';
 import { explainNode } from './node.ts';
 import {

@@ -1,8 +1,8 @@
 // Decides which ingress nodes serve the dashboard's host name (ADR 19). Pure.
 // Guarantees: only a node whose verified address is that of a controller serves it, or gets its challenges. A node can't state that: it
 // writes no record of a controller, and gets an address only after a connection has shown it there.
-import { normalizedIp } from '#model/address.ts';
-import type { IngressTable } from '#model/generated.ts';
+import { normalizedIp } from '#model/core/address.ts';
+import type { IngressTable } from '#model/core/generated.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
 type Dashboard = NonNullable<IngressTable['dashboard']>;

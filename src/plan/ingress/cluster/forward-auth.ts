@@ -1,9 +1,9 @@
 // Decides whether ingress nodes ask the service in `forward_auth` of a route. Pure.
 // Guarantees: a route reaches only a service that its own service may call. While a policy or the cluster's record is invalid, the
 // published routes decide.
-import { calledName, type CalledPort } from '#model/address.ts';
-import { explain, type Explained } from '#model/reasons.ts';
-import type { RouteOptions } from '#model/route-options.ts';
+import { calledName, type CalledPort } from '#model/core/address.ts';
+import { explain, type Explained } from '#model/explain/reasons.ts';
+import type { RouteOptions } from '#model/ingress/route-options.ts';
 import { accessOf, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 

@@ -1,9 +1,9 @@
 // Decides which stack has a host name. Pure. The services without a stack count as one stack.
 // Guarantees: a name stays with its stack while the status of one of its services lists it, whatever the age of other services. A wildcard
 // and the names that it matches never belong to different stacks.
-import type { Entry } from '#model/entry.ts';
-import type { Service, ServiceStatus } from '#model/generated.ts';
-import { wildcardOf } from '#model/routes.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Service, ServiceStatus } from '#model/core/generated.ts';
+import { wildcardOf } from '#model/ingress/routes.ts';
 
 /** A service with a route for a host name. */
 export interface HostOwner {

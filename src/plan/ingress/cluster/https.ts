@@ -1,13 +1,13 @@
 // Decides which hosts have HTTPS, and where their certificates come from (ADR 19).
 // Guarantees: a host has one source on all nodes, that of its oldest service. The host of a broken service keeps its published source. The
 // result does not depend on the health of nodes, as each change reloads Caddy.
-import { isNumericHost } from '#model/address.ts';
-import type { ClusterMeta, IngressTable, Service } from '#model/generated.ts';
-import { sameJson } from '#model/json.ts';
-import { explain } from '#model/reasons.ts';
+import { isNumericHost } from '#model/core/address.ts';
+import type { ClusterMeta, IngressTable, Service } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { explain } from '#model/explain/reasons.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
-import { internalCa, scopeOf } from '#model/secrets.ts';
+import { internalCa, scopeOf } from '#model/secrets/secrets.ts';
 import { currentVersion } from './route-secrets.ts';
 
 type Https = NonNullable<IngressTable['https']>;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { MTLSPolicy, Service } from '#model/generated.ts';
+import type { MTLSPolicy, Service } from '#model/core/generated.ts';
 import { maxRecordBytes } from '#model/validation/validate.ts';
 import { planCallTargets } from '#plan/network/sidecars/call-targets.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';

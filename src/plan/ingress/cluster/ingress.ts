@@ -3,12 +3,12 @@
 // condition. The most specific route comes first.
 // A route and its local port are published in one transaction, and the port stays until no published table uses it. A
 // broken service keeps its published routes: an unreadable table is not replaced while it may have routes of an unreadable service.
-import { type CalledPort, calledName, parseCalledName } from '#model/address.ts';
-import { appAddrOf, extraPortsOf } from '#model/defaults.ts';
-import { sha256Hex } from '#model/digest.ts';
-import type { Entry } from '#model/entry.ts';
-import type { Assignment, IngressTable, Node, Service, ServiceStatus } from '#model/generated.ts';
-import { explain, type Explained } from '#model/reasons.ts';
+import { type CalledPort, calledName, parseCalledName } from '#model/core/address.ts';
+import { appAddrOf, extraPortsOf } from '#model/apps/defaults.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Assignment, IngressTable, Node, Service, ServiceStatus } from '#model/core/generated.ts';
+import { explain, type Explained } from '#model/explain/reasons.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 import { meshOf } from '#plan/apps/services/assignments.ts';
@@ -18,11 +18,11 @@ import { settleSecrets } from './route-secrets.ts';
 import { servicesBeyondSpace } from './route-space.ts';
 import { httpsOf, settleHttps } from './https.ts';
 import { settleLocalNames } from './local-names.ts';
-import { sameJson } from '#model/json.ts';
-import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/route-options.ts';
+import { sameJson } from '#model/core/json.ts';
+import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/ingress/route-options.ts';
 import { authPortOf, authRefusal } from './forward-auth.ts';
 import { type HostOwner, settleHosts, type Statuses } from './host-owners.ts';
-import { isHttpRoute, wildcardOf } from '#model/routes.ts';
+import { isHttpRoute, wildcardOf } from '#model/ingress/routes.ts';
 import type { NodeView } from '#plan/nodes/node-health.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 import { planStreams, type StreamsOfNode, withStreams } from './streams.ts';

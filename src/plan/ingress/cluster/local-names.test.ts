@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Node } from '#model/generated.ts';
+import type { Node } from '#model/core/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 const onLan = { ingress_revision: 1, local_names: { lan: { address: '192.168.1.2', subnet: '192.168.1.0/24' } } };

@@ -1,8 +1,8 @@
 // Decides which versions of secrets the ingress nodes get for their routes.
 // Guarantees: an invalid record of a secret keeps the published version, and one of a service all published secrets.
-import type { IngressTable } from '#model/generated.ts';
-import { explain } from '#model/reasons.ts';
-import { type SecretId, secretKey, type SecretVersionId } from '#model/secrets.ts';
+import type { IngressTable } from '#model/core/generated.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { type SecretId, secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
 import { routeSecretsOf } from '#plan/secrets/access.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';

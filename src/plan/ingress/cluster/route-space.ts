@@ -1,9 +1,9 @@
 // Shares the space of an ingress table, which is one record with the routes of all stacks. Pure.
 // Guarantees: the routes that remain fit into the store, and no stack takes the routes that another one already has. A service keeps all
 // its routes or none: without a protected route, its requests would take a shorter one.
-import type { Service } from '#model/generated.ts';
-import { type Explained, explain } from '#model/reasons.ts';
-import { type RouteOptions, routeOptionsOf } from '#model/route-options.ts';
+import type { Service } from '#model/core/generated.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
+import { type RouteOptions, routeOptionsOf } from '#model/ingress/route-options.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
 /** The rest of a transaction is for the other fields of the table, and for the assignment of its sidecar. */

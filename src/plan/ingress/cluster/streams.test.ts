@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Service } from '#model/generated.ts';
-import { streamName } from '#model/routes.ts';
+import type { Service } from '#model/core/generated.ts';
+import { streamName } from '#model/ingress/routes.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';

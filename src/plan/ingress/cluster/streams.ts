@@ -1,10 +1,10 @@
 // TCP and UDP routes: which service has which port, and which of them an ingress node gets.
 // Guarantees: a port stays with its service until that drops the route, also while its record is invalid; a free port goes to the oldest
 // service. No route gets a port that an instance has on the machine, or one that needs a grant which does not cover its instances.
-import type { Entry } from '#model/entry.ts';
-import type { Assignment, Service, StreamRoute } from '#model/generated.ts';
-import { explain, type Explained } from '#model/reasons.ts';
-import { mostStreams, placeOfStream, type Stream, streamName, streamsOf } from '#model/routes.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Assignment, Service, StreamRoute } from '#model/core/generated.ts';
+import { explain, type Explained } from '#model/explain/reasons.ts';
+import { mostStreams, placeOfStream, type Stream, streamName, streamsOf } from '#model/ingress/routes.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import { runGap, workloadOfAssignment } from '#plan/grants/grants.ts';
 import { accessBeyond, streamAccessOf } from '#plan/grants/host-access.ts';

@@ -1,12 +1,12 @@
 // The accounts of routes with `basic_auth`, from their secrets. Pure.
 // Guarantees: Caddy loads all accounts that pass here, and none has a placeholder. No problem quotes the secret. Caddy keeps the accounts
 // that the agent has not fetched again since its own start.
-import { sha256Hex } from '#model/digest.ts';
-import type { IngressTable } from '#model/generated.ts';
-import { isObject } from '#model/json.ts';
-import { type Reason, reasonOf } from '#model/reasons.ts';
-import type { TableRoute } from '#model/route-options.ts';
-import { scopeOf, secretKey, secretTitle } from '#model/secrets.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { IngressTable } from '#model/core/generated.ts';
+import { isObject } from '#model/core/json.ts';
+import { type Reason, reasonOf } from '#model/explain/reasons.ts';
+import type { TableRoute } from '#model/ingress/route-options.ts';
+import { scopeOf, secretKey, secretTitle } from '#model/secrets/secrets.ts';
 import type { CaddySnapshot } from '#plan/core/node/snapshot.ts';
 
 export type AccountSource = Partial<Pick<CaddySnapshot, 'running' | 'secrets'>>;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { IngressTable } from '#model/generated.ts';
+import type { IngressTable } from '#model/core/generated.ts';
 import { planCaddy, desiredServer } from './caddy.ts';
 import type { CaddySnapshot, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { applied, nodeState } from '#plan/loops/node/testing/fixtures.ts';

@@ -3,11 +3,11 @@
 // has at most one write, and none if Caddy is unreachable or already has the desired routes. Routes to a new port wait until the sidecar
 // listens there, but 10 s at most. A managed Caddy gets its routes and the configured ACME server in one write, so no other CA learns the
 // host names.
-import { explain } from '#model/reasons.ts';
+import { explain } from '#model/explain/reasons.ts';
 import type { Steps } from '#plan/apps/instances/local-instances.ts';
-import { canonicalJson, sha256Hex } from '#model/digest.ts';
-import type { IngressTable } from '#model/generated.ts';
-import { noRoute, routeErrorHeader } from '#model/route-options.ts';
+import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
+import type { IngressTable } from '#model/core/generated.ts';
+import { noRoute, routeErrorHeader } from '#model/ingress/route-options.ts';
 import type { AccountSource } from './basic-auth.ts';
 import { proxySettings, routeHandlers } from './route-handlers.ts';
 import { reservedService } from '#model/validation/rules.ts';

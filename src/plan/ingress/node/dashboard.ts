@@ -1,7 +1,7 @@
 // The route of Caddy that leads to the controller on this machine. Pure.
 // Guarantees: it passes on only HTTPS, and only to a server whose certificate of the cluster has the machine's address. No other route gets
 // a request for its host.
-import type { IngressTable } from '#model/generated.ts';
+import type { IngressTable } from '#model/core/generated.ts';
 import { toHttps } from './https.ts';
 import { answer, streamSettings } from './route-handlers.ts';
 import { hostPort } from '#plan/network/addresses/service-addresses.ts';

@@ -1,13 +1,13 @@
 // The parts of Caddy's configuration that serve HTTPS (ADR 19). Pure.
 // Guarantees: neither a first nor a renewed ACME certificate changes the configuration, as a reload would cancel the other orders. A
 // challenge is passed on once, only for a host with `tls: acme`, and never reaches an app.
-import { sha256Hex } from '#model/digest.ts';
-import type { IngressTable } from '#model/generated.ts';
-import { installPorts } from '#model/installation.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { IngressTable } from '#model/core/generated.ts';
+import { installPorts } from '#model/install/installation.ts';
 import { answer, proxiedHttps } from './route-handlers.ts';
 import { hostPort } from '#plan/network/addresses/service-addresses.ts';
 import type { CaddyServer, CaddySnapshot } from '#plan/core/node/snapshot.ts';
-import { secretKey } from '#model/secrets.ts';
+import { secretKey } from '#model/secrets/secrets.ts';
 import { certificateId, loadedHosts, type LoadedPem } from './route-secrets.ts';
 
 type Serving = Pick<CaddySnapshot, 'files'>;

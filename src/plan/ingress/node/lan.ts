@@ -1,6 +1,6 @@
 // Chooses the interface of the local network, on which `.local` names are announced. Pure.
 // Guarantees: only an interface that leads to other machines, and all of whose IPv4 addresses are private.
-import { addressOfNumber, numberOfAddress } from '#model/address.ts';
+import { addressOfNumber, numberOfAddress } from '#model/core/address.ts';
 
 export interface MachineInterface {
   name: string;

@@ -1,8 +1,8 @@
 // Maps the options of routes to Caddy's handlers, for Caddy 2.6 and newer. Pure.
 // Guarantees: Caddy expands no placeholder in a text of a deployer, an app or a client. An app gets only paths below the prefix of its route,
 // and none that it may understand as that of a protected route. A route whose checks cannot run answers 503.
-import type { CaddyFeature, IngressTable } from '#model/generated.ts';
-import { protectedBelow, type RouteOptions, routeErrorHeader, stickyHeader, type TableRoute } from '#model/route-options.ts';
+import type { CaddyFeature, IngressTable } from '#model/core/generated.ts';
+import { protectedBelow, type RouteOptions, routeErrorHeader, stickyHeader, type TableRoute } from '#model/ingress/route-options.ts';
 import { type AccountSource, passwordChecks } from './basic-auth.ts';
 import type { CaddyServer, CaddySnapshot } from '#plan/core/node/snapshot.ts';
 

@@ -1,8 +1,8 @@
 // The secrets and certificates that the routes of this node need from a controller (ADR 19). Pure.
 // Guarantees: the previous version stays in use until its successor has arrived and has passed its check. A certificate that clients do not
 // trust never replaces the one of a host with `tls: acme`.
-import type { IngressTable } from '#model/generated.ts';
-import { clusterScope, type SecretId, secretKey, secretTitle, type SecretVersionId } from '#model/secrets.ts';
+import type { IngressTable } from '#model/core/generated.ts';
+import { clusterScope, type SecretId, secretKey, secretTitle, type SecretVersionId } from '#model/secrets/secrets.ts';
 import type { CaddySnapshot, NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 
 export type SecuredHost = NonNullable<IngressTable['https']>['hosts'][number];

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { stringify } from 'smol-toml';
-import { sha256Hex } from '#model/digest.ts';
-import type { StreamRoute } from '#model/generated.ts';
-import { sentenceOf } from '#model/reasons.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { StreamRoute } from '#model/core/generated.ts';
+import { sentenceOf } from '#model/explain/reasons.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { closedStreams, servedStreams, streamTables } from './streams.ts';
 import { assignment, nodeState } from '#plan/loops/node/testing/fixtures.ts';

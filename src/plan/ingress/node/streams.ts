@@ -1,11 +1,11 @@
 // The TCP and UDP routes of an ingress node: which of them its sidecar may open, and which it has opened. Pure.
 // Guarantees: a route gets no port that `run.publish` would not get on this node.
 import { stringify } from 'smol-toml';
-import { isIp, isUnspecified } from '#model/address.ts';
-import { sha256Hex } from '#model/digest.ts';
-import type { StreamRoute } from '#model/generated.ts';
-import { type Reason, reasonOf } from '#model/reasons.ts';
-import { streamName } from '#model/routes.ts';
+import { isIp, isUnspecified } from '#model/core/address.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { StreamRoute } from '#model/core/generated.ts';
+import { type Reason, reasonOf } from '#model/explain/reasons.ts';
+import { streamName } from '#model/ingress/routes.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import { accessBeyond, streamAccessOf } from '#plan/grants/host-access.ts';
 import { streamRefusal } from '#plan/grants/node-policy.ts';

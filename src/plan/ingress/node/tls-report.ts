@@ -1,7 +1,7 @@
 // What an ingress node reports about the certificates of its hosts, and when it checks them again. Pure.
-import type { TlsReport } from '#model/generated.ts';
-import { isObject } from '#model/json.ts';
-import { parseTimestamp } from '#model/time.ts';
+import type { TlsReport } from '#model/core/generated.ts';
+import { isObject } from '#model/core/json.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 
 export type HostReport = TlsReport['hosts'][number];
 

@@ -1,11 +1,11 @@
 // Decides when a controller writes a backup, which ones it keeps, and what the operator must know about them. Pure.
 // Guarantees: only files with names of this module are removed, and never the newest one.
-import { targetSecret } from '#model/backups.ts';
-import { sha256Hex } from '#model/digest.ts';
-import type { Controller } from '#model/generated.ts';
-import { type Reason, reasonOf } from '#model/reasons.ts';
-import { secretKey } from '#model/secrets.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import { targetSecret } from '#model/backups/backups.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { Controller } from '#model/core/generated.ts';
+import { type Reason, reasonOf } from '#model/explain/reasons.ts';
+import { secretKey } from '#model/secrets/secrets.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { isRemote } from '#plan/backups/repository.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Assignment } from '#model/generated.ts';
+import type { Assignment } from '#model/core/generated.ts';
 import { unrecordedView } from '#plan/certificates/replacement.ts';
 import { lostNodeId, nodeToTakeOver, readNodeState, restoreRisks, takenOver } from './restore.ts';
 

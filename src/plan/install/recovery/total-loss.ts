@@ -1,14 +1,14 @@
 // Decides how a restored cluster continues on one new machine after all previous ones are lost. Pure.
 // Guarantees: no slot starts before its data is restored, and no app beside a missing bind mount. Each step can be repeated.
-import { nodeIdLabel, parseConstraint } from '#model/constraints.ts';
-import { isGlobal, isMachineFile, shareableVolumes } from '#model/defaults.ts';
-import type { Entry } from '#model/entry.ts';
-import type { ClusterMeta, Grant, Move, Service, Volume } from '#model/generated.ts';
-import { sameJson } from '#model/json.ts';
-import { sentenceOf, reasonOf } from '#model/reasons.ts';
-import { releaseVolumeCommand, restoreCommand } from '#model/reasons/commands.ts';
-import { shellWord } from '#model/shell-word.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { nodeIdLabel, parseConstraint } from '#model/placement/constraints.ts';
+import { isGlobal, isMachineFile, shareableVolumes } from '#model/apps/defaults.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { ClusterMeta, Grant, Move, Service, Volume } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { sentenceOf, reasonOf } from '#model/explain/reasons.ts';
+import { releaseVolumeCommand, restoreCommand } from '#model/core/commands.ts';
+import { shellWord } from '#model/core/shell-word.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { harmlessFiles } from '#plan/grants/host-access.ts';
 import { networkDataOf } from '#plan/backups/settings.ts';
 import { dataOf } from '#plan/backups/subject.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ReleaseInfo } from '#model/installation.ts';
+import type { ReleaseInfo } from '#model/install/installation.ts';
 import {
   checkMeshFit,
   checkNoTrial,

@@ -1,9 +1,16 @@
 // Decides which machines an upgrade or a rollback switches, and in which order, from what each machine says about itself.
 // Guarantees: refuses before the first machine changes. A machine that lies can stop an upgrade, but chooses no release for another one.
-import { PhotonError } from '#model/errors.ts';
-import { formatMisfit } from '#model/format.ts';
-import type { ClusterMeta } from '#model/generated.ts';
-import { type Architecture, installPaths, isReleaseId, type ReleaseInfo, unitProgramNames, unitPrograms } from '#model/installation.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { formatMisfit } from '#model/store/format.ts';
+import type { ClusterMeta } from '#model/core/generated.ts';
+import {
+  type Architecture,
+  installPaths,
+  isReleaseId,
+  type ReleaseInfo,
+  unitProgramNames,
+  unitPrograms,
+} from '#model/install/installation.ts';
 
 /** Prints what `readInstalled` reads. Changes nothing. */
 export const installedScript = `echo "current=$(cat ${installPaths.current}/release.json 2>/dev/null)"

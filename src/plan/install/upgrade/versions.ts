@@ -1,5 +1,5 @@
 // Finds which versions the programs of a cluster report.
-import type { ParsedEntry } from '#model/entry.ts';
+import type { ParsedEntry } from '#model/store/entry.ts';
 import { compareVersions } from './upgrade.ts';
 
 /** The programs with one version, such as `node/one` and `controller/c-4b1e90aa`. */

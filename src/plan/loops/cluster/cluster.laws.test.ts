@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import { replicasOf, updateOf } from '#model/defaults.ts';
-import type { Node, Service, ServiceInstance } from '#model/generated.ts';
+import { replicasOf, updateOf } from '#model/apps/defaults.ts';
+import type { Node, Service, ServiceInstance } from '#model/core/generated.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { planCluster } from './cluster.ts';
 import { recordedRevisions, withPromotion } from '#plan/apps/rollouts/requested-revision.ts';
-import { sameJson } from '#model/json.ts';
+import { sameJson } from '#model/core/json.ts';
 import { ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Service, ServiceInstance } from '#model/generated.ts';
-import { explain, reasonFields, reasonOf } from '#model/reasons.ts';
+import type { Service, ServiceInstance } from '#model/core/generated.ts';
+import { explain, reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import { routePortsTaken } from '#plan/placement/ports.ts';
 import { planCluster } from './cluster.ts';

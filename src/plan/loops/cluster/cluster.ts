@@ -3,10 +3,10 @@
 // stopped or moved in doubt; unchanged records are not written. If the planner fails for a service, that service stays as it is, its status
 // reports the fault, and the other services are planned.
 // The caller must: pass a snapshot of one revision, no older than the caller's own last write.
-import { dependenciesOf } from '#model/defaults.ts';
-import type { Entry } from '#model/entry.ts';
-import type { Service } from '#model/generated.ts';
-import { explain } from '#model/reasons.ts';
+import { dependenciesOf } from '#model/apps/defaults.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Service } from '#model/core/generated.ts';
+import { explain } from '#model/explain/reasons.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import { type ClusterAction, clusterActionKinds } from '#plan/core/cluster/actions.ts';
 import { planAuthorities } from '#plan/certificates/ca-rotation.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Service } from '#model/generated.ts';
+import type { Service } from '#model/core/generated.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import type { EventNote } from '#plan/core/event.ts';
 import { type ClusterFindings, eventsOfAction, eventsOfFindings, findingsOf, subjectOf } from './events.ts';

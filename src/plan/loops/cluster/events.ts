@@ -1,10 +1,10 @@
 // Events of a cluster: from each completed action of the controller, and from each new finding of a pass. `rows` has a row for every kind
 // of action; a row without events says why.
 // Guarantees: pure; the same action gives the same events; a subject has at most as many events as there are codes here.
-import type { CertificateAuthorities, IngressTable, Move, Node, ServiceInstance, ServiceStatus } from '#model/generated.ts';
-import { parseKey } from '#model/keys.ts';
-import type { AnyRecord } from '#model/kinds.ts';
-import { explain, type Explained, explainReason, type ReasonCode } from '#model/reasons.ts';
+import type { CertificateAuthorities, IngressTable, Move, Node, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
+import { parseKey } from '#model/core/keys.ts';
+import type { AnyRecord } from '#model/core/kinds.ts';
+import { explain, type Explained, explainReason, type ReasonCode } from '#model/explain/reasons.ts';
 import { backupEvents } from '#plan/backups/findings.ts';
 import { describeVersions } from '#plan/secrets/versions.ts';
 import type { ClusterAction, ClusterActionKind, RecordWrite } from '#plan/core/cluster/actions.ts';

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import { replicasOf, updateOf } from '#model/defaults.ts';
-import type { Service } from '#model/generated.ts';
+import { replicasOf, updateOf } from '#model/apps/defaults.ts';
+import type { Service } from '#model/core/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { LastKnownRecords } from '#plan/core/cluster/last-known.ts';
 

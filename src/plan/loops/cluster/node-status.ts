@@ -1,18 +1,18 @@
 // Updates node records: the state, an intent that was set by hand, and the controller's conditions. Marks the instances of lost nodes.
 // Guarantees: changes only fields of the controller; an action that depends on a node's absence checks it again in its transaction.
-import type { Entry } from '#model/entry.ts';
-import type { Condition, Node, ServiceInstance } from '#model/generated.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Condition, Node, ServiceInstance } from '#model/core/generated.ts';
 import { awaitsDecision } from '#plan/apps/services/registrations.ts';
-import { explain, reasonFields, reasonOf } from '#model/reasons.ts';
-import { isInServiceRange } from '#model/service-range.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import { explain, reasonFields, reasonOf } from '#model/explain/reasons.ts';
+import { isInServiceRange } from '#model/network/service-range.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { mergeConditions } from '#plan/core/conditions.ts';
 import { advanceReboot } from '#plan/reboots/record.ts';
 import { clockCondition } from '#plan/nodes/clock-skew.ts';
 import { absent, planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
 import { leftOnNodes } from '#plan/placement/drain.ts';
 import { suspended, suspensionOf } from '#plan/store/suspension.ts';
-import { sameJson } from '#model/json.ts';
+import { sameJson } from '#model/core/json.ts';
 import { dataOn } from '#plan/volumes/placement.ts';
 import { isAbsent, lostAtMs, type NodeView } from '#plan/nodes/node-health.ts';
 import { keepSince, massLossCondition, type ReportedCondition, unknownFieldConditions } from '#plan/core/cluster/status.ts';

@@ -4,8 +4,8 @@
 // if the last plan had nothing to do, to wait for or to report about it. With broken records, avoided ports or mass loss, nothing is
 // skipped.
 // The caller must: pass the same tables each time, and call `forget()` from time to time.
-import type { Entry } from '#model/entry.ts';
-import type { ClusterMeta, Node } from '#model/generated.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { ClusterMeta, Node } from '#model/core/generated.ts';
 import { UsageCache } from '#plan/placement/usage-cache.ts';
 import type { NodeView, NodeViews } from '#plan/nodes/node-health.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';

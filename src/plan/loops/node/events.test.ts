@@ -1,9 +1,9 @@
 import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { NodeReport, ServiceInstance } from '#model/generated.ts';
-import { type ReasonFields, reasonFields, reasonOf } from '#model/reasons.ts';
-import { timestamp } from '#model/time.ts';
+import type { NodeReport, ServiceInstance } from '#model/core/generated.ts';
+import { type ReasonFields, reasonFields, reasonOf } from '#model/explain/reasons.ts';
+import { timestamp } from '#model/core/time.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import type { EventNote } from '#plan/core/event.ts';
 import {

@@ -1,11 +1,20 @@
 // Creates the events of a node: from the results of the agent's actions, from changes between two snapshots, and from changed records.
 // Guarantees: pure. A failure that may pass within seconds creates no event. The number of events per subject is limited by the number of
 // codes.
-import type { ErrorFacts } from '#model/errors.ts';
+import type { ErrorFacts } from '#model/core/errors.ts';
 import { isLeaving, type LocalInstance } from '#plan/apps/instances/local-instances.ts';
-import type { NodeReport, ServiceInstance } from '#model/generated.ts';
-import { explain, type Explained, explainReason, reasonOfFailure, readReason, reasonOf, sentenceOf, withDetails } from '#model/reasons.ts';
-import { timestamp } from '#model/time.ts';
+import type { NodeReport, ServiceInstance } from '#model/core/generated.ts';
+import {
+  explain,
+  type Explained,
+  explainReason,
+  reasonOfFailure,
+  readReason,
+  reasonOf,
+  sentenceOf,
+  withDetails,
+} from '#model/explain/reasons.ts';
+import { timestamp } from '#model/core/time.ts';
 import { isTransientFailure } from '#plan/core/backoff.ts';
 import { conditionEvents, type EventNote } from '#plan/core/event.ts';
 import { isOutOfMemory, runKey } from '#plan/apps/health/health.ts';

@@ -2,9 +2,9 @@ import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import { reasonOf } from '#model/reasons.ts';
-import { dockerCapabilities } from '#model/defaults.ts';
-import type { Assignment, Run } from '#model/generated.ts';
+import { reasonOf } from '#model/explain/reasons.ts';
+import { dockerCapabilities } from '#model/apps/defaults.ts';
+import type { Assignment, Run } from '#model/core/generated.ts';
 import { desiredServer } from '#plan/ingress/node/caddy.ts';
 import { planAgainInMs, planNode } from './node.ts';
 import {

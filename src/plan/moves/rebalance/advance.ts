@@ -1,11 +1,11 @@
 // Carries out the steps of a rebalance: marks an instance for replacement as a drain does, or starts a move of data. Pure.
 // Guarantees: all progress is in the record. A service has one step under way, which begins only if all its instances are ready, no mass
 // loss holds, and the target still suits it. A step without data ends within twice the deadline of a rollout, and the drain of its instance.
-import { replicasOf, updateOf } from '#model/defaults.ts';
-import { driverOfRun } from '#model/drivers.ts';
-import type { Rebalance } from '#model/generated.ts';
-import { sameJson } from '#model/json.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import { replicasOf, updateOf } from '#model/apps/defaults.ts';
+import { driverOfRun } from '#model/core/drivers.ts';
+import type { Rebalance } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
 import { isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import { type InstanceView, partsOf } from '#plan/apps/services/instances.ts';

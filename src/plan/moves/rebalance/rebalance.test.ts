@@ -1,10 +1,10 @@
 // What a rebalance moves, and how the controller carries it out. The last test has its laws.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { updateOf } from '#model/defaults.ts';
-import type { Service } from '#model/generated.ts';
+import { updateOf } from '#model/apps/defaults.ts';
+import type { Service } from '#model/core/generated.ts';
 import fc from '#model/testing/fast-check.ts';
-import { timestamp } from '#model/time.ts';
+import { timestamp } from '#model/core/time.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { MovingCluster, serviceWith } from '#plan/moves/testing/moving-cluster.ts';
 import { explain } from '#plan/explain/why/why.ts';

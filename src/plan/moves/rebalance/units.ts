@@ -1,8 +1,8 @@
 // What a rebalance may move, and which nodes suit it. A unit is one slot, or all slots that move with some data.
 // Guarantees: a unit without data moves while its service answers all calls. The placer alone decides whether a node fits, and whether it
 // suits a service better.
-import { claimedPortsOf, replicasOf, serviceKindOf, updateOf } from '#model/defaults.ts';
-import type { Move, Service, ServiceRevision } from '#model/generated.ts';
+import { claimedPortsOf, replicasOf, serviceKindOf, updateOf } from '#model/apps/defaults.ts';
+import type { Move, Service, ServiceRevision } from '#model/core/generated.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import type { NodeUse } from '#plan/placement/node-usage.ts';
 import { Placer } from '#plan/placement/placer.ts';

@@ -1,8 +1,8 @@
 // A model cluster with backups, whose agents carry out the orders of restores.
 import assert from 'node:assert/strict';
-import type { Move, Service, VolumeOrder } from '#model/generated.ts';
-import { statusOfStep } from '#model/orders.ts';
-import { timestamp } from '#model/time.ts';
+import type { Move, Service, VolumeOrder } from '#model/core/generated.ts';
+import { statusOfStep } from '#model/volumes/orders.ts';
+import { timestamp } from '#model/core/time.ts';
 import { createContext } from '#plan/core/cluster/context.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import type { Obstacle } from '#plan/moves/group.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parse } from 'smol-toml';
 import fc from '#model/testing/fast-check.ts';
-import type { Assignment } from '#model/generated.ts';
+import type { Assignment } from '#model/core/generated.ts';
 import { begunAfter } from '#plan/apps/instances/task.ts';
 import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 import { planNode } from '#plan/loops/node/node.ts';

@@ -2,11 +2,11 @@
 // Guarantees: an address is chosen before its container exists, and stays as long as the container. It is never that of the bridge or of
 // another container there, running or not. If the engine refuses it as in use, another one is chosen.
 import { parse } from 'smol-toml';
-import { addressOfNumber, numberOfAddress } from '#model/address.ts';
-import { appAbilitiesOf } from '#model/drivers.ts';
+import { addressOfNumber, numberOfAddress } from '#model/core/address.ts';
+import { appAbilitiesOf } from '#model/core/drivers.ts';
 import { knownUnits, networkDriverOf } from '#plan/core/node/engines.ts';
-import type { Assignment, InstancePort } from '#model/generated.ts';
-import { sha256Hex } from '#model/digest.ts';
+import type { Assignment, InstancePort } from '#model/core/generated.ts';
+import { sha256Hex } from '#model/core/digest.ts';
 import { isLeaving, type LocalInstance } from '#plan/apps/instances/local-instances.ts';
 import { containerNetworkOf, needsMesh } from './service-addresses.ts';
 import { instanceKey, type NodeSnapshot } from '#plan/core/node/snapshot.ts';

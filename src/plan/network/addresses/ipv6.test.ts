@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parse } from 'smol-toml';
-import type { Assignment } from '#model/generated.ts';
+import type { Assignment } from '#model/core/generated.ts';
 import { planNode } from '#plan/loops/node/node.ts';
 import type { NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { applied, assignment, ipv6Network, later, network, nodeState, unit } from '#plan/loops/node/testing/fixtures.ts';

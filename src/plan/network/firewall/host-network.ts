@@ -1,7 +1,7 @@
 // The rules for containers on the machine's network. Pure.
 // Guarantees: such a container is known by the cgroup of its service, never by its user: it may run as root, and change to any user. It
 // gets neither the trust in root nor the identity of a process. Raw sockets pass all of these rules.
-import { sha256Hex } from '#model/digest.ts';
+import { sha256Hex } from '#model/core/digest.ts';
 import type { Cgroup } from '#plan/core/node/network-view.ts';
 
 interface Port {

@@ -1,7 +1,7 @@
 // e2e/machines/local-calls.real.test.ts tests the rules with packets.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Assignment, MTLSPolicy, ServiceInstance } from '#model/generated.ts';
+import type { Assignment, MTLSPolicy, ServiceInstance } from '#model/core/generated.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { assignment, nodeState, unit } from '#plan/loops/node/testing/fixtures.ts';
 import { parseLocalConnections } from './local-connections.ts';

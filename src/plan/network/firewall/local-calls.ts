@@ -1,9 +1,9 @@
 // Plans which calls between containers of this node stay in the kernel, and which open ones end. Pure.
 // Guarantees: if anything about a target is unknown, new calls go to the sidecar. An open call continues while the policies allow it, also
 // if its target drains or gets instances elsewhere.
-import { driversThat } from '#model/drivers.ts';
-import { appAbilitiesOf } from '#model/drivers.ts';
-import type { Assignment } from '#model/generated.ts';
+import { driversThat } from '#model/core/drivers.ts';
+import { appAbilitiesOf } from '#model/core/drivers.ts';
+import type { Assignment } from '#model/core/generated.ts';
 import { isEnding, type LocalInstance, localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 import { needsMesh } from '#plan/network/addresses/service-addresses.ts';
 import type { NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';

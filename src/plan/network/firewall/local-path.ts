@@ -1,6 +1,6 @@
 // Decides from test packets whether calls between this node's containers stay in the kernel, or pass the sidecars (ADR 15). Pure.
 // Guarantees: no call takes the kernel path before a test packet has. A single result changes no known path.
-import { type Reason, reasonOf } from '#model/reasons.ts';
+import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { probedIn } from './local-rules.ts';
 import type { FilterView } from '#plan/core/node/network-view.ts';

@@ -1,7 +1,7 @@
 // Writes the rules that forward calls between the bridges of one machine (ADR 15), and reads them back. Pure.
 // Guarantees: every packet of such a call is checked against the allowed pairs of bridges, so a call ends with its permission. The state of
 // a call is in the kernel's table of connections, and survives a replacement of these rules.
-import { sha256Hex } from '#model/digest.ts';
+import { sha256Hex } from '#model/core/digest.ts';
 
 export const localHeading = '# local calls\n';
 /** Bit of the connection mark: the packet filter of an agent forwards this call. */

@@ -1,7 +1,7 @@
 // Derives from the store which services of this node may call each other in the kernel, and at which instances. Pure.
 // Guarantees: while a record is unknown, the last decision stays. An unreadable record allows no new caller, and no instance.
-import { appAbilitiesOf } from '#model/drivers.ts';
-import type { Assignment, ServiceInstance } from '#model/generated.ts';
+import { appAbilitiesOf } from '#model/core/drivers.ts';
+import type { Assignment, ServiceInstance } from '#model/core/generated.ts';
 import type { AccessQuery } from '#plan/network/policies/access-policy.ts';
 import { mayCallLocally, readyOnOneNode } from '#plan/network/policies/local-calls.ts';
 import { anyService } from '#plan/network/policies/policy-order.ts';

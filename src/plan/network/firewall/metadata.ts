@@ -1,7 +1,7 @@
 // Keeps apps from a cloud's metadata service, which gives the machine's credentials to every caller. Pure.
 // Guarantees: DNS and NTP, which clouds serve at the same addresses, stay open. The bridge of a service is open only while all its instances
 // here ask for that, because a container can take the address of its neighbour.
-import { metadataAddresses } from '#model/address.ts';
+import { metadataAddresses } from '#model/core/address.ts';
 import { knownUnits, networkDriverOf } from '#plan/core/node/engines.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 

@@ -1,8 +1,8 @@
 // agent/packet-filter/isolation.real.test.ts tests the rules with packets.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sha256Hex } from '#model/digest.ts';
-import type { Assignment } from '#model/generated.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { Assignment } from '#model/core/generated.ts';
 import { applied, assignment, ipv6Network, network, nodeState, unit } from '#plan/loops/node/testing/fixtures.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { newPortsOf } from '#plan/network/sidecars/new-ports.ts';

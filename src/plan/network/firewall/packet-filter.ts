@@ -2,17 +2,17 @@
 // Guarantees: what is unknown keeps its rules. Without a trusted store the rules stay as they are, and are restored if another program
 // removes them. They are removed only after the node was, and when nothing of it runs any more. A private port has its rules before a
 // sidecar opens it, and until the sidecar has closed it. The rules of local calls follow the containers that run.
-import { parseCalledName } from '#model/address.ts';
-import { hostPortsOf } from '#model/defaults.ts';
-import { appAbilitiesOf, driverOf } from '#model/drivers.ts';
+import { parseCalledName } from '#model/core/address.ts';
+import { hostPortsOf } from '#model/apps/defaults.ts';
+import { appAbilitiesOf, driverOf } from '#model/core/drivers.ts';
 import { knownUnits } from '#plan/core/node/engines.ts';
-import type { Assignment } from '#model/generated.ts';
-import { type Reason, reasonOf } from '#model/reasons.ts';
-import { dnsAddressOf } from '#model/service-range.ts';
-import { isOnTrial } from '#model/trial.ts';
-import { shortened } from '#model/unit-names.ts';
+import type { Assignment } from '#model/core/generated.ts';
+import { type Reason, reasonOf } from '#model/explain/reasons.ts';
+import { dnsAddressOf } from '#model/network/service-range.ts';
+import { isOnTrial } from '#model/network/trial.ts';
+import { shortened } from '#model/apps/unit-names.ts';
 import { reservedService } from '#model/validation/rules.ts';
-import { sha256Hex } from '#model/digest.ts';
+import { sha256Hex } from '#model/core/digest.ts';
 import type { Steps } from '#plan/apps/instances/local-instances.ts';
 import { userOf } from '#plan/grants/process-users.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';

@@ -3,8 +3,8 @@
 // this agent's bridges and ports: rules of other programs, and of other agents on the machine, decide as before. The same facts give the same
 // text.
 // Addresses of the callers are rewritten before the sidecar sees them, so that no user can choose one.
-import { numberOfAddress } from '#model/address.ts';
-import { dnsAddressOf, dnsQueryRate, dnsQueueOf } from '#model/service-range.ts';
+import { numberOfAddress } from '#model/core/address.ts';
+import { dnsAddressOf, dnsQueryRate, dnsQueueOf } from '#model/network/service-range.ts';
 import { hostInputRules, hostMarkRules, hostOutputRules, type HostService, hostSourceRules, inCgroup } from './host-network.ts';
 import { internalRules } from './internal.ts';
 import { metadataRules } from './metadata.ts';

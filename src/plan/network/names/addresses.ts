@@ -2,12 +2,12 @@
 // Guarantees: pure; the order of the facts does not matter. An address belongs to one name at a time: its record has the address as its key.
 // A name keeps its address as long as records need it and the range has it. After its release, no other name gets the address for a day. What
 // an unreadable record may describe stays as it is.
-import { addressOfNumber, type CalledPort, calledName, numberOfAddress, parseCalledName } from '#model/address.ts';
-import { canonicalJson, sha256Hex } from '#model/digest.ts';
-import type { Entry } from '#model/entry.ts';
-import type { ServiceAddress } from '#model/generated.ts';
-import { isInServiceRange, type ServiceRange } from '#model/service-range.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { addressOfNumber, type CalledPort, calledName, numberOfAddress, parseCalledName } from '#model/core/address.ts';
+import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { ServiceAddress } from '#model/core/generated.ts';
+import { isInServiceRange, type ServiceRange } from '#model/network/service-range.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 
 type AddressEntry = Entry<ServiceAddress>;
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ServiceAddress, ServiceInstance } from '#model/generated.ts';
+import type { ServiceAddress, ServiceInstance } from '#model/core/generated.ts';
 import { withInstanceReport } from '#plan/reports/copy.ts';
 import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { planAddresses } from './plan.ts';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import { numberOfAddress } from '#model/address.ts';
-import type { ServiceAddress } from '#model/generated.ts';
-import { parseServiceRange, type ServiceRange } from '#model/service-range.ts';
+import { numberOfAddress } from '#model/core/address.ts';
+import type { ServiceAddress } from '#model/core/generated.ts';
+import { parseServiceRange, type ServiceRange } from '#model/network/service-range.ts';
 import { emptyTables } from '#plan/core/cluster/snapshot.ts';
 import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { planAddresses } from './plan.ts';

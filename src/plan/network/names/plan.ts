@@ -1,8 +1,8 @@
 // Gives each service a virtual address, and each name that a service or policy mentions, so that names resolve before their service exists.
 // Runs beside the cluster planner.
 // Guarantees: pure; without a valid record of the cluster, nothing changes. All writes for one name are one transaction.
-import { keyOf } from '#model/keys.ts';
-import { timestamp } from '#model/time.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import { remove, replace } from '#plan/core/cluster/context.ts';
 import { confirmedNowMs } from '#plan/nodes/clock-skew.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Run } from '#model/generated.ts';
+import type { Run } from '#model/core/generated.ts';
 import type { FilterView, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import { namesOf, packetFilterKey } from '#plan/network/firewall/packet-filter.ts';
 import { planNode } from '#plan/loops/node/node.ts';

@@ -1,8 +1,8 @@
 // Decides the /etc/resolv.conf of containers. Pure.
 // Guarantees: containers ask the sidecar themselves, because Docker's own DNS server ends with dockerd. All containers of an agent mount the
 // same file, so running ones follow a change of `service_range`. If names stop working, the file leads to Docker's server.
-import type { Assignment, Run } from '#model/generated.ts';
-import { networkFilesOf } from '#model/joins.ts';
+import type { Assignment, Run } from '#model/core/generated.ts';
+import { networkFilesOf } from '#model/apps/joins.ts';
 import { knownUnits, networkDriverOf } from '#plan/core/node/engines.ts';
 import type { Steps } from '#plan/apps/instances/local-instances.ts';
 import { mayHaveNames } from '#plan/network/firewall/packet-filter.ts';

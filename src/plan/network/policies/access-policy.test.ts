@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import type { MTLSPolicy } from '#model/generated.ts';
+import type { MTLSPolicy } from '#model/core/generated.ts';
 import { type Access, type AccessQuery, accessOf, describeAccess, meshAccessOf } from './access-policy.ts';
 import { accessQueries, isOpen, mayCall } from '#plan/network/policies/testing/policies.ts';
 

@@ -3,8 +3,8 @@
 // cluster's `mesh_access`. Routes of a service admit Caddy unless a policy denies it. A caller without an identity could be any service, so
 // it is allowed only if every service is.
 // People are allowed unless a policy denies it: their role could also change the policies.
-import type { TargetSpec } from '#model/call-target.ts';
-import type { ClusterMeta, MTLSPolicy } from '#model/generated.ts';
+import type { TargetSpec } from '#model/network/call-target.ts';
+import type { ClusterMeta, MTLSPolicy } from '#model/core/generated.ts';
 import { peopleCaller, reservedService } from '#model/validation/rules.ts';
 import {
   anyService,

@@ -1,6 +1,6 @@
 // Decides which calls may stay in the kernel of one machine, for the agent and photoncloud-ctl. Pure.
 // Guarantees: a call that the sidecars would refuse, or for which a policy or the target asks for TLS, never does.
-import type { Service, ServiceInstance } from '#model/generated.ts';
+import type { Service, ServiceInstance } from '#model/core/generated.ts';
 import { accessOf, type AccessQuery } from './access-policy.ts';
 import { resolvePolicy } from './mtls-policy.ts';
 

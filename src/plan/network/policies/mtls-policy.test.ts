@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import type { Environment, MTLSPolicy } from '#model/generated.ts';
+import type { Environment, MTLSPolicy } from '#model/core/generated.ts';
 import {
   type Caller,
   type PolicyQuery,

@@ -1,8 +1,8 @@
 // Resolves mTLS policies, for callers, callees and photoncloud-ctl.
 // Guarantees: the result does not depend on the order of the policies; a target accepts every transport that a caller's sidecar chooses,
 // if both read the same records and neither overrides its mode. Callers pass an unreadable Service as 'unknown', never as undefined.
-import type { TargetSpec } from '#model/call-target.ts';
-import type { Environment, MTLSPolicy } from '#model/generated.ts';
+import type { TargetSpec } from '#model/network/call-target.ts';
+import type { Environment, MTLSPolicy } from '#model/core/generated.ts';
 import { accessOf, type AccessQuery } from './access-policy.ts';
 import { anyService, type DecidingPolicy, decidingPolicy, describePolicy, mostSpecific, namedSources } from './policy-order.ts';
 

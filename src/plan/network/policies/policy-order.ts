@@ -1,7 +1,7 @@
 // Chooses the policy that decides for a pair of services: for the mode among policies with a mode, for the access among those with `access`.
 // Guarantees: the result does not depend on the order of the policies.
-import type { Environment, MTLSPolicy } from '#model/generated.ts';
-import { parseTimestamp } from '#model/time.ts';
+import type { Environment, MTLSPolicy } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 
 /** Any service in a policy; a caller without an identity in a query. */
 export const anyService = '*';

@@ -1,8 +1,8 @@
 // Decides what a node reports about the callers of its services. `policy suggest` makes policies from it.
 // Guarantees: a new caller is reported at once, anything else every few hours; the report is bounded.
-import type { SeenCalls } from '#model/generated.ts';
-import type { CallView } from '#model/sidecar-view.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import type { SeenCalls } from '#model/core/generated.ts';
+import type { CallView } from '#model/network/sidecar-view.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 
 /** Callers are remembered for this long. */
 export const dayMs = 86_400_000;

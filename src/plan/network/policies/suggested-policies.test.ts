@@ -1,9 +1,9 @@
 // What nodes report about callers, and the policies that are suggested from it.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { MTLSPolicy, SeenCalls } from '#model/generated.ts';
-import type { CallView } from '#model/sidecar-view.ts';
-import { timestamp } from '#model/time.ts';
+import type { MTLSPolicy, SeenCalls } from '#model/core/generated.ts';
+import type { CallView } from '#model/network/sidecar-view.ts';
+import { timestamp } from '#model/core/time.ts';
 import { accessOf } from './access-policy.ts';
 import { dayMs, latestCalls, mostCalls, nextReport, reportEveryMs, silentMs } from './seen-calls.ts';
 import { suggestPolicies, type SuggestionFacts } from './suggested-policies.ts';

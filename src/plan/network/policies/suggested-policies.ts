@@ -1,9 +1,9 @@
 // Suggests the policies that allow the calls of the last day, so that `mesh_access: deny` refuses none of them.
 // Guarantees: with the suggested policies, exactly the calls that were seen and those that policies already allow are allowed. A call that
 // a policy denies stays denied. Reports of nodes are claims: each suggestion names the nodes that saw the call.
-import { sha256Hex } from '#model/digest.ts';
-import type { MTLSPolicy, SeenCalls } from '#model/generated.ts';
-import { parseTimestamp } from '#model/time.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { MTLSPolicy, SeenCalls } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import { type AccessQuery, accessOf } from './access-policy.ts';
 import { anyService } from './policy-order.ts';

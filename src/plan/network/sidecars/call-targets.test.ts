@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { CallTarget } from '#model/generated.ts';
+import type { CallTarget } from '#model/core/generated.ts';
 import { planCallTargets } from './call-targets.ts';
 import { withNodeReport } from '#plan/reports/copy.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';

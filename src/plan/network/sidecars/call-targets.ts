@@ -1,11 +1,11 @@
 // Derives the records that sidecars read instead of services. Runs beside the cluster planner.
 // Guarantees: pure; a service that is invalid, or deleted with instances left, keeps what its last valid record said.
 // The caller must: write these actions before all others, so that no instance is placed before its record exists.
-import { targetSpecOf } from '#model/call-target.ts';
-import type { Entry } from '#model/entry.ts';
-import type { CallTarget, Service } from '#model/generated.ts';
-import { sameJson } from '#model/json.ts';
-import { keyOf } from '#model/keys.ts';
+import { targetSpecOf } from '#model/network/call-target.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { CallTarget, Service } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import { publishedAuth } from '#plan/ingress/cluster/forward-auth.ts';
 import { sitePartOf, sitesOf } from './sites.ts';

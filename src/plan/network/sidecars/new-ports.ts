@@ -1,8 +1,8 @@
 // Finds the ports of the machine that a service is about to take. Pure.
 // Guarantees: a port that is in use at that time gets no rules and no sidecar, so the program there keeps its clients. A port that a
 // sidecar's configuration names, or that a started app has, is not new: a program that takes it later is an impostor.
-import { appAbilitiesOf, driverOf } from '#model/drivers.ts';
-import type { Assignment } from '#model/generated.ts';
+import { appAbilitiesOf, driverOf } from '#model/core/drivers.ts';
+import type { Assignment } from '#model/core/generated.ts';
 import { knownUnits } from '#plan/core/node/engines.ts';
 import { listens } from '#plan/apps/instances/task.ts';
 import type { SidecarPort } from '#plan/network/firewall/rules.ts';

@@ -1,6 +1,6 @@
 // The sites of nodes.
 // Guarantees: pure; reads only the label of a node's record, which no report changes.
-import type { CallTarget, Node } from '#model/generated.ts';
+import type { CallTarget, Node } from '#model/core/generated.ts';
 import type { InvalidIndex } from '#plan/core/cluster/invalid-records.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 

@@ -1,5 +1,5 @@
 // Chooses the instance for a new connection of a tunnel. Pure.
-import type { ServiceInstance } from '#model/generated.ts';
+import type { ServiceInstance } from '#model/core/generated.ts';
 
 /** Ids of instances, by how earlier connections ended. */
 export interface ConnectionHistory {

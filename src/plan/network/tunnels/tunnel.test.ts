@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { Run } from '#model/generated.ts';
+import type { Run } from '#model/core/generated.ts';
 import { assignment, unit } from '#plan/loops/node/testing/fixtures.ts';
 import type { Unit } from '#plan/core/unit.ts';
 import { type Candidate, chooseInstance, isReady } from './choice.ts';

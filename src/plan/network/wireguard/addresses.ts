@@ -1,10 +1,10 @@
 // Decides which address a node or a device gets in the WireGuard mesh. Pure.
 // Guarantees: no peer chooses its address, and none gets the address or the key of another. An unreadable record keeps its address.
-import { addressOfNumber, numberOfAddress } from '#model/address.ts';
-import type { Entry, ParsedEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { Peer } from '#model/generated.ts';
-import { parseServiceRange } from '#model/service-range.ts';
+import { addressOfNumber, numberOfAddress } from '#model/core/address.ts';
+import type { Entry, ParsedEntry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Peer } from '#model/core/generated.ts';
+import { parseServiceRange } from '#model/network/service-range.ts';
 
 /** The records of all peers. */
 export interface Peers {

@@ -1,7 +1,7 @@
 // Decides which peers a node's WireGuard interface has, and on which path each is reached. Pure.
 // Guarantees: a node accepts from a peer only its own address and those of its devices. Only a member of the store may send for others.
-import type { Peer } from '#model/generated.ts';
-import { endpointAt, isInRange, keepaliveS, wireguardPort } from '#model/wireguard.ts';
+import type { Peer } from '#model/core/generated.ts';
+import { endpointAt, isInRange, keepaliveS, wireguardPort } from '#model/network/wireguard.ts';
 import { byAddress } from './addresses.ts';
 
 /** What a node keeps of the mesh, so that it needs no store to restore it. */

@@ -2,8 +2,8 @@
 // Guarantees: a peer that is no node reaches only the open ports, and gets only answers. No peer reaches an address outside the mesh
 // through this node, and no other network can use an address of the mesh as its source. WireGuard's own packets stay out of the tunnel,
 // in which they would circle.
-import type { IngressTable, StreamRoute } from '#model/generated.ts';
-import { wireguardInterface, wireguardPort } from '#model/wireguard.ts';
+import type { IngressTable, StreamRoute } from '#model/core/generated.ts';
+import { wireguardInterface, wireguardPort } from '#model/network/wireguard.ts';
 import { addressesOf } from '#plan/ingress/node/caddy.ts';
 import { isForwarding, othersOf, type WireguardState } from './interface.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Entry } from '#model/entry.ts';
-import type { Peer } from '#model/generated.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Peer } from '#model/core/generated.ts';
 import { memberTroubles } from '#plan/install/wireguard.ts';
 import { assignAddress } from './addresses.ts';
 import {

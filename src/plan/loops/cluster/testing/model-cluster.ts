@@ -1,15 +1,15 @@
 // A cluster in memory for the planner's tests: a store that checks guards, a clock, and agents that do their work.
 // Guarantees: a write is refused if its guards do not hold, as in the store; every written record is checked.
-import type { PruneResult } from '#model/backups.ts';
+import type { PruneResult } from '#model/backups/backups.ts';
 import assert from 'node:assert/strict';
-import { encodeRecord, parseEntry } from '#model/entry.ts';
-import { formatVersion } from '#model/format.ts';
-import type { Assignment, Node, Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
-import { keyOf, parseKey } from '#model/keys.ts';
-import { reasonFieldsOf } from '#model/reasons.ts';
-import { timestamp } from '#model/time.ts';
-import type { AnyRecord, Kind } from '#model/kinds.ts';
-import type { SecretId } from '#model/secrets.ts';
+import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { formatVersion } from '#model/store/format.ts';
+import type { Assignment, Node, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
+import { keyOf, parseKey } from '#model/core/keys.ts';
+import { reasonFieldsOf } from '#model/explain/reasons.ts';
+import { timestamp } from '#model/core/time.ts';
+import type { AnyRecord, Kind } from '#model/core/kinds.ts';
+import type { SecretId } from '#model/secrets/secrets.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import { type ClusterPlan, planCluster } from '#plan/loops/cluster/cluster.ts';

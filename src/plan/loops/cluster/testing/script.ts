@@ -3,10 +3,10 @@
 // changes only if a decision does.
 import assert from 'node:assert/strict';
 import { parse } from 'yaml';
-import type { JobRun, Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
-import { parseKey } from '#model/keys.ts';
-import type { Kind } from '#model/kinds.ts';
-import { parseTimestamp, timestamp } from '#model/time.ts';
+import type { JobRun, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
+import { parseKey } from '#model/core/keys.ts';
+import type { Kind } from '#model/core/kinds.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 import { clusterId, ModelCluster, serviceOf } from './model-cluster.ts';
 

@@ -1,9 +1,9 @@
 // For tests: short ways to create a node's snapshot, and to apply a plan to it.
 import { imageKey } from '#plan/core/node/images-view.ts';
 import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
-import { sha256Hex } from '#model/digest.ts';
+import { sha256Hex } from '#model/core/digest.ts';
 import { knownUnits } from '#plan/core/node/engines.ts';
-import type { Assignment, DriverName } from '#model/generated.ts';
+import type { Assignment, DriverName } from '#model/core/generated.ts';
 import {
   type InstanceMemory,
   instanceName,

@@ -1,6 +1,6 @@
 // Random policies, and a second, minimal implementation of their order: filter, filter, sort, first.
 import fc from '#model/testing/fast-check.ts';
-import type { Environment, MTLSPolicy } from '#model/generated.ts';
+import type { Environment, MTLSPolicy } from '#model/core/generated.ts';
 import type { AccessQuery } from '#plan/network/policies/access-policy.ts';
 import type { Resolution } from '#plan/network/policies/mtls-policy.ts';
 

@@ -1,0 +1,22 @@
+// Names of the containers and processes that agents run for instances. Operators find them on the node by these names.
+import { sha256Hex } from '#model/core/digest.ts';
+
+/** Longest host name in Linux. Docker does not limit container names, but uses them as host names. */
+const longestHostName = 63;
+
+/** Shortens a name that is too long: its start, then its digest. */
+export function shortened(name: string, limit: number): string {
+  return name.length <= limit ? name : `${name.slice(0, limit - 17)}-${sha256Hex(name).slice(0, 16)}`;
+}
+
+export function containerName(cluster: string, instance: string): string {
+  return shortened(`pc-${cluster}-${instance}`, longestHostName);
+}
+
+/** The default host name of a container. It survives updates, because apps such as RabbitMQ keep their data under it. */
+export function hostnameOf(service: string, slot: number): string {
+  return shortened(`${service}-${slot}`, longestHostName);
+}
+
+/** Prefix of app processes, which distinguishes them from the agent, the sidecar and Caddy. */
+export const appProcessPrefix = 'app-';

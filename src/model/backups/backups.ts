@@ -1,0 +1,49 @@
+// Names in backups: the secrets of targets and repositories, and the commands that a grant covers.
+import type { Backup, BackupCommands, BackupRepository, BackupSettings } from '#model/core/generated.ts';
+import { clusterScope, type SecretId } from '#model/secrets/secrets.ts';
+
+/** What a target needs for a login: for S3 the first two, for SFTP the last. */
+export interface TargetKeys {
+  access_key_id?: string;
+  secret_access_key?: string;
+  private_key?: string;
+}
+
+/** The deletion of old backups by the controller. */
+export interface Prune extends NonNullable<Backup['prune']> {
+  repository: BackupRepository;
+}
+
+/** `staying`: the ids of all backups that the repository has afterwards. */
+export type PruneResult = { staying: readonly string[] } | { problem: string };
+
+/** The tag of a snapshot that only uploads data before a stop. */
+export const unfinishedTag = 'unfinished';
+
+const [ofTarget, ofRepository] = ['backup-target:', 'backup-password:'];
+
+/** Its value is `TargetKeys`, as JSON. */
+export function targetSecret(target: string): SecretId {
+  return { scope: clusterScope, name: `${ofTarget}${target}` };
+}
+
+export function isTargetSecret({ name, scope }: SecretId): boolean {
+  return scope === clusterScope && name.startsWith(ofTarget);
+}
+
+/** The password of a repository has no record: controllers derive it. */
+export function passwordSecret(path: string): SecretId {
+  return { scope: clusterScope, name: `${ofRepository}${path.replaceAll('/', ':')}` };
+}
+
+/** The inverse of `passwordSecret`; undefined for any other secret. */
+export function repositoryPathIn({ name, scope }: SecretId): string | undefined {
+  return scope === clusterScope && name.startsWith(ofRepository) ? name.slice(ofRepository.length).replaceAll(':', '/') : undefined;
+}
+
+/** As a field of an assignment. Empty without commands, so that other settings change no digest. */
+export function backupCommandsOf({ backup = {} }: { backup?: BackupSettings }): { backup?: BackupCommands } {
+  const { after, before, dump, load } = backup;
+  if (!(after ?? before ?? dump ?? load)) return {};
+  return { backup: { ...(dump && { dump }), ...(load && { load }), ...(before && { before }), ...(after && { after }) } };
+}

@@ -1,0 +1,15 @@
+// Rules for `backup` of a service or of the cluster.
+import { backupCommandsOf } from './backups.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import type { ClusterMeta, Service } from '#model/core/generated.ts';
+import type { Refuse } from '#model/validation/problem.ts';
+
+export function checkBackup(record: ClusterMeta | Service, refuse: Refuse): void {
+  const { dump = [], stop } = record.backup ?? {};
+  const run = 'run' in record ? record.run : undefined;
+  if (!run || !abilitiesOf(run).isContainer)
+    for (const [name, command] of Object.entries(backupCommandsOf(record).backup ?? {}))
+      refuse(`$.backup.${name}`, command, 'container', 'runs in the image of a service; set it on a service with an image');
+  if (stop && dump.length > 0)
+    refuse('$.backup.stop', stop, 'dump', 'saves the files, and dump needs a running app; leave one of them out');
+}

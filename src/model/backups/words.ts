@@ -1,0 +1,16 @@
+// The words for what a backup contains, which all lists use.
+import type { BackupContent } from '#model/core/generated.ts';
+
+export const contentWords: Record<BackupContent, string> = {
+  dump: 'dump',
+  sqlite: 'SQLite, other files changing',
+  stopped: 'files of the stopped app',
+  files: 'changing files',
+};
+
+export const changingFilesAdvice = 'a copy of changing files may be inconsistent; to stop the app briefly for it, set backup.stop: true';
+
+/** Returns a line with that advice if one of these backups needs it, else an empty text. */
+export function changingFilesNote(rows: readonly { backup_content?: BackupContent }[]): string {
+  return rows.some(({ backup_content: content }) => content === 'files' || content === 'sqlite') ? `note: ${changingFilesAdvice}\n` : '';
+}

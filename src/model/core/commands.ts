@@ -1,0 +1,61 @@
+// Commands that an operator is advised to run. Each exists; a test calls the help of all of them.
+import type { ServiceInstance } from './generated.ts';
+import { type Kind, type KindInfo, kinds } from './kinds.ts';
+import { type SecretId, stackOfScope } from '#model/secrets/secrets.ts';
+
+/** Edits a record. */
+export function editCommand(kind: Kind, ...ids: string[]): string {
+  const info: KindInfo = kinds[kind];
+  return ['photoncloud-ctl edit', kind, ...(ids.length > 0 ? [ids.join('/')] : []), ...(info.operator ? [] : ['--force'])].join(' ');
+}
+
+/** Lets an instance leave the node that it is bound to; an instance without a slot was registered by hand. */
+export function releaseCommand({ instance_id: id, pinned, service, slot }: ServiceInstance): string {
+  return pinned || slot === undefined ? deleteCommand(`${service}/${id}`) : releaseVolumeCommand(`${service}/${slot}`);
+}
+
+/** Where an operator reads the output of an instance. One without a slot was started by another program. */
+export function outputPlace({ instance_id: id, node_id: node, slot }: ServiceInstance): string {
+  return slot === undefined ? `the app's own log on ${node}` : `its output: photoncloud-ctl logs ${id}`;
+}
+
+/** `instance`: `SERVICE/INSTANCE_ID` */
+export function deleteCommand(instance: string): string {
+  return `photoncloud-ctl delete instance ${instance}`;
+}
+
+/** Releases the data of slots, each as `SERVICE/SLOT`. */
+export function releaseVolumeCommand(...slots: string[]): string {
+  return `photoncloud-ctl volume release ${slots.join(' ')}`;
+}
+
+/** `slot`: `SERVICE` or `SERVICE/SLOT` */
+export function restoreCommand(slot: string): string {
+  return `photoncloud-ctl backup restore ${slot}`;
+}
+
+/** Makes the outdated copy on a node current again. */
+export function revertCommand(slot: string, node: string): string {
+  return `photoncloud-ctl volume move ${slot} --to ${node} --machine-is-off`;
+}
+
+export function upgradeCommand(server: string, image: string): string {
+  return `photoncloud-ctl db upgrade ${server} ${image}`;
+}
+
+export function uncordonCommand(node: string): string {
+  return `photoncloud-ctl node uncordon ${node}`;
+}
+
+export function pushCommand(image: string, node: string): string {
+  return `photoncloud-ctl image push ${image} --node ${node}`;
+}
+
+export function secretCommand(verb: 'create' | 'set' | 'delete', { name, scope }: SecretId): string {
+  const stack = stackOfScope(scope);
+  return ['photoncloud-ctl', 'secret', verb, name, ...(stack === undefined ? [] : ['--stack', stack])].join(' ');
+}
+
+export function loginCommand(registry: string, stack?: string): string {
+  return `photoncloud-ctl registry login ${registry} --user USER${stack === undefined ? '' : ` --stack ${stack}`}`;
+}

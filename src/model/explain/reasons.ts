@@ -1,0 +1,151 @@
+// Why something is as it is, as data: a closed set of codes, each with typed details and one row in its subject.
+// Guarantees: programs compare codes and read details, never a sentence; a code that this version does not know is shown as it is;
+// details that `reasonOf` made fit into a record.
+import type { ErrorFacts } from '#model/core/errors.ts';
+import type { Condition, ReasonDetails, ServiceInstance } from '#model/core/generated.ts';
+import { accessReasons } from '#model/access/reasons.ts';
+import { appReasons } from '#model/apps/reasons.ts';
+import { backupReasons } from '#model/backups/reasons.ts';
+import { certificateReasons } from '#model/certificates/reasons.ts';
+import { failureReasons } from '#model/core/failures.ts';
+import { type Details, fits, type Row, type Shape } from '#model/core/reason-row.ts';
+import { recordReasons } from '#model/core/reasons.ts';
+import { alertReasons } from './alert-reasons.ts';
+import { imageReasons } from '#model/images/reasons.ts';
+import { ingressReasons } from '#model/ingress/reasons.ts';
+import { installReasons } from '#model/install/reasons.ts';
+import { jobReasons } from '#model/jobs/reasons.ts';
+import { moveReasons } from '#model/moves/reasons.ts';
+import { networkReasons } from '#model/network/reasons.ts';
+import { nodeReasons } from '#model/nodes/reasons.ts';
+import { placementReasons } from '#model/placement/reasons.ts';
+import { secretReasons } from '#model/secrets/reasons.ts';
+import { distrustReasons, storeReasons } from '#model/store/reasons.ts';
+import { volumeReasons } from '#model/volumes/reasons.ts';
+
+const reasons = {
+  ...failureReasons,
+  ...recordReasons,
+  ...distrustReasons,
+  ...storeReasons,
+  ...certificateReasons,
+  ...secretReasons,
+  ...accessReasons,
+  ...imageReasons,
+  ...volumeReasons,
+  ...networkReasons,
+  ...ingressReasons,
+  ...nodeReasons,
+  ...placementReasons,
+  ...appReasons,
+  ...jobReasons,
+  ...moveReasons,
+  ...backupReasons,
+  ...installReasons,
+  ...alertReasons,
+} as const;
+
+export type ReasonCode = keyof typeof reasons;
+type DetailsOf<C extends ReasonCode> = Parameters<(typeof reasons)[C]['sentence']>[0];
+/** A code with its details. */
+export type Reason<C extends ReasonCode = ReasonCode> = { [K in C]: { readonly code: K; readonly details: DetailsOf<K> } }[C];
+/** Details may be left out if the code has none that it needs. */
+type Given<C extends ReasonCode> = [Needed<DetailsOf<C>>] extends [never] ? [details?: DetailsOf<C>] : [details: DetailsOf<C>];
+type Needed<D> = { [N in keyof D]-?: undefined extends D[N] ? never : N }[keyof D];
+
+const longest = { text: 1000, list: 64 };
+
+export function reasonOf<C extends ReasonCode>(code: C, ...[details]: Given<C>): Reason<C> {
+  return { code, details: fittingDetails(details ?? {}) };
+}
+
+function fittingDetails(details: object): Record<string, unknown> {
+  const given = Object.entries(details).filter(([, value]) => value !== undefined);
+  return Object.fromEntries(given.map(([name, value]) => [name, fitting(value)]));
+}
+
+function fitting(value: unknown): unknown {
+  if (Array.isArray(value)) return value.slice(0, longest.list).map(fitting);
+  return typeof value === 'string' ? cut(value) : value;
+}
+
+function cut(text: string): string {
+  return text.length > longest.text ? `${text.slice(0, longest.text - 1)}…` : text;
+}
+
+/** A failure as a reason: the code of its error, the error in words, and its facts. */
+export function reasonOfFailure({ code, message, facts }: { code: string; message: string; facts?: ErrorFacts }): Reason {
+  return readReason(code, fittingDetails({ problem: message, ...facts })) ?? reasonOf('internal', { problem: message });
+}
+
+/** The same reason with more details; its code need not have all of them. */
+export function withDetails({ code, details }: Reason, more: ReasonDetails): Reason {
+  return { code, details: { ...details, ...more } } as Reason;
+}
+
+/** The sentence of a reason, for the operator. */
+export function sentenceOf({ code, details }: Reason): string {
+  return rowOf(code).sentence(details as Details<Shape>);
+}
+
+/** A reason as a record carries it; undefined if this version does not know the code, or if the details are not those of the code. */
+export function readReason(code: string | undefined, details: Readonly<Record<string, unknown>> = {}): Reason | undefined {
+  return isReasonCode(code) && fits(rowOf(code).shape, details) ? ({ code, details } as unknown as Reason) : undefined;
+}
+
+/** Whether this version knows the code. */
+export function isReasonCode(code: string | undefined): code is ReasonCode {
+  return code !== undefined && Object.hasOwn(reasons, code);
+}
+
+/** Returns the row of a code, without the types of its details. */
+export function rowOf(code: ReasonCode): Row<Shape> {
+  return reasons[code] as unknown as Row<Shape>;
+}
+
+// ---------------------------------------------------------------- in records
+
+/** A reason in a condition, a blocked entry or an event. */
+export interface Explained<C extends ReasonCode = ReasonCode> {
+  reason: C;
+  details?: ReasonDetails;
+  message: string;
+}
+
+export function explain<C extends ReasonCode>(code: C, ...given: Given<C>): Explained<C> {
+  return explainReason(reasonOf(code, ...given) as Reason) as Explained<C>;
+}
+
+export function explainReason(reason: Reason): Explained {
+  return { reason: reason.code, ...(hasDetails(reason) && { details: reason.details as ReasonDetails }), message: cut(sentenceOf(reason)) };
+}
+
+/** The fields by which an instance, and a task of a job, carry their reason. A record that an operator wrote may have the text alone. */
+export type ReasonFields = Pick<ServiceInstance, 'reason' | 'reason_code' | 'reason_details'>;
+
+export function reasonFields(reason: Reason): ReasonFields {
+  return explainedFields(explainReason(reason));
+}
+
+/** The same of what a condition or a blocked entry says. */
+export function explainedFields({ reason, details, message }: Pick<Condition, 'reason' | 'details' | 'message'>): ReasonFields {
+  return { reason: `${reason}: ${message}`.slice(0, longest.text), reason_code: reason, ...(details && { reason_details: details }) };
+}
+
+/** The reason that a record carries, as it was written. */
+export function reasonFieldsOf({ reason, reason_code, reason_details }: ReasonFields): ReasonFields {
+  return {
+    ...(reason !== undefined && { reason }),
+    ...(reason_code !== undefined && { reason_code }),
+    ...(reason_details && { reason_details }),
+  };
+}
+
+/** The text of the reason that a record carries, without its code: for sentences that contain it. */
+export function reasonTextOf({ reason, reason_code: code }: ReasonFields): string | undefined {
+  return code !== undefined && reason?.startsWith(`${code}: `) ? reason.slice(code.length + 2) : reason;
+}
+
+function hasDetails({ details }: Reason): boolean {
+  return Object.keys(details).length > 0;
+}

@@ -1,0 +1,46 @@
+// What a route does with its requests: the fields that the controller copies from a service into the ingress tables.
+import type { IngressTable } from '#model/core/generated.ts';
+import { wildcardOf } from './routes.ts';
+
+const names = [
+  'redirect',
+  'strip_prefix',
+  'request_headers',
+  'response_headers',
+  'hsts',
+  'allow',
+  'basic_auth',
+  'forward_auth',
+  'max_body_bytes',
+  'sticky',
+  'unavailable_page',
+] as const;
+
+/** A route in the table of an ingress node. */
+export type TableRoute = IngressTable['routes'][number];
+export type RouteOptions = Pick<TableRoute, (typeof names)[number]>;
+
+/** Caddy sets it for the sidecar on requests of a route with `sticky`. */
+export const stickyHeader = 'x-photoncloud-sticky';
+/** Says why Caddy or a sidecar answered instead of the app, which cannot send this header. */
+export const routeErrorHeader = 'X-Photoncloud-Error';
+/** Its value for a request that matches no route. */
+export const noRoute = 'no_route';
+
+/** The options of a route of a service or of a table, without its other fields. */
+export function routeOptionsOf(route: RouteOptions): RouteOptions {
+  return Object.fromEntries(names.flatMap((name) => (route[name] === undefined ? [] : [[name, route[name]]])));
+}
+
+type PlacedRoute = RouteOptions & { host: string; path?: string };
+
+/** Of the routes of one service, the protected ones whose requests would reach this route with another spelling of their path. */
+export function protectedBelow<T extends PlacedRoute>({ host, path = '/' }: PlacedRoute, routes: readonly T[]): T[] {
+  const isBelow = (other = '/'): boolean => other.length > path.length && other.toLowerCase().startsWith(path.toLowerCase());
+  return routes.filter(
+    (other) =>
+      (other.allow ?? other.basic_auth ?? other.forward_auth) !== undefined &&
+      isBelow(other.path) &&
+      [other.host, wildcardOf(other.host)].includes(host),
+  );
+}

@@ -1,0 +1,41 @@
+// Rules for TCP and UDP routes.
+import { extraPortsOf, hasEveryPort } from '#model/apps/defaults.ts';
+import type { Service } from '#model/core/generated.ts';
+import { type Stream, streamsOf } from './routes.ts';
+import type { Refuse } from '#model/validation/problem.ts';
+import { resolveSchema, schemaOf } from '#model/validation/schema.ts';
+
+const streamFields: readonly string[] = ['listen', 'protocol', 'port'];
+
+/** A route has either a host or `listen`, and only the fields of its kind. */
+export function checkStreams(service: Service, refuse: Refuse): void {
+  const known = resolveSchema(schemaOf('service').properties?.['routes']?.items ?? {}).properties ?? {};
+  for (const [at, route] of (service.routes ?? []).entries()) {
+    const path = `$.routes[${at}]`;
+    if (route.listen !== undefined) {
+      for (const [field, value] of Object.entries(route))
+        if (Object.hasOwn(known, field) && !streamFields.includes(field))
+          refuse(`${path}.${field}`, value, 'listen', 'is for HTTP routes; leave it out of a route with listen');
+    } else if (route.host === undefined)
+      refuse(`${path}.host`, undefined, 'required', 'is missing: a route needs host, or listen for TCP and UDP');
+    else if (route.protocol !== undefined) refuse(`${path}.protocol`, route.protocol, 'listen', 'is for routes with listen; leave it out');
+  }
+  for (const { at, stream } of streamsOf(service)) {
+    const problem = targetProblem(service, stream);
+    if (problem !== undefined) refuse(`$.routes[${at}].port`, stream.port, 'protocol', problem);
+  }
+}
+
+/** No TCP route leads to an HTTP port: its app trusts the headers of `ingress`, and a client could write them itself. */
+function targetProblem(service: Service, { port, protocol }: Stream): string | undefined {
+  const { ports, protocol: main, udp_ports: udp = [] } = service;
+  if (protocol === 'udp')
+    return udp.includes(port ?? 0) ? undefined : `must be one of udp_ports, which containers in a stack can have; found ${port}`;
+  if (port === undefined) {
+    if (ports[main] === undefined) return 'is missing: the service has no main port';
+    return main === 'tcp' ? undefined : `is missing: a TCP route needs a port with protocol tcp, and the main port has ${main}`;
+  }
+  const declared = port === ports[main] ? main : extraPortsOf(service).find((one) => one.port === port)?.protocol;
+  if (declared === 'tcp' || (declared === undefined && hasEveryPort(service))) return undefined;
+  return `must be a port of the service with protocol tcp; found ${declared === undefined ? `${port}, which is not there` : `protocol ${declared}`}`;
+}

@@ -1,0 +1,84 @@
+// The files, users and ports of an installation under systemd. The units in src/package/units name the same.
+import { defaultConfigFile } from '#model/nodes/node-files.ts';
+
+export const installPaths = {
+  /** Has `releases/ID` for each kept release, and the links `current` and `previous`. No package owns these files. */
+  root: '/opt/photoncloud',
+  releases: '/opt/photoncloud/releases',
+  current: '/opt/photoncloud/current',
+  previous: '/opt/photoncloud/previous',
+  settings: '/etc/photoncloud',
+  /** The administrator's configuration of photoncloud-ctl. */
+  config: '/etc/photoncloud/config.toml',
+  ca: '/etc/photoncloud/ca',
+  store: '/var/lib/photoncloud-store',
+  controller: '/var/lib/photoncloud-controller',
+  /** Exports of the store from before upgrades. */
+  exports: '/var/lib/photoncloud-exports',
+  units: '/etc/systemd/system',
+  /** Exists while a new release is not ready yet. */
+  revertUnit: '/etc/systemd/system/photoncloud-revert.service',
+} as const;
+
+/** What a member of etcd has besides its settings. `upload`: a program from the operator, until it is checked. */
+export const etcdPaths = {
+  program: '/usr/local/bin/photoncloud-etcd',
+  upload: '/usr/local/bin/.photoncloud-etcd.new',
+  data: '/var/lib/photoncloud-etcd',
+  tls: '/etc/photoncloud/etcd',
+} as const;
+
+/** The programs with a unit, in the order of their start. A machine runs those whose `settings` exist. Without `user`: root. */
+export const unitPrograms = {
+  'photoncloud-chainfire': { settings: '/etc/photoncloud/store.env', user: 'photoncloud-store' },
+  'photoncloud-etcd': { settings: '/etc/photoncloud/etcd.env', user: 'photoncloud-etcd' },
+  'photoncloud-controller': { settings: '/etc/photoncloud/controller.toml', user: 'photoncloud-controller' },
+  'photoncloud-agent': { settings: defaultConfigFile },
+} as const satisfies Record<string, { settings: string; user?: string }>;
+export type UnitProgram = keyof typeof unitPrograms;
+export const unitProgramNames = Object.keys(unitPrograms) as UnitProgram[];
+export const unitUsers = Object.values(unitPrograms).flatMap((program) => ('user' in program ? [program.user] : []));
+
+/** Restores the WireGuard interface before those programs start. It has no process that an upgrade must restart. */
+export const wireguardUnit = 'photoncloud-wireguard';
+export type Unit = UnitProgram | typeof wireguardUnit;
+
+/** The programs that people start: each has a link in /usr/bin. */
+export const linkedPrograms = ['photoncloud-ctl', 'photoncloud-agent'] as const;
+
+export const installPorts = {
+  store: 2379,
+  storePeers: 2380,
+  controller: 8443,
+  /** Outside of 9100 to 9999, the ports of Prometheus's exporters. */
+  controllerHealth: 8442,
+  /** If another program has that port: `install` and `upgrade` must read /readyz. */
+  otherControllerHealth: 8441,
+  agentHealth: 9101,
+  agent: 9102,
+  routes: 80,
+  secureRoutes: 443,
+} as const;
+
+/** The default of `caddy.listen`. */
+export const routePorts: readonly number[] = [installPorts.routes, installPorts.secureRoutes];
+
+/** By the answer of `uname -m`. */
+export const architectures = { x86_64: 'amd64', aarch64: 'arm64' } as const;
+export type Architecture = (typeof architectures)[keyof typeof architectures];
+
+/** The file release.json of a release. */
+export interface ReleaseInfo {
+  /** The version and a digest of the programs, the same for all architectures. Names the release's directory. */
+  id: string;
+  version: string;
+  /** The newest format that the release understands. */
+  format: number;
+  arch: Architecture;
+}
+
+/** An id becomes a path, and a word of scripts. */
+export const isReleaseId = (id: unknown): id is string => typeof id === 'string' && /^\d[\w.~+-]{0,99}$/.test(id);
+
+/** The namespace of the journal for processes that run as units. There, apps cannot displace the entries of the machine. */
+export const appJournal = 'photoncloud';

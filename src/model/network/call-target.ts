@@ -1,0 +1,25 @@
+// The part of a service that sidecars read.
+// Guarantees: each field is copied by name, so that no new or unknown field of a service reaches other nodes.
+import { extraPortsOf, hasEveryPort, trafficOf } from '#model/apps/defaults.ts';
+import type { CallTarget, Service } from '#model/core/generated.ts';
+
+export type TargetSpec = NonNullable<CallTarget['spec']>;
+
+/** What callers and the service's own sidecar need to route and admit calls. */
+export function targetSpecOf(service: Service): TargetSpec {
+  const { mesh_mode: mode, ports, protocol, stack, udp_ports: udp } = service;
+  const port = ports[protocol];
+  const extra = extraPortsOf(service).map((one) => ({ port: one.port, protocol: one.protocol }));
+  return {
+    protocol,
+    ports: port === undefined ? {} : { [protocol]: port },
+    ...(extra.length > 0 && { extra_ports: extra }),
+    ...(udp && { udp_ports: udp }),
+    ...(hasEveryPort(service) && { every_port: true }),
+    ...(service.mtls_required && { mtls_required: true }),
+    ...(mode === 'none' && { mesh_mode: mode }),
+    ...(stack !== undefined && { stack }),
+    ...(service.traffic && { traffic: trafficOf(service) }),
+    ...(service.routes?.length && { has_routes: true }),
+  };
+}

@@ -1,0 +1,45 @@
+// The ports that a container publishes on its machine: `run.publish`.
+import { isUnspecified, normalizedIp } from '#model/core/address.ts';
+import type { Publication, Run } from '#model/core/generated.ts';
+
+export type ResolvedPublication = Publication & Required<Pick<Publication, 'protocol'>>;
+
+/** With defaults, with one spelling of each address, and sorted: none of these may change a revision. */
+export function publicationsOf(run: Pick<Run, 'publish'> | undefined): ResolvedPublication[] {
+  const all = (run?.publish ?? []).map(({ address, host_port, port, protocol = 'tcp' }) => ({
+    ...(address !== undefined && { address: normalizedIp(address) ?? address }),
+    ...(host_port !== undefined && { host_port }),
+    port,
+    protocol,
+  }));
+  const placeOf = ({ address = '', protocol }: ResolvedPublication): string => `${protocol} ${address}`;
+  const byPlace = (a: string, b: string): number => Number(a > b) - Number(a < b);
+  return all.sort((a, b) => byPlace(placeOf(a), placeOf(b)) || (a.host_port ?? 0) - (b.host_port ?? 0) || a.port - b.port);
+}
+
+/** A port of a machine. `addr` is 0.0.0.0 or :: for all addresses. */
+export interface MachinePort {
+  addr: string;
+  port: number;
+  protocol: 'tcp' | 'udp';
+}
+
+const machinePorts = new WeakMap<readonly Publication[], MachinePort[]>();
+
+/** The published ports that have a fixed number. */
+export function machinePortsOf(run: Pick<Run, 'publish'> | undefined): readonly MachinePort[] {
+  if (!run?.publish) return [];
+  // Placement asks once for each node.
+  const ports =
+    machinePorts.get(run.publish) ??
+    publicationsOf(run).flatMap(({ address: addr = '0.0.0.0', host_port: port, protocol }) =>
+      port === undefined ? [] : [{ addr, port, protocol }],
+    );
+  machinePorts.set(run.publish, ports);
+  return ports;
+}
+
+/** Whether two programs can't both have this port. */
+export function isSamePort(a: MachinePort, b: MachinePort): boolean {
+  return a.port === b.port && a.protocol === b.protocol && (a.addr === b.addr || isUnspecified(a.addr) || isUnspecified(b.addr));
+}

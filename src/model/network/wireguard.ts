@@ -1,0 +1,29 @@
+// Names and numbers of the WireGuard mesh (docs/adr/0026-a-node-has-its-address-in-the-mesh.md). Without I/O.
+import type { ClusterMeta } from '#model/core/generated.ts';
+import { isInServiceRange, parseServiceRange } from './service-range.ts';
+
+export const wireguardInterface = 'photoncloud0';
+/** UDP. The owner of a machine may use WireGuard's usual 51820. */
+export const wireguardPort = 51_830;
+/** Fits into PPPoE, DS-Lite and the networks of clouds, also over IPv6. */
+export const wireguardMtu = 1380;
+/** Keeps the mapping of a NAT open. */
+export const keepaliveS = 25;
+export const defaultWireguardRange = '10.212.0.0/16';
+
+/** Undefined if the cluster has no WireGuard mesh. */
+export function wireguardRangeOf(meta: Pick<ClusterMeta, 'network' | 'wireguard_range'> | undefined): string | undefined {
+  return meta?.network === 'wireguard' ? (meta.wireguard_range ?? defaultWireguardRange) : undefined;
+}
+
+export function isInRange(range: string, address: string): boolean {
+  const parsed = parseServiceRange(range);
+  return parsed !== undefined && isInServiceRange(parsed, address);
+}
+
+/** Whether the text is a key in the one spelling that `wg` prints. */
+export const isWireguardKey = (text: unknown): text is string =>
+  typeof text === 'string' && /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/.test(text);
+
+/** `HOST:PORT` of the WireGuard at an address. */
+export const endpointAt = (ip: string): string => `${ip.includes(':') ? `[${ip}]` : ip}:${wireguardPort}`;

@@ -1,0 +1,45 @@
+// The forms of a placement constraint: a comparison of a label, an expression in CEL, and `beside SERVICE`.
+// Guarantees: a text that version 1.0.0 reads as a comparison is the same comparison here. That version refuses a service with one of the
+// other forms as invalid, so it never places it by a part of its constraints.
+import type { Service } from '#model/core/generated.ts';
+
+export type Constraint =
+  /** `label==value`, `label!=value`, `label in (a, b)`. A missing label equals no value. */
+  | { form: 'label'; label: string; values: string[]; isNegated: boolean }
+  /** `= EXPRESSION`. `source` has a space in place of the `=`, so that its positions are those of the text. */
+  | { form: 'expression'; source: string }
+  /** `beside SERVICE`, `not beside SERVICE`. */
+  | { form: 'affinity'; service: string; isNegated: boolean };
+
+/** Each node has this label, with its id. */
+export const nodeIdLabel = 'node.id';
+
+const compared = /^([^=!]+)(==|!=)(.*)$/s;
+const among = /^(.+)\sin\s*\(([^()]*)\)$/s;
+const beside = /^(not )?beside ([a-z0-9][a-z0-9-]{0,62})$/;
+
+/** Parses a constraint; undefined if the text is not one. Spaces around the label and the values are removed. */
+export function parseConstraint(given: string): Constraint | undefined {
+  const text = given.trim();
+  const [, name, operator, value = ''] = compared.exec(given) ?? [];
+  const [, label = name, list] = name === undefined ? (among.exec(text) ?? []) : [];
+  if (label !== undefined) {
+    const values = (list?.split(',') ?? [value]).map((one) => one.trim());
+    if ([label.trim(), ...values].includes('') || value.trim().startsWith('=')) return undefined;
+    return { form: 'label', label: label.trim(), values, isNegated: operator === '!=' };
+  }
+  if (given.startsWith('=')) return { form: 'expression', source: given.replace('=', ' ') };
+  const [, not, service] = beside.exec(text) ?? [];
+  return service === undefined ? undefined : { form: 'affinity', service, isNegated: not !== undefined };
+}
+
+/** The constraints of a service and those of its preferences, with their JSON paths. */
+export function constraintsOf({ placement }: Pick<Service, 'placement'>): { path: string; text: string }[] {
+  return [
+    ...(placement?.constraints ?? []).map((text, at) => ({ path: `$.placement.constraints[${at}]`, text })),
+    ...(placement?.preferences ?? []).map(({ constraint }, at) => ({
+      path: `$.placement.preferences[${at}].constraint`,
+      text: constraint,
+    })),
+  ];
+}

@@ -1,0 +1,233 @@
+// Checks and evaluates constraints in CEL. A comparison of a label is an expression too, with the label and its values as variables.
+// Guarantees: never throws. The expressions of a service take at most `mostSteps` for a node, whatever the node's record contains.
+// Only the controller and the CLI may import this module: the library would enlarge the other programs.
+import { type ASTNode, Environment, ParseError, type ParseResult } from '@marcbachmann/cel-js';
+import { type Constraint, constraintsOf, nodeIdLabel, parseConstraint } from './constraints.ts';
+import type { Node, Service } from '#model/core/generated.ts';
+import { type Problem, show } from '#model/validation/problem.ts';
+
+/** Whether a node meets a constraint. If the expression fails, for example at a missing label, that is unknown. */
+export type Verdict = boolean | { problem: string };
+
+/** A constraint that is ready to run. */
+export type NodeTest = (node: Node) => Verdict;
+
+class Capacity {
+  cpu_millicores: bigint | undefined;
+  memory_bytes: bigint | undefined;
+
+  constructor({ cpu_millicores: cpu, memory_bytes: memory }: Node['capacity'] = {}) {
+    this.cpu_millicores = cpu === undefined ? undefined : BigInt(cpu);
+    this.memory_bytes = memory === undefined ? undefined : BigInt(memory);
+  }
+}
+
+/** The variable `node`. The library recognizes its types by their classes. */
+class Machine {
+  id: string;
+  labels: Map<string, string>;
+  roles: string[];
+  capacity: Capacity;
+
+  constructor({ arch, capacity, devices, hostname, labels = {}, node_id: id, roles = [], system }: Node) {
+    this.id = id;
+    this.labels = new Map(Object.entries(labels));
+    this.roles = roles;
+    this.capacity = new Capacity(capacity);
+    Object.assign(this, { arch, devices, hostname, system });
+  }
+}
+
+const texts = { id: 'string', hostname: 'string', arch: 'string', system: 'string', roles: 'list<string>', devices: 'list<string>' };
+const environment = new Environment()
+  .registerType('Capacity', { ctor: Capacity, fields: { cpu_millicores: 'int', memory_bytes: 'int' } })
+  .registerType('Node', { ctor: Machine, fields: { ...texts, labels: 'map<string, string>', capacity: 'Capacity' } })
+  .registerVariable('node', 'Node');
+const comparisons = environment.clone().registerVariable('label', 'string').registerVariable('values', 'list<string>');
+const isListed = { id: 'node.id in values', label: 'label in node.labels && node.labels[label] in values' };
+const labelPrograms = { id: comparisons.parse(isListed.id), label: comparisons.parse(isListed.label) };
+
+// ---------------------------------------------------------------- what is allowed, and its cost
+
+/** For all expressions of a service together. A step is about one operator. */
+const mostSteps = 3000;
+/** The schema of a node allows no more labels, roles or devices. */
+const mostEntries = 64;
+/** For an operation that reads a whole text. */
+const slowSteps = 40;
+/** For one that may fail: an error takes long to create, and `||` and loops continue after it. */
+const failingSteps = 100;
+/** The fields that each node has. */
+const certainFields = ['id', 'labels', 'roles', 'capacity'];
+
+/** `matches` is missing because one call can take seconds; others because their results can grow. */
+const functionSteps: ReadonlyMap<string, number> = new Map(
+  Object.entries({ startsWith: 2, endsWith: 2, contains: slowSteps, size: slowSteps, int: failingSteps, double: failingSteps }),
+);
+const macros = ['has', 'exists', 'all', 'exists_one'];
+const plainTypes = ['bool', 'int', 'double', 'string'];
+
+function refuse(ast: ASTNode, message: string): never {
+  throw new ParseError(message, ast);
+}
+
+/** The library notes it in each part that it has checked. */
+function typeOf(ast: ASTNode): string {
+  return (ast as { checkedType?: { name: string } }).checkedType?.name ?? '';
+}
+
+/** The labels are the only map. */
+function isMap(ast: ASTNode): boolean {
+  return typeOf(ast).startsWith('map');
+}
+
+function variableIn(ast: ASTNode | undefined): string | undefined {
+  return ast?.op === 'id' ? ast.args : undefined;
+}
+
+/** The steps of a checked expression in the worst case. Throws for a part that is not allowed. `key`: the variable of a loop over labels. */
+function stepsOf(ast: ASTNode, key?: string): number {
+  switch (ast.op) {
+    case 'value':
+    case 'id':
+      return 1;
+    case '.':
+      return stepsOf(ast.args[0], key) + (!isMap(ast.args[0]) && certainFields.includes(ast.args[1]) ? 1 : failingSteps);
+    case '[]':
+      return (
+        stepsOf(ast.args[0], key) +
+        plainSteps([ast.args[1]], key) +
+        (isMap(ast.args[0]) && variableIn(ast.args[1]) === (key ?? '') ? 2 : failingSteps)
+      );
+    case 'list':
+      return plainSteps(ast.args, key);
+    case 'in':
+      return plainSteps([ast.args[0]], key) + stepsOf(ast.args[1], key) + (isMap(ast.args[1]) ? 1 : entriesOf(ast.args[1]));
+    case '!_':
+    case '-_':
+      return 1 + plainSteps([ast.args], key);
+    case '+':
+    case '-':
+    case '*':
+    case '/':
+    case '%':
+      return typeOf(ast) === 'string' ? refuse(ast, 'texts cannot be joined') : failingSteps + plainSteps(ast.args, key);
+    case 'call':
+      return callSteps(ast, ast.args[0], ast.args[1], key);
+    case 'rcall':
+      return callSteps(ast, ast.args[0], [ast.args[1], ...ast.args[2]], key);
+    case 'map':
+    case '.?':
+    case '[?]':
+      return refuse(ast, 'maps and optional values are not allowed');
+    default:
+      return 1 + plainSteps(ast.args, key);
+  }
+}
+
+/** So no list is larger than it is written, or than a node's. */
+function plainSteps(parts: readonly ASTNode[], key: string | undefined): number {
+  const other = parts.find((part) => !plainTypes.includes(typeOf(part)));
+  if (other) refuse(other, `a text, a number or a bool is needed here; found ${typeOf(other)}`);
+  return parts.reduce((sum, part) => sum + stepsOf(part, key), 0);
+}
+
+function entriesOf(ast: ASTNode): number {
+  return ast.op === 'list' ? ast.args.length : mostEntries;
+}
+
+function callSteps(ast: ASTNode, name: string, args: readonly ASTNode[], key: string | undefined): number {
+  const own = functionSteps.get(name);
+  if (own !== undefined) return args.reduce((sum, part) => sum + stepsOf(part, key), own);
+  const [first, variable, test] = args;
+  if (!first || !macros.includes(name))
+    return refuse(ast, `${name} is not allowed; use ${[...macros, ...functionSteps.keys()].join(', ')}`);
+  if (test) return stepsOf(first, key) + entriesOf(first) * (2 + plainSteps([test], isMap(first) ? variableIn(variable) : undefined));
+  // The library does not check the argument of `has`, so a typo would just be false.
+  const isLabel = /^node\.labels\.\w+$/.test(first.input.slice(first.start, first.end));
+  return isLabel ? 3 : refuse(first, 'has needs a label, as in has(node.labels.zone)');
+}
+
+type Compiled = { program: ParseResult; steps: number } | { problem: string };
+
+function compile(source: string): Compiled {
+  try {
+    const program = environment.parse(source);
+    const { error, type } = program.check();
+    if (error) throw error;
+    if (type !== 'bool') refuse(program.ast, `the result must be true or false; found ${type}`);
+    return { program, steps: stepsOf(program.ast) };
+  } catch (thrown) {
+    const { range, summary = String(thrown) } = thrown as Partial<ParseError>;
+    const at = Math.min(range?.start ?? source.length, source.length);
+    return {
+      problem: `has an error at character ${at + 1}${at < source.length ? `, ${show(source.slice(at, at + 20))}` : ''}: ${summary}`,
+    };
+  }
+}
+
+/** What is wrong with the expressions of a service whose record is valid otherwise. */
+export function expressionProblems(service: Pick<Service, 'placement'>): Problem[] {
+  let steps = 0;
+  return constraintsOf(service).flatMap(({ path, text }) => {
+    const constraint = parseConstraint(text);
+    if (constraint?.form !== 'expression' || steps > mostSteps) return [];
+    const compiled = compile(constraint.source);
+    steps += 'steps' in compiled ? compiled.steps : 0;
+    const costly = `costs too much: the expressions of the service may take ${steps} steps for a node, and ${mostSteps} are allowed; use fewer loops`;
+    const message = 'problem' in compiled ? compiled.problem : steps > mostSteps ? costly : undefined;
+    return message === undefined ? [] : [{ path, found: show(text), rule: 'expression', message }];
+  });
+}
+
+// ---------------------------------------------------------------- evaluation
+
+const machines = new WeakMap<Node, Machine>();
+
+function run(program: ParseResult, record: Node, more?: { label: string; values: string[] }): Verdict {
+  let node = machines.get(record);
+  if (!node) machines.set(record, (node = new Machine(record)));
+  // A stack would take ten times as long as the rest of an error.
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = 0;
+  try {
+    return program({ node, ...more }) === true;
+  } catch (thrown) {
+    return { problem: ((thrown as Partial<ParseError>).summary ?? String(thrown)).slice(0, 200) };
+  } finally {
+    Error.stackTraceLimit = stackTraceLimit;
+  }
+}
+
+/** By their sources: many services have the same expression. */
+const tests = new Map<string, NodeTest>();
+const mostTests = 1000;
+
+/** Compiles a constraint about the node itself. */
+export function nodeTestOf(constraint: Exclude<Constraint, { form: 'affinity' }>): NodeTest {
+  if (constraint.form === 'label') {
+    const { isNegated, label, values } = constraint;
+    const [program, variables] = [labelPrograms[label === nodeIdLabel ? 'id' : 'label'], { label, values }];
+    return (node) => {
+      const verdict = run(program, node, variables);
+      return typeof verdict === 'boolean' ? verdict !== isNegated : verdict;
+    };
+  }
+  const test = tests.get(constraint.source) ?? expressionTestOf(constraint.source);
+  if (tests.size >= mostTests) tests.clear();
+  tests.set(constraint.source, test);
+  return test;
+}
+
+/** Keeps a result while the node's record is unchanged: a service that waits is planned again and again. */
+function expressionTestOf(source: string): NodeTest {
+  const compiled = compile(source);
+  if ('problem' in compiled) return () => compiled;
+  if (compiled.steps > mostSteps) return () => ({ problem: 'it costs too much' });
+  const kept = new WeakMap<Node, Verdict>();
+  return (node) => {
+    let verdict = kept.get(node);
+    if (verdict === undefined) kept.set(node, (verdict = run(compiled.program, node)));
+    return verdict;
+  };
+}

@@ -1,0 +1,180 @@
+// Names of secrets, and the defaults of `run.secrets` (ADR 18).
+import { PhotonError } from '#model/core/errors.ts';
+import type { Run, Secret, SecretUse } from '#model/core/generated.ts';
+import { normalizePath } from '#model/core/path.ts';
+
+export type SecretId = Pick<Secret, 'scope' | 'name'>;
+
+export interface SecretVersionId extends SecretId {
+  version: string;
+}
+
+export interface SecretContent extends SecretId {
+  value: Buffer;
+  /** `value` is a file of `age` for the cluster's public key. */
+  isEncrypted?: boolean;
+}
+
+/** As in Docker. */
+export const largestSecretBytes = 500 * 1024;
+
+/** The scope of the cluster's own keys and credentials, which no service can use. */
+export const clusterScope = '_cluster';
+/** The CA for routes with `tls: internal`. */
+export const internalCa: SecretId = { scope: clusterScope, name: 'tls-ca' };
+/** The client secret for the OIDC provider. No service can name its scope. */
+export const oidcSecret: SecretId = { scope: clusterScope, name: 'oidc' };
+const withoutStack = '_';
+
+/** The scope whose secrets the services of a stack, or those without one, can use. */
+export function scopeOf(stack: string | undefined): string {
+  return stack ?? withoutStack;
+}
+
+/** The inverse of `scopeOf`. */
+export function stackOfScope(scope: string): string | undefined {
+  return scope === withoutStack ? undefined : scope;
+}
+
+/** Whether a service can use it: the cluster's own keys and registry logins are secrets too. */
+export function isUsable({ name, scope }: SecretId): boolean {
+  return /^\w[\w.-]{0,252}$/.test(name) && /^(_|[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)$/.test(scope);
+}
+
+/** A secret as a person names it. */
+export interface SecretName {
+  /** Without `stack`, also `STACK/NAME`. */
+  name: string;
+  stack?: string | undefined;
+}
+
+/** Throws `invalid_argument`, without the text: it may be a value. */
+export function parseSecretId({ name: text, stack }: SecretName): SecretId {
+  const [, scope = scopeOf(stack), name = text] = (stack === undefined && /^(?:secret\/)?(?:([^/]+)\/)?([^/]+)$/.exec(text)) || [];
+  if (isUsable({ scope, name }) || isOidcSecret({ scope, name })) return { scope, name };
+  throw new PhotonError('invalid_argument', 'the name of the secret or of its stack is invalid', {
+    expected: 'letters, digits, dots, dashes and underscores; for a stack lower-case letters, digits and dashes',
+  });
+}
+
+/** The key of a secret in maps. */
+export function secretKey({ name, scope }: SecretId): string {
+  return `${scope}/${name}`;
+}
+
+/** For people: `NAME`, or `STACK/NAME`. */
+export function secretName(id: SecretId): string {
+  return id.scope === withoutStack ? id.name : secretKey(id);
+}
+
+export function secretTitle(id: SecretId): string {
+  return `secret/${secretName(id)}`;
+}
+
+/** One form for all lists that mean the same: sorted, with the target of each file, and without other defaults or unknown fields. */
+export function resolveSecrets(uses: readonly SecretUse[]): SecretUse[] {
+  const resolved = uses.map(({ env, gid, mode, name, on_change: onChange = 'restart', signal, target, uid, variables, version }) => ({
+    name,
+    ...(version !== undefined && { version }),
+    ...(env !== undefined && { env }),
+    ...(variables && { variables }),
+    ...(((env === undefined && !variables) || target !== undefined) && { target: target ?? name }),
+    ...(mode !== undefined && { mode }),
+    ...(uid !== undefined && { uid }),
+    ...(gid !== undefined && { gid }),
+    ...(onChange !== 'restart' && { on_change: onChange }),
+    ...(signal !== undefined && { signal }),
+  }));
+  return resolved.sort((a, b) => (placeOf(a) < placeOf(b) ? -1 : 1));
+}
+
+/** Where an app finds the files of its secrets, unless their targets are absolute. */
+export const secretsDirectory = '/run/secrets';
+
+/** The path of a secret's file in a container; undefined if it is no file. */
+export function secretPathOf(use: SecretUse): string | undefined {
+  const target = resolveSecrets([use])[0]?.target;
+  return target && normalizePath(target.startsWith('/') ? target : `${secretsDirectory}/${target}`);
+}
+
+const placeOf = ({ env, name, target, variables }: SecretUse): string =>
+  variables ? `==${name}` : env === undefined ? (target ?? name) : `=${env}`;
+const restarts = (use: SecretUse): boolean => (use.on_change ?? 'restart') === 'restart';
+
+/** Whether it is a file that changes while the app runs. */
+export function isReplacedInPlace(use: SecretUse): boolean {
+  return !restarts(use) && secretPathOf(use) !== undefined;
+}
+
+/** What a revision covers of a secret: its version only if a new one restarts the app. */
+export function inRevision(use: SecretUse): SecretUse {
+  const { version: _version, ...rest } = use;
+  return restarts(use) ? use : rest;
+}
+
+/** The `run` of a revision with the versions that are not part of it, as the service requests them now. The same object if none differs. */
+export function withVersionsOf<R extends Run>(run: R, requested: Run | undefined): R {
+  if (!requested?.secrets) return run;
+  const secrets = run.secrets?.map((use) => {
+    const same = restarts(use) ? [] : (requested.secrets ?? []).filter((one) => one.name === use.name && !restarts(one));
+    const { version = use.version } = same.find((one) => placeOf(one) === placeOf(use)) ?? same[0] ?? {};
+    return version === undefined || version === use.version ? use : { ...use, version };
+  });
+  return secrets?.some((use, at) => use !== run.secrets?.[at]) ? { ...run, secrets } : run;
+}
+
+const ofDeployment = 'compose.';
+
+/** The name of a secret that `stack deploy` writes and deletes. `secret create` and `secret set` refuse such a name. */
+export function deploymentSecretName(kind: 'env' | 'secret' | 'config' | 'file', name: string): string {
+  return `${ofDeployment}${kind}.${name}`;
+}
+
+export function isOfDeployment(name: string): boolean {
+  return name.startsWith(ofDeployment);
+}
+
+/** The value of a secret with `variables`. Their order does not change it. */
+export function encodeVariables(variables: Readonly<Record<string, string>>): Buffer {
+  return Buffer.from(JSON.stringify(Object.entries(variables).sort(([a], [b]) => (a < b ? -1 : 1))));
+}
+
+const mostVariables = 1024;
+
+/** The reverse of `encodeVariables`. Undefined for any other value. */
+export function decodeVariables(value: Buffer): Map<string, string> | undefined {
+  try {
+    const entries: unknown = JSON.parse(value.toString());
+    const isPair = (one: unknown): boolean =>
+      Array.isArray(one) && one.length === 2 && one.every((part) => typeof part === 'string' && !part.includes('\0'));
+    return Array.isArray(entries) && entries.length <= mostVariables && entries.every(isPair) ? new Map(entries) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Only the variables that the record lists, because its validation and its grant cover no others. Throws `process_failed` if one is missing. */
+export function listedVariables({ name, variables }: SecretUse, value: Buffer): [name: string, text: string][] {
+  if (!variables) return [];
+  const all = decodeVariables(value);
+  return Object.keys(variables).map((variable) => {
+    const text = all?.get(variable);
+    if (text !== undefined) return [variable, text];
+    throw new PhotonError('process_failed', `the secret ${name} has no variable ${variable}`, { next: 'Deploy the stack again' });
+  });
+}
+
+export function isOidcSecret(id: SecretId): boolean {
+  return secretKey(id) === secretKey(oidcSecret);
+}
+
+const ofAlert = 'alert:';
+
+/** The secret with the URL of an alert channel. */
+export function alertSecret(channel: string): SecretId {
+  return { scope: clusterScope, name: `${ofAlert}${channel}` };
+}
+
+export function isAlertSecret({ name, scope }: SecretId): boolean {
+  return scope === clusterScope && name.startsWith(ofAlert);
+}

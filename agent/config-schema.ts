@@ -1,6 +1,6 @@
 // The JSON Schema of node-agent.toml. config-validator.ts is generated from it.
 import { containerEngines } from '#model/nodes/container-engines.ts';
-import { defaultNetworkPool } from '#model/apps/defaults.ts';
+import { defaultNetworkPool } from '#model/network/defaults.ts';
 import { driverNames } from '#model/core/drivers.ts';
 import type { DriverName } from '#model/core/generated.ts';
 import { clusterSection, type ConfigSchema, healthSection, listenAddress, logSection } from '#platform/config.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { specIdOf } from '#model/core/digest.ts';
+import { specIdOf } from '#model/apps/revision.ts';
 import type { Run } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { assignmentOf, type Bed, cluster, withBed } from './testing/testbed.ts';

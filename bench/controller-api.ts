@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { createApi } from '#controller/api/server.ts';
 import { startEtcd } from '#e2e/harness/servers/etcd.ts';
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { type Authorities, saveAuthorities } from '#pki/ca/authority.ts';

@@ -10,7 +10,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
-import { timingsOf } from '#model/apps/defaults.ts';
+import { timingsOf } from '#model/nodes/defaults.ts';
 import { residentMiB, spentMs } from './processes.ts';
 import { type Figure, printTable, round } from './report.ts';
 import { allowSwarm } from './swarm.ts';

@@ -3,7 +3,7 @@
 // an audited action is written in one transaction with its audit record; an assignment is written only while its run spec exists.
 // Callers must: never pass a plan from a view that is older than `writtenRevision`.
 import type { Clock, Guard, Log, Random, Store } from '#platform/ports.ts';
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { type ClusterAction, specsOf } from '#plan/core/cluster/actions.ts';
 import { actionBackoff, afterFailure, type Backoff } from '#plan/core/backoff.ts';
 import type { AuditChain } from '#store/audit/chain.ts';

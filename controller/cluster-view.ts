@@ -6,7 +6,7 @@ import type { Change, ChangeSet } from '#store/follow.ts';
 import { noteException } from '#platform/exceptions.ts';
 import { cronSchedules } from '#platform/time/cron.ts';
 import type { Clock, KeyValue, Log, Random } from '#platform/ports.ts';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Node, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf, parseKey } from '#model/core/keys.ts';
 import { type ClockSeen, clockSeen } from '#plan/nodes/clock-skew.ts';

@@ -8,8 +8,8 @@ import { createStateFiles, type StateFiles } from '#platform/system/state-files.
 import type { Clock, Files, Log, Random, Registries, Store } from '#platform/ports.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import { createRunner, type Pass, type Runner } from '#loop/runner.ts';
-import { timingsOf } from '#model/apps/defaults.ts';
-import { parseEntry } from '#model/store/entry.ts';
+import { timingsOf } from '#model/nodes/defaults.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { clusterPrefix, keyOf, leaderKey } from '#model/core/keys.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import { planCallTargets } from '#plan/network/sidecars/call-targets.ts';

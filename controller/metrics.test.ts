@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Registry } from 'prom-client';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import { emptyTables, putParsed } from '#plan/core/cluster/snapshot.ts';

@@ -1,6 +1,6 @@
 // The metrics of a controller.
 import { Counter, Gauge, Histogram, type Registry } from 'prom-client';
-import { nodeStateOf } from '#model/apps/defaults.ts';
+import { nodeStateOf } from '#model/nodes/defaults.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { Controller, ControllerObserver } from './controller.ts';

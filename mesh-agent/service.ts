@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Log, Random } from '#platform/ports.ts';
-import { trafficOf } from '#model/apps/defaults.ts';
+import { trafficOf } from '#model/network/defaults.ts';
 import { calledName } from '#model/core/address.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';

@@ -3,11 +3,11 @@
 // The caller must: call `close`.
 import type { Clock, Log, Random, Store } from '#platform/ports.ts';
 import { systemClock } from '#platform/time/clock.ts';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClusterMeta, MTLSPolicy } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
-import { peopleCaller } from '#model/validation/rules.ts';
+import { peopleCaller } from '#model/network/rules.ts';
 import { accessOf, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import type { Change } from '#store/follow.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';

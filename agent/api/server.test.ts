@@ -13,7 +13,7 @@ import { noFunctions } from '#agent/testing/no-functions.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { systemRandom } from '#platform/random.ts';
 import { systemClock } from '#platform/time/clock.ts';
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';

@@ -4,7 +4,7 @@
 import { retryOnce } from '#platform/exceptions.ts';
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 import type { Files, Log, Store } from '#platform/ports.ts';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Controller } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import { controllersToAsk, signingApis } from '#plan/certificates/controller-order.ts';

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import type { AgentConfig } from '#agent/config.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
 import type { Part, PassResult } from '#agent/part.ts';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import { unitPrograms } from '#model/install/installation.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';

@@ -1,7 +1,8 @@
 // Follows this node's orders, runs the handler of each, and reports how far it is.
 // Guarantees: one handler runs for an order at a time, and orders with a common volume run in the order of their creation. A step that
 // is reported as done or failed never runs again. While the store is not trusted, running handlers continue, and no other begins.
-import { type Entry, parseEntry } from '#model/store/entry.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError, type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import type { VolumeOrder } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';

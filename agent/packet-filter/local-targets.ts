@@ -1,6 +1,6 @@
 // Follows in the store which services of this node may call each other in the kernel, and where their instances are ready.
 // Guarantees: only a trusted store changes the result. Nothing is watched on a machine that cannot forward such calls.
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { prefixOf } from '#model/core/keys.ts';

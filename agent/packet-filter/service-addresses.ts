@@ -1,7 +1,7 @@
 // Follows the virtual addresses of all services in the store.
 // The caller must: call close().
 import { calledName } from '#model/core/address.ts';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { ServiceAddress } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import { retryOnce } from '#platform/exceptions.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { SeenCalls } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { withBed } from '#agent/testing/testbed.ts';

@@ -1,6 +1,6 @@
 // Reads the policies of the cluster, for calls that stay in the kernel.
 // Guarantees: an unreadable policy keeps its last valid version. The result is the same object until a record changes.
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { ClusterMeta, MTLSPolicy } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import type { CallRules } from '#plan/network/firewall/local-targets.ts';

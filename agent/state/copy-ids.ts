@@ -1,6 +1,6 @@
 // Checks that this node has the copies that an app or an order needs, and identifies the copies on which apps have started (ADR 28).
 // Guarantees: each report of a started app names its copies, as `any` until their identities are read. No pass waits for a disk.
-import { isMachineFile, runOfSlot } from '#model/apps/defaults.ts';
+import { isMachineFile, runOfSlot } from '#model/volumes/mounts.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
 import {

@@ -1,6 +1,6 @@
 // Reads the instances of the services that apps wait for after a boot, and tries the ports of those on other nodes.
 // Guarantees: reads only while an app waits and the store is trusted. No pass waits for it.
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import { awaitedServices, calledAddressOf } from '#plan/apps/instances/boot.ts';

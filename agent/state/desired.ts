@@ -3,8 +3,9 @@
 // of the agent. After a boot it counts once the store has had time to answer. An unreadable record keeps its last valid version.
 import type { ConditionView } from '#plan/core/conditions.ts';
 import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
-import { parseEntry, type ParsedEntry } from '#model/store/entry.ts';
-import { appAddrOf, timingsOf } from '#model/apps/defaults.ts';
+import type { ParsedEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
+import { appAddrOf, timingsOf } from '#model/nodes/defaults.ts';
 import type { Assignment, ClusterMeta, DriverName, Grant, IngressTable, Node } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { explain, reasonOf, sentenceOf } from '#model/explain/reasons.ts';

@@ -4,7 +4,8 @@
 // saved within 30 s, the agent logs a warning and the task ends without it.
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Guard, Log, Output, Store, Timer } from '#platform/ports.ts';
-import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { driverOf } from '#model/core/drivers.ts';
 import type { Assignment, JobOutput } from '#model/core/generated.ts';
 import { reportedKeyOf } from '#model/core/keys.ts';

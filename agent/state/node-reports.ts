@@ -1,7 +1,7 @@
 // Offers each pass to the reporter, with the facts and conditions of the node.
 // Guarantees: offers nothing unless the store is trusted.
 import { reportedEngineOf } from '#model/nodes/container-engines.ts';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Assignment, Node, NodeReport } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { eventsOfInstance, eventsOfNode } from '#plan/loops/node/events.ts';

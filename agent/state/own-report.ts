@@ -1,6 +1,7 @@
 // One record below the node's reports that only this agent writes.
 // Guarantees: writes only with the own session, and reads the record again after each write that did not succeed.
-import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { RecordByKind } from '#model/core/kinds.ts';
 import type { Guard, Store } from '#platform/ports.ts';

@@ -5,7 +5,7 @@
 import type { Clock, Files, Guard, KeyValue, Log, Random, Store } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Liveness } from '#model/core/generated.ts';
-import { show } from '#model/validation/problem.ts';
+import { show } from '#model/core/problem.ts';
 import { type Claimant, claimLiveness, claimMs, type Holder } from '#plan/store/liveness-claim.ts';
 import { holdLease, type LeaseHolder } from '#store/lease.ts';
 

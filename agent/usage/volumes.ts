@@ -1,7 +1,7 @@
 // The volumes of this node: those that its agent has created, and those that its instances use.
 // Guarantees: reads and deletes nothing else. Each deletion is in the audit before it happens.
 import { lstat } from 'node:fs/promises';
-import { mountedVolumes, shareableVolumes, runOfSlot } from '#model/apps/defaults.ts';
+import { mountedVolumes, runOfSlot, shareableVolumes } from '#model/volumes/mounts.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { VolumeReport } from '#api/protocol.ts';

@@ -5,7 +5,7 @@ import { sign, verify } from 'node:crypto';
 import { setFlagsFromString } from 'node:v8';
 import { paths } from '#api/protocol.ts';
 import type { Store } from '#platform/ports.ts';
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { type Authorities, createAuthorities } from '#pki/ca/authority.ts';
 import { createCsr, readCsr } from '#pki/x509/csr.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { stringify } from 'smol-toml';
 import { freePort, type Program, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
 import { targetSpecOf } from '#model/network/call-target.ts';
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import type { Service, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';

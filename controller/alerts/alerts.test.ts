@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { covers, keyOf } from '#model/core/keys.ts';
 import { addAlertChannel, deleteAlertChannel, testAlertChannel } from '#ops/alerts.ts';

@@ -2,7 +2,9 @@
 // Guarantees: an alert is in the store before it is sent, so the next leader repeats an unconfirmed one with the same id. Only while the
 // store is full or frozen does the state stay in memory. A slow channel delays no other. Without a channel, no record is parsed.
 // Callers must: call `close`.
-import { encodeRecord, type ParsedEntry, parseEntry } from '#model/store/entry.ts';
+import type { ParsedEntry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { AlertChannel, AlertState } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';

@@ -2,7 +2,8 @@
 // only its newest certificate now and then, and no request waits for it.
 // Guarantees: a newer certificate is never replaced by an older one; a failed write is retried.
 import type { Clock, Log, Store, Timer } from '#platform/ports.ts';
-import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { CertificateBinding } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { parseTimestamp } from '#model/core/time.ts';

@@ -5,7 +5,8 @@
 import type { ChangeSet } from '#store/follow.ts';
 import { retryOnce } from '#platform/exceptions.ts';
 import type { Clock, Guard, KeyValue, Log, Random, Store } from '#platform/ports.ts';
-import { type Entry, parseEntry, type ParsedEntry } from '#model/store/entry.ts';
+import type { Entry, ParsedEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { ClusterMeta, Controller, MasterKeys, Node, RevokedCertificate } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { sourcesOf } from '#plan/install/ufw.ts';

@@ -1,7 +1,8 @@
 // Gives a machine that joins its place in the WireGuard mesh.
 // Guarantees: the address depends on nothing that the machine states. Its record is written with the node's, or not at all.
 import type { JoinAnswer, JoinRequest } from '#api/protocol.ts';
-import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { isInRange } from '#model/network/wireguard.ts';

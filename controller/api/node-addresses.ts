@@ -2,7 +2,9 @@
 // Guarantees: only verified addresses, and only ports of the cluster's own programs there.
 import type { NodeAddress } from '#api/protocol.ts';
 import { addressKindOf, normalizedIp } from '#model/core/address.ts';
-import { encodeRecord, type Entry, parseEntry } from '#model/store/entry.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Node } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { Store } from '#platform/ports.ts';

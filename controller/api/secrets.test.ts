@@ -12,7 +12,7 @@ import { paths } from '#api/protocol.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { passwordSecret, targetSecret } from '#model/backups/backups.ts';
-import { specIdOf } from '#model/core/digest.ts';
+import { specIdOf } from '#model/apps/revision.ts';
 import { deployerPrefix, keyOf, prefixOf } from '#model/core/keys.ts';
 import { schemaOf } from '#model/validation/schema.ts';
 import { largestSecretBytes } from '#model/secrets/secrets.ts';

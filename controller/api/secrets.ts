@@ -14,7 +14,7 @@ import {
   type SecretsAnswer,
   type SecretsRequest,
 } from '#api/protocol.ts';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Assignment, BackupRepository, VolumeOrder } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';

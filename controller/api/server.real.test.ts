@@ -14,7 +14,7 @@ import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { Log, Store } from '#platform/ports.ts';
 import { seededRandom } from '#platform/random.ts';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { JoinToken } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';

@@ -1,7 +1,7 @@
 // Asks registries what the tags of a stack name now, for a person who deploys it.
 // Guarantees: uses only the logins that hold for this stack. A deployer causes no request to loopback beyond the grant of a service.
 import type { DigestsRequest } from '#api/protocol.ts';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { refusalOf } from '#plan/access/authorize.ts';

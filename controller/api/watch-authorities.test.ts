@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { SimulatedClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { type CaDirectory, openCaDirectory } from '#pki/ca/ca-directory.ts';

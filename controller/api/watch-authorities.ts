@@ -2,7 +2,8 @@
 // Guarantees: an unreadable record is unknown, not absent: it is never overwritten, and the previous CA keeps signing, as this process last
 // read it or as the latest certificate on record shows. Without a record, this controller's CA becomes the cluster's.
 import type { Clock, KeyValue, Log, Store } from '#platform/ports.ts';
-import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { CertificateAuthorities } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';

@@ -4,7 +4,7 @@
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
 import { combine, split } from 'shamir-secret-sharing';
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { MasterKeys } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';

@@ -3,7 +3,8 @@
 // Callers must: call `close`.
 import { callApi, refusalOf } from '#api/client.ts';
 import { paths } from '#api/protocol.ts';
-import { encodeRecord, type Entry } from '#model/store/entry.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { MasterKeys } from '#model/core/generated.ts';
 import { reasonOf, sentenceOf } from '#model/explain/reasons.ts';

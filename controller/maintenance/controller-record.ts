@@ -3,7 +3,7 @@ import { hostname } from 'node:os';
 import { noteException } from '#platform/exceptions.ts';
 import type { Clock, Guard, Log, Random, Store } from '#platform/ports.ts';
 import { version } from '#platform/version.ts';
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import type { Controller } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { holdLease } from '#store/lease.ts';

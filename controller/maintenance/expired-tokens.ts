@@ -1,7 +1,7 @@
 // Deletes old join tokens, waiting machines, and the records of people's expired certificates and credentials. Every controller does so: each deletion is guarded by the revision that it read.
 import type { Clock, Log, Random, Store, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { isOldMachine, isOldToken } from '#plan/nodes/admission.ts';

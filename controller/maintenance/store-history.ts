@@ -4,7 +4,8 @@
 // Callers must: note every change set of the mirror, and call `mark` only while they trust the store.
 import type { Change } from '#store/follow.ts';
 import type { Clock, Guard, KeyValue, Log, Random, Store } from '#platform/ports.ts';
-import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { keyOf, parseKey } from '#model/core/keys.ts';
 import { type HistoryMark, isDecisive, withNewMark } from '#plan/store/store-history.ts';
 

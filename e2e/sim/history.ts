@@ -2,7 +2,8 @@
 // after the last reported revision, independent of what any program believes.
 import type { Clock, WatchEvent } from '#platform/ports.ts';
 import { updateOf } from '#model/apps/defaults.ts';
-import { parseEntry, type ParsedEntry } from '#model/store/entry.ts';
+import type { ParsedEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Assignment, Node, Service, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf, leaderKey, parseKey, prefixOf } from '#model/core/keys.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';

@@ -2,7 +2,8 @@
 // Each law allows for information that the writer could not have yet, because its view may be some seconds old.
 import type { WatchEvent } from '#platform/ports.ts';
 import type { Assignment, Event, Node, ServiceInstance, ServiceRevision, Volume } from '#model/core/generated.ts';
-import { dataVolumes, replicasOf } from '#model/apps/defaults.ts';
+import { replicasOf } from '#model/apps/defaults.ts';
+import { dataVolumes } from '#model/volumes/mounts.ts';
 import { keyOf, leaderKey, parseKey } from '#model/core/keys.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { parseTimestamp } from '#model/core/time.ts';

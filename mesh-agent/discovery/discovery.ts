@@ -11,7 +11,7 @@ import type { TargetSpec } from '#model/network/call-target.ts';
 import type { CallTarget, ClusterMeta, InstancePort, MTLSPolicy, RevokedCertificate, ServiceInstance } from '#model/core/generated.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { calledName, type CalledPort, parseCalledName } from '#model/core/address.ts';
-import { calledProtocolOf, declaredPortsOf, extraPortsOf } from '#model/apps/defaults.ts';
+import { calledProtocolOf, declaredPortsOf, extraPortsOf } from '#model/network/ports.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import { refusedFrom } from '#plan/certificates/revocation.ts';

@@ -2,7 +2,7 @@
 // Guarantees: without the store, the saved addresses stay in effect, also after a restart; an address that was released leads to its
 // previous service only, whose name no longer resolves.
 import { calledName } from '#model/core/address.ts';
-import { joinedNetworksOf } from '#model/apps/defaults.ts';
+import { joinedNetworksOf } from '#model/network/defaults.ts';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';
 import type { ServiceAddress } from '#model/core/generated.ts';

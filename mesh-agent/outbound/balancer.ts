@@ -4,7 +4,7 @@
 // Guarantees: a failure counts as a slow response; an endpoint with repeated failures is ejected for a growing time, but at least half of
 // all endpoints stay in use.
 import type { Clock, Random } from '#platform/ports.ts';
-import type { ResolvedTraffic } from '#model/apps/defaults.ts';
+import type { ResolvedTraffic } from '#model/network/defaults.ts';
 
 /** Measurements of one endpoint. */
 export interface Load {

@@ -11,7 +11,7 @@ import { createLog } from '#platform/log.ts';
 import type { Clock, Store, Timer } from '#platform/ports.ts';
 import { systemRandom } from '#platform/random.ts';
 import { targetSpecOf } from '#model/network/call-target.ts';
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import type { ClusterMeta, MTLSPolicy, Service, ServiceAddress, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { stringify } from 'smol-toml';

@@ -9,7 +9,7 @@ import { after, before, describe, test } from 'node:test';
 import { programFile } from '#e2e/harness/programs.ts';
 import { type RunningEtcd, startEtcd } from '#e2e/harness/servers/etcd.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
-import { revisionOf } from '#model/core/digest.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import type { Service } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { keyOf } from '#model/core/keys.ts';

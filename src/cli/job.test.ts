@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { JobOutput, JobRun, Service } from '#model/core/generated.ts';
 import { keyOf, prefixOf, reportedKeyOf } from '#model/core/keys.ts';
-import { validateRecord } from '#model/validation/validate.ts';
 import { newOutput, runProgress } from '#ops/jobs/progress.ts';
 import { parseManifests } from '#ops/apply/manifest.ts';
 import { printable } from '#ops/records/read.ts';

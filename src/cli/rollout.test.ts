@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { revisionOf } from '#model/core/digest.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import type { Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import { reasonFields, reasonOf } from '#model/explain/reasons.ts';

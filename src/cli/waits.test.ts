@@ -1,7 +1,7 @@
 // How commands with --wait end, in a simulated store whose controller and agents are this test.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { revisionOf } from '#model/core/digest.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';

@@ -1,7 +1,8 @@
 // Checks compose files against the JSON Schema of the Compose Specification, and fields of records in them against that of the record.
 import type { ErrorObject } from 'ajv';
 import type { Service } from '#model/core/generated.ts';
-import { describeProblem, problemOf, refusalOf, unknownOf } from '#model/validation/problem.ts';
+import { describeProblem } from '#model/core/problem.ts';
+import { problemOf, refusalOf, unknownOf } from '#model/validation/schema-problems.ts';
 import { checkSchema } from '#model/validation/schema.ts';
 import { fieldsOf, itemsOf, type Part, plainOf } from './file/part.ts';
 import type { Report } from './file/findings.ts';

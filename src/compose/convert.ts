@@ -1,8 +1,8 @@
 // Converts compose files to records. Pure: all files are read through `files`.
 // Guarantees: each key of the files is in the records or in the findings. Records are valid, and there are none if a key is refused.
 import type { MTLSPolicy, Service } from '#model/core/generated.ts';
-import { dataVolumes, hasCommonVolume } from '#model/apps/defaults.ts';
-import { describeProblem } from '#model/validation/problem.ts';
+import { dataVolumes, hasCommonVolume } from '#model/volumes/mounts.ts';
+import { describeProblem } from '#model/core/problem.ts';
 import { validateInput } from '#model/validation/input.ts';
 import { type ComposeProject, type Taken, withExisting } from '#plan/stacks/existing.ts';
 import type { Place, RelativePath } from '#plan/stacks/places.ts';

@@ -1,5 +1,5 @@
 // The ports that a compose file declares for a service. In a stack, its name also leads to all others.
-import { hasEveryPort } from '#model/apps/defaults.ts';
+import { hasEveryPort } from '#model/network/ports.ts';
 import type { ExtraPort, Service } from '#model/core/generated.ts';
 import { isHttpRoute, streamsOf } from '#model/ingress/routes.ts';
 import { fieldsOf, itemsOf, textOf } from './file/part.ts';

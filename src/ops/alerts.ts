@@ -1,5 +1,5 @@
 // Adds, lists, tests and deletes the channels that get alerts. No operation returns a URL.
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { AlertChannel, AlertState } from '#model/core/generated.ts';
 import { leaderKey } from '#model/core/keys.ts';

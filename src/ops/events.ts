@@ -1,5 +1,6 @@
 // Lists and follows the events of the cluster, or of one subject.
-import { type Entry, parseEntry, type StoredValue } from '#model/store/entry.ts';
+import type { Entry, StoredValue } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Event } from '#model/core/generated.ts';
 import type { Kind } from '#model/core/kinds.ts';

@@ -1,5 +1,5 @@
 // Starts, cancels and lists moves of data, and waits for their end.
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Move, Volume } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';

@@ -1,5 +1,6 @@
 // Changes the number of instances of services.
-import { hasCommonVolume, replicasOf } from '#model/apps/defaults.ts';
+import { replicasOf } from '#model/apps/defaults.ts';
+import { hasCommonVolume } from '#model/volumes/mounts.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { checkQuotas, checkServers } from './apply/admission.ts';

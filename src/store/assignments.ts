@@ -1,5 +1,6 @@
 // Reads one assignment together with its run spec.
-import { type ParsedEntry, parseEntry } from '#model/store/entry.ts';
+import type { ParsedEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { specKeyOf, withRunSpec } from '#model/apps/run-specs.ts';
 import type { Store } from '#platform/ports.ts';
 

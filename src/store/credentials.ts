@@ -4,14 +4,15 @@
 // Callers must: check who asks.
 import { timingSafeEqual } from 'node:crypto';
 import { sha256Hex } from '#model/core/digest.ts';
-import { encodeRecord, type Entry, parseEntry } from '#model/store/entry.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Credential } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
-import { describeProblem } from '#model/validation/problem.ts';
-import { validateRecord } from '#model/validation/validate.ts';
+import { describeProblem } from '#model/core/problem.ts';
 import {
   credentialRules,
   type CredentialType,

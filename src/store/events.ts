@@ -4,7 +4,8 @@
 // guarded by revision and fence, so that a deposed writer writes none. Times are the writer's.
 // Callers must: use codes from closed tables, as they become keys, and call `close`.
 import type { Clock, Files, Guard, KeyValue, Log, Store, Timer } from '#platform/ports.ts';
-import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Event } from '#model/core/generated.ts';
 import { keyOf, reportedKeyOf } from '#model/core/keys.ts';

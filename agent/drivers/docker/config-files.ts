@@ -3,7 +3,7 @@
 // them. Other users of the machine can't read them.
 import { randomUUID } from 'node:crypto';
 import { basename, dirname, join } from 'node:path';
-import type { ContainerOptions } from '#model/apps/defaults.ts';
+import type { ContainerOptions } from '#model/apps/run.ts';
 import type { FileMount } from '#plan/core/unit.ts';
 import { diskFiles } from '#platform/system/files.ts';
 

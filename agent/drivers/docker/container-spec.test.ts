@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
-import { capabilitiesOf, containerOptionsOf, dockerCapabilities } from '#model/apps/defaults.ts';
+import { capabilitiesOf, containerOptionsOf, dockerCapabilities } from '#model/apps/run.ts';
 import type { Run } from '#model/core/generated.ts';
 import { policyRefusal } from '#plan/grants/node-policy.ts';
 import type { UnitSpec } from '#plan/core/unit.ts';

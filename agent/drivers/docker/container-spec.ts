@@ -3,7 +3,8 @@
 // limit them. With the `json-file` log driver, its logs have a size limit, so that they do not fill the disk.
 import type { UnitLabels, UnitSpec } from '#platform/ports.ts';
 import { shortened } from '#model/apps/unit-names.ts';
-import { type ContainerOptions, dockerCapabilities, volumeOfSlot } from '#model/apps/defaults.ts';
+import { type ContainerOptions, dockerCapabilities } from '#model/apps/run.ts';
+import { volumeOfSlot } from '#model/volumes/mounts.ts';
 import { unmountedPaths, volumeAt } from '#model/volumes/slot-volumes.ts';
 import type { Publication, Run } from '#model/core/generated.ts';
 import type { FileMount, UnitCheck } from '#plan/core/unit.ts';

@@ -31,7 +31,7 @@ import { outputBytes, outputOf } from '#agent/processes/output.ts';
 import { listKernelDirectory, readKernelFile } from '#agent/usage/kernel-files.ts';
 import { openLogs, withoutHeads } from './stream.ts';
 import { ConfigFiles } from './config-files.ts';
-import { defaultStopSignal } from '#model/apps/defaults.ts';
+import { defaultStopSignal } from '#model/apps/run.ts';
 import { containerBody, healthcheckOf, imageVolumesOf, isAttached, labelNames, labelsOf, lacksLimits, orderOf } from './container-spec.ts';
 import { readSecretEnv } from '#agent/drivers/env-file.ts';
 import { diskFiles } from '#platform/system/files.ts';

@@ -2,7 +2,7 @@
 // Guarantees: created units are saved on disk. The next agent finds running ones by pid and start time. If a unit's file is lost, its
 // process is still listed, but only a new unit can start. `HOST` and `PORT` tell the app where to listen. Fields that
 // only containers support are refused, not ignored.
-import { defaultStopSignal } from '#model/apps/defaults.ts';
+import { defaultStopSignal } from '#model/apps/run.ts';
 import { join } from 'node:path';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { secretsDirectory } from '#model/secrets/secrets.ts';

@@ -11,7 +11,7 @@ import { InstanceFiles } from '#agent/secrets/instance-files.ts';
 import { ordersDirectory } from '#agent/secrets/memory.ts';
 import { openThroughController } from '#api/repository-client.ts';
 import { unfinishedTag } from '#model/backups/backups.ts';
-import { resolveRun } from '#model/apps/defaults.ts';
+import { resolveRun } from '#model/apps/run.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository, SavedSnapshot } from '#model/core/generated.ts';

@@ -1,7 +1,7 @@
 // Lists the controllers at which a client can continue, and their CAs.
 import type { FastifyInstance } from 'fastify';
 import { type ClusterAccess, controllersPath } from '#api/people-protocol.ts';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import type { Store } from '#platform/ports.ts';
 import type { Callers } from './callers.ts';

@@ -1,7 +1,8 @@
 // Runs a request with an `Idempotency-Key` only once, whichever controllers get it.
 // Guarantees: the store keeps neither the key nor a secret result, and only a bounded number of requests of each person.
 import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
-import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { ApiRequest } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';

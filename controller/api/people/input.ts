@@ -2,7 +2,7 @@
 // Guarantees: an error has the JSON path of the fault, and never a value of the input, which may be a secret.
 import type { ValidateFunction } from 'ajv';
 import { PhotonError } from '#model/core/errors.ts';
-import { problemOf, refusalOf, unknownOf } from '#model/validation/problem.ts';
+import { problemOf, refusalOf, unknownOf } from '#model/validation/schema-problems.ts';
 import type { OperationName } from '#ops/types.ts';
 import { byOperation } from './input-validator.ts';
 

@@ -1,7 +1,7 @@
 // The facts for decisions about people with a role for stacks. All their requests share one copy, which the first one opens.
 // Guarantees: no decision takes a service for absent that the store had at the revision of the request.
 // The caller must: call `close`.
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
 import type { AccessFacts } from '#plan/access/authorize.ts';
 import { ownedKinds, Owners } from '#plan/access/owners.ts';

@@ -6,7 +6,7 @@ import type { AuthenticationResponseJSON, RegistrationResponseJSON } from '@simp
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { type BrowserSession, loginPaths } from '#api/people-protocol.ts';
 import { sha256Hex } from '#model/core/digest.ts';
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isObject } from '#model/core/json.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';

@@ -16,7 +16,7 @@ import { silentLog } from '#platform/silent-log.ts';
 import { type HttpsListener, openHttpsListener } from '#platform/net/https-listener.ts';
 import { systemRandom } from '#platform/random.ts';
 import { systemClock } from '#platform/time/clock.ts';
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';

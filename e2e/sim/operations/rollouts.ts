@@ -1,7 +1,7 @@
 // Operations on rollouts: pause, resume, restart and undo, and canaries.
 import type { Draw, Operation, Scene } from './scene.ts';
 import type { Service, ServiceRevision } from '#model/core/generated.ts';
-import { revisionOf } from '#model/core/digest.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { withPromotion } from '#plan/apps/rollouts/requested-revision.ts';
 import { previousRevision } from '#plan/apps/rollouts/rollback-target.ts';

@@ -1,7 +1,7 @@
 // Finds out who a client of an API is: the store lists the certificates that are accepted.
 // Guarantees: a revoked or deleted certificate is refused within seconds. While the store is unreachable, known clients keep their access.
 import type { Clock, Store } from '#platform/ports.ts';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { ClientCertificate, RevokedCertificate } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';

@@ -2,7 +2,7 @@
 // Guarantees: the key stays in memory. After a crash of the program, the certificate is refused once its lease has expired.
 // The caller must: call `close`.
 import type { Clock, Log, Random, Store } from '#platform/ports.ts';
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import type { ClientCertificate } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';

@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path';
 import { after, test } from 'node:test';
 import { convertCompose } from '#compose/convert.ts';
 import { describeFinding } from '#compose/file/findings.ts';
-import { declaredPortsOf } from '#model/apps/defaults.ts';
+import { declaredPortsOf } from '#model/network/ports.ts';
 import { parseManifests } from '#ops/apply/manifest.ts';
 import { inputOf, packBundle } from '#compose/bundle.ts';
 import { readLocal } from '#cli/compose-bundle.ts';

@@ -2,7 +2,7 @@
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
 import type { Kind } from '#model/core/kinds.ts';
-import { describeProblem, type Problem } from '#model/validation/problem.ts';
+import { describeProblem, type Problem } from '#model/core/problem.ts';
 import type { Description } from '#ops/records/describe.ts';
 import type { Selection } from '#ops/records/get.ts';
 import { nameOf } from '#ops/records/kinds.ts';

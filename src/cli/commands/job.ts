@@ -1,7 +1,7 @@
 // job run|list|logs|stop: starts, lists and stops runs of jobs, and prints their output.
 // Guarantees: prints output unchanged, with the task's number before each line if there are several tasks. Notes about it go to stderr.
 import type { Command } from '@commander-js/extra-typings';
-import { scheduleOf } from '#model/apps/defaults.ts';
+import { scheduleOf } from '#model/jobs/defaults.ts';
 import { age, parseDuration } from '#model/core/duration.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import type { JobRun } from '#model/core/generated.ts';

@@ -1,7 +1,7 @@
 // Secrets on the command line, with a real vault over a simulated store.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { revisionOf } from '#model/core/digest.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import type { Grant, Run, SecretUse, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { putAs, settle } from '#ops/testing/context.ts';

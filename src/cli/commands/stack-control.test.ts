@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { replicasOf } from '#model/apps/defaults.ts';
-import { revisionOf } from '#model/core/digest.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { JobRun, Node, Service } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';

@@ -5,7 +5,7 @@ import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { revisionOf } from '#model/core/digest.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import type { JobRun, MTLSPolicy, Service, ServiceStatus } from '#model/core/generated.ts';
 import { keyOf, prefixOf, reportedKeyOf } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';

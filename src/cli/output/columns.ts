@@ -1,17 +1,11 @@
 // Defines the table columns of each kind.
 import { calledName } from '#model/core/address.ts';
 import { statusOfStep } from '#model/volumes/orders.ts';
-import {
-  appAddrOf,
-  calledProtocolOf,
-  desiredOf,
-  extraPortsOf,
-  intentOf,
-  meshModeOf,
-  nodeStateOf,
-  replicasOf,
-  runOf,
-} from '#model/apps/defaults.ts';
+import { desiredOf, replicasOf } from '#model/apps/defaults.ts';
+import { appAddrOf, intentOf, nodeStateOf } from '#model/nodes/defaults.ts';
+import { calledProtocolOf, extraPortsOf } from '#model/network/ports.ts';
+import { meshModeOf } from '#model/network/defaults.ts';
+import { runOf } from '#model/apps/run.ts';
 import type * as t from '#model/core/generated.ts';
 import type { AnyRecord, Kind, RecordByKind } from '#model/core/kinds.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -19,7 +13,7 @@ import { statedAccessOf } from '#plan/network/policies/access-policy.ts';
 import { tokenState } from '#plan/nodes/admission.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { age } from '#model/core/duration.ts';
-import type { Problem } from '#model/validation/problem.ts';
+import type { Problem } from '#model/core/problem.ts';
 import { routeText } from '#model/ingress/routes.ts';
 import type { ListedRecord } from '#ops/records/get.ts';
 import { recordOfDocument } from '#ops/records/read.ts';

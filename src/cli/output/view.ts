@@ -1,5 +1,5 @@
 // Prints records as tables, with the data that they show from other records.
-import { calledProtocolOf } from '#model/apps/defaults.ts';
+import { calledProtocolOf } from '#model/network/ports.ts';
 import { lastFailedRuns } from '#model/jobs/failed-runs.ts';
 import { parseKey } from '#model/core/keys.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';

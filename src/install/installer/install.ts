@@ -15,7 +15,7 @@ import { installPaths, installPorts, type UnitProgram, unitPrograms, unitUsers, 
 import { defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
 import { timestamp } from '#model/core/time.ts';
 import { validateRecord } from '#model/validation/validate.ts';
-import { describeProblem } from '#model/validation/problem.ts';
+import { describeProblem } from '#model/core/problem.ts';
 import type { CreatedToken } from '#ops/nodes/tokens.ts';
 import { recoveryFileIn } from '#pki/ca/recovery-file.ts';
 import { readAgentSettings } from '#cli/commands/doctor/agent.ts';

@@ -8,7 +8,7 @@ import { release } from 'node:os';
 import { basename } from 'node:path';
 import { parse } from 'smol-toml';
 import { containerEngines, dockerSnapUnit } from '#model/nodes/container-engines.ts';
-import { defaultNetworkPool } from '#model/apps/defaults.ts';
+import { defaultNetworkPool } from '#model/network/defaults.ts';
 import { installPaths, type UnitProgram, unitProgramNames, unitPrograms } from '#model/install/installation.ts';
 import { defaultConfigFile, defaultDataDir, pathsOf } from '#model/nodes/node-files.ts';
 import type { DockerFacts, MachineFacts } from '#plan/install/facts.ts';

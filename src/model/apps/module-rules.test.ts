@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { meshModeOf } from './defaults.ts';
-import { revisionOf } from '#model/core/digest.ts';
+import { meshModeOf } from '#model/network/defaults.ts';
+import { revisionOf } from './revision.ts';
 import type { Service } from '#model/core/generated.ts';
 import { checkRules } from '#model/validation/rules.ts';
 

@@ -3,7 +3,7 @@ import { abilitiesOf, driversThat } from '#model/core/drivers.ts';
 import type { Run, Service } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { secretsDirectory } from '#model/secrets/secrets.ts';
-import { type Refuse, show } from '#model/validation/problem.ts';
+import { type Refuse, show } from '#model/core/problem.ts';
 
 /** A module is a job with a digest. It has neither a network nor signals, and its runtime gives it only separate directories. */
 export function checkModule(run: Run, service: Service, refuse: Refuse): void {

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import { runOf, updateOf } from './defaults.ts';
-import { canonicalJson, revisionOf, sha256Hex } from '#model/core/digest.ts';
+import { updateOf } from './defaults.ts';
+import { runOf } from './run.ts';
+import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
+import { revisionOf } from './revision.ts';
 import type { Service } from '#model/core/generated.ts';
 
 const base: Service = {

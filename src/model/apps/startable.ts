@@ -3,9 +3,9 @@
 import { bytesText } from '#model/core/bytes.ts';
 import { isIp } from '#model/core/address.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
-import { dataVolumes } from './defaults.ts';
+import { dataVolumes } from '#model/volumes/mounts.ts';
 import type { Run, Service } from '#model/core/generated.ts';
-import { childPath, largestPart, type Problem, show } from '#model/validation/problem.ts';
+import { childPath, largestPart, type Problem, show } from '#model/core/problem.ts';
 
 /** Linux limit for one argument or environment variable, without the terminating null byte. */
 const longestString = 131_071;

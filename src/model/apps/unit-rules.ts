@@ -1,8 +1,8 @@
 // Rules for a service that names an existing unit of systemd. The unit's own file says what runs, as which user, and how it stops.
-import { calledProtocolOf } from './defaults.ts';
+import { calledProtocolOf } from '#model/network/ports.ts';
 import { abilitiesOf, driversThat } from '#model/core/drivers.ts';
 import type { Run, Service } from '#model/core/generated.ts';
-import type { Refuse } from '#model/validation/problem.ts';
+import type { Refuse } from '#model/core/problem.ts';
 
 const ofUnitFile = ['command', 'args', 'env', 'env_file', 'secrets', 'user', 'volumes', 'stop_signal', 'stop_timeout_s'] as const;
 

@@ -2,7 +2,7 @@
 import { backupCommandsOf } from './backups.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { ClusterMeta, Service } from '#model/core/generated.ts';
-import type { Refuse } from '#model/validation/problem.ts';
+import type { Refuse } from '#model/core/problem.ts';
 
 export function checkBackup(record: ClusterMeta | Service, refuse: Refuse): void {
   const { dump = [], stop } = record.backup ?? {};

@@ -1,7 +1,6 @@
 // Commands that an operator is advised to run. Each exists; a test calls the help of all of them.
 import type { ServiceInstance } from './generated.ts';
 import { type Kind, type KindInfo, kinds } from './kinds.ts';
-import { type SecretId, stackOfScope } from '#model/secrets/secrets.ts';
 
 /** Edits a record. */
 export function editCommand(kind: Kind, ...ids: string[]): string {
@@ -49,11 +48,6 @@ export function uncordonCommand(node: string): string {
 
 export function pushCommand(image: string, node: string): string {
   return `photoncloud-ctl image push ${image} --node ${node}`;
-}
-
-export function secretCommand(verb: 'create' | 'set' | 'delete', { name, scope }: SecretId): string {
-  const stack = stackOfScope(scope);
-  return ['photoncloud-ctl', 'secret', verb, name, ...(stack === undefined ? [] : ['--stack', stack])].join(' ');
 }
 
 export function loginCommand(registry: string, stack?: string): string {

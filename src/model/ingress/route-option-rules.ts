@@ -4,7 +4,7 @@ import { domainToASCII, domainToUnicode } from 'node:url';
 import type { Service } from '#model/core/generated.ts';
 import { protectedBelow } from './route-options.ts';
 import { isHttpRoute } from './routes.ts';
-import { childPath, type Refuse } from '#model/validation/problem.ts';
+import { childPath, type Refuse } from '#model/core/problem.ts';
 
 /** The routes of all services share one record on each ingress node. */
 const mostBytes = 32 * 1024;

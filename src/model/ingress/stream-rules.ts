@@ -1,20 +1,18 @@
 // Rules for TCP and UDP routes.
-import { extraPortsOf, hasEveryPort } from '#model/apps/defaults.ts';
+import { extraPortsOf, hasEveryPort } from '#model/network/ports.ts';
 import type { Service } from '#model/core/generated.ts';
 import { type Stream, streamsOf } from './routes.ts';
-import type { Refuse } from '#model/validation/problem.ts';
-import { resolveSchema, schemaOf } from '#model/validation/schema.ts';
+import type { Refuse } from '#model/core/problem.ts';
 
 const streamFields: readonly string[] = ['listen', 'protocol', 'port'];
 
 /** A route has either a host or `listen`, and only the fields of its kind. */
-export function checkStreams(service: Service, refuse: Refuse): void {
-  const known = resolveSchema(schemaOf('service').properties?.['routes']?.items ?? {}).properties ?? {};
+export function checkStreams(service: Service, routeFields: readonly string[], refuse: Refuse): void {
   for (const [at, route] of (service.routes ?? []).entries()) {
     const path = `$.routes[${at}]`;
     if (route.listen !== undefined) {
       for (const [field, value] of Object.entries(route))
-        if (Object.hasOwn(known, field) && !streamFields.includes(field))
+        if (routeFields.includes(field) && !streamFields.includes(field))
           refuse(`${path}.${field}`, value, 'listen', 'is for HTTP routes; leave it out of a route with listen');
     } else if (route.host === undefined)
       refuse(`${path}.host`, undefined, 'required', 'is missing: a route needs host, or listen for TCP and UDP');

@@ -1,6 +1,7 @@
 // The part of a service that sidecars read.
 // Guarantees: each field is copied by name, so that no new or unknown field of a service reaches other nodes.
-import { extraPortsOf, hasEveryPort, trafficOf } from '#model/apps/defaults.ts';
+import { extraPortsOf, hasEveryPort } from './ports.ts';
+import { trafficOf } from './defaults.ts';
 import type { CallTarget, Service } from '#model/core/generated.ts';
 
 export type TargetSpec = NonNullable<CallTarget['spec']>;

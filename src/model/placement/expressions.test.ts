@@ -5,7 +5,7 @@ import { parseConstraint } from './constraints.ts';
 import { nodeTestOf, type Verdict } from './expressions.ts';
 import type { Node } from '#model/core/generated.ts';
 import { validateInput } from '#model/validation/input.ts';
-import { describeProblem } from '#model/validation/problem.ts';
+import { describeProblem } from '#model/core/problem.ts';
 
 const node: Node = {
   node_id: 'n1',

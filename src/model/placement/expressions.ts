@@ -4,7 +4,7 @@
 import { type ASTNode, Environment, ParseError, type ParseResult } from '@marcbachmann/cel-js';
 import { type Constraint, constraintsOf, nodeIdLabel, parseConstraint } from './constraints.ts';
 import type { Node, Service } from '#model/core/generated.ts';
-import { type Problem, show } from '#model/validation/problem.ts';
+import { type Problem, show } from '#model/core/problem.ts';
 
 /** Whether a node meets a constraint. If the expression fails, for example at a missing label, that is unknown. */
 export type Verdict = boolean | { problem: string };

@@ -1,8 +1,7 @@
 // Reasons that are about secrets and their master key.
 import { because, reachSigner } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
-import { secretCommand } from '#model/core/commands.ts';
-import { secretTitle } from './secrets.ts';
+import { secretCommand, secretTitle } from './secrets.ts';
 
 export const secretReasons = {
   /** `lacks`: `secret` if there is none of this name, else `version`. Without `version`, the service names none. */

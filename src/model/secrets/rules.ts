@@ -3,7 +3,7 @@ import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Run, SecretUse } from '#model/core/generated.ts';
 import { isRuntimePath, normalizePath } from '#model/core/path.ts';
 import { secretPathOf } from './secrets.ts';
-import { type Refuse, show } from '#model/validation/problem.ts';
+import { type Refuse, show } from '#model/core/problem.ts';
 
 /** A path in a container, with the JSON path of its field. */
 interface Mount {

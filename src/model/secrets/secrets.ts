@@ -178,3 +178,8 @@ export function alertSecret(channel: string): SecretId {
 export function isAlertSecret({ name, scope }: SecretId): boolean {
   return scope === clusterScope && name.startsWith(ofAlert);
 }
+
+export function secretCommand(verb: 'create' | 'set' | 'delete', { name, scope }: SecretId): string {
+  const stack = stackOfScope(scope);
+  return ['photoncloud-ctl', 'secret', verb, name, ...(stack === undefined ? [] : ['--stack', stack])].join(' ');
+}

@@ -1,13 +1,7 @@
-// Reads records from the store: the value with its key and revisions, or what is wrong with it.
-// Guarantees: parseEntry never throws for any value; the ids in an entry's record agree with its key.
-import { newerFormatIn } from './format.ts';
-import { idFields, parseKey } from '#model/core/keys.ts';
+// A record as it was read from the store: the value with its key and revisions, or what is wrong with it.
+import { idFields } from '#model/core/keys.ts';
 import { type AnyRecord, type Kind, kinds, type RecordByKind } from '#model/core/kinds.ts';
-import { childPath, type Problem, show, type UnknownField } from '#model/validation/problem.ts';
-import { resolveSchema, schemaOf } from '#model/validation/schema.ts';
-import { validateRecord } from '#model/validation/validate.ts';
-
-export { encodeRecord } from '#model/validation/validate.ts';
+import type { Problem, UnknownField } from '#model/core/problem.ts';
 
 /** The fields of a stored key-value pair that records need. */
 export interface StoredValue {
@@ -49,88 +43,6 @@ export interface InvalidRecord {
 
 type EntryOf<K extends Kind> = K extends Kind ? { ok: true; kind: K; ids: Record<string, string>; entry: Entry<RecordByKind[K]> } : never;
 export type ParsedEntry = EntryOf<Kind> | { ok: false; invalid: InvalidRecord };
-
-/** Parses the value under a key of the cluster; undefined if the key is not a record's key. */
-export function parseEntry(clusterId: string, kv: StoredValue): ParsedEntry | undefined {
-  const parsed = parseKey(clusterId, kv.key);
-  if (!parsed) return undefined;
-  const { kind, ids } = parsed;
-  const { key, modRevision, createRevision, lease } = kv;
-  const result = parseText(kind, kv.value);
-  const problems = result.ok ? [...idProblems(clusterId, kind, ids, result.record), ...leaseProblems(kind, lease)] : result.problems;
-  if (!result.ok || problems.length > 0) {
-    const text = kv.value.length > 200 ? `${kv.value.slice(0, 199)}…` : kv.value;
-    const newerFormat = kind === 'cluster' ? newerFormatIn(kv.value) : undefined;
-    return { ok: false, invalid: { key, kind, ids, modRevision, createRevision, problems, text, ...(newerFormat && { newerFormat }) } };
-  }
-  const entry = { key, modRevision, createRevision, lease, record: result.record, unknown: result.unknown };
-  return { ok: true, kind, ids, entry } as ParsedEntry;
-}
-
-function parseText(kind: Kind, text: string): ReturnType<typeof validateRecord> {
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
-    return { ok: false, problems: [{ path: '$', found: show(text), rule: 'json', message: `is not JSON: ${why}` }] };
-  }
-  return validateRecord(kind, value, { unknownFields: 'keep', bytes: Buffer.byteLength(text) });
-}
-
-/** Fields of a valid record that disagree with its key. */
-export function idProblems(clusterId: string, kind: Kind, ids: Readonly<Record<string, string>>, record: AnyRecord): Problem[] {
-  const problems: Problem[] = [];
-  const disagree = (path: string, found: unknown, expected: string): void => {
-    problems.push({
-      path,
-      found: show(found),
-      rule: 'key',
-      message: `must agree with the record's key: ${show(expected)}; found ${show(found)}`,
-    });
-  };
-  const fields = record as unknown as Record<string, unknown>;
-  if (kind === 'cluster' && fields['cluster_id'] !== clusterId) disagree('$.cluster_id', fields['cluster_id'], clusterId);
-  for (const field of new Set([...idFields(kind), ...Object.keys(ids)])) {
-    const expected = ids[field] ?? '';
-    if (schemaOf(kind).properties?.[field]) {
-      if (fields[field] !== expected) disagree(childPath('$', field), fields[field], expected);
-    } else if (expected.length > 63 || !idPattern(field).test(expected)) {
-      problems.push({
-        path: '$',
-        found: show(expected),
-        rule: 'key',
-        message: `has a key with an invalid ${field}: ${show(expected)}`,
-      });
-    }
-  }
-  // The key shows which agent wrote the event.
-  const writer = kind === 'event' && ids['node_id'] !== undefined ? `agent/${ids['node_id']}` : undefined;
-  if (writer !== undefined && fields['by'] !== writer) disagree('$.by', fields['by'], writer);
-  const subject = subjectOf(clusterId, kind, ids);
-  if (subject !== undefined && fields['subject'] !== subject) disagree('$.subject', fields['subject'], subject);
-  return problems;
-}
-
-/** Liveness without a lease would never expire, so that it proves nothing. */
-function leaseProblems(kind: Kind, lease: string): Problem[] {
-  if (kind !== 'liveness' || lease !== '0') return [];
-  return [{ path: '$', found: 'no lease', rule: 'lease', message: 'has no lease, so it does not prove that its agent is alive' }];
-}
-
-const labelPattern = new RegExp(resolveSchema({ $ref: 'common.json#/$defs/dns_label' }).pattern ?? '');
-const nodePattern = new RegExp(resolveSchema({ $ref: 'common.json#/$defs/node_id' }).pattern ?? '');
-
-function idPattern(field: string): RegExp {
-  return field === 'node_id' ? nodePattern : labelPattern;
-}
-
-/** The SPIFFE id that a certificate's record must have as its subject, derived from its key. */
-function subjectOf(clusterId: string, kind: Kind, ids: Readonly<Record<string, string>>): string | undefined {
-  if (kind === 'node-certificate') return `spiffe://photoncloud/${clusterId}/node/${ids['node_id']}`;
-  if (kind === 'service-certificate' || kind === 'issued-certificate') return `spiffe://photoncloud/${clusterId}/service/${ids['service']}`;
-  return undefined;
-}
 
 /** The ids in a record, in the order of its key. Throws if the record does not contain all of them. */
 export function idsOf(kind: Kind, record: AnyRecord): string[] {

@@ -3,7 +3,7 @@ import { constraintsOf, nodeIdLabel, parseConstraint } from '#model/placement/co
 import { expressionProblems } from '#model/placement/expressions.ts';
 import type { Service } from '#model/core/generated.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
-import { type Problem, show } from './problem.ts';
+import { type Problem, show } from '#model/core/problem.ts';
 import { type Validated, validateRecord } from './validate.ts';
 
 /** Returns new input as a record of its kind, or its problems. */

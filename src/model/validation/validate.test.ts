@@ -1,15 +1,19 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import { appAddrOf, extraPortsOf, healthOf, portRangeOf, resolveRun, timingsOf, trafficOf, updateOf } from '#model/apps/defaults.ts';
-import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { healthOf, updateOf } from '#model/apps/defaults.ts';
+import { appAddrOf, portRangeOf, timingsOf } from '#model/nodes/defaults.ts';
+import { extraPortsOf } from '#model/network/ports.ts';
+import { resolveRun } from '#model/apps/run.ts';
+import { trafficOf } from '#model/network/defaults.ts';
+import { encodeRecord, maxRecordBytes, validateRecord } from './validate.ts';
+import { parseEntry } from './parse-entry.ts';
 import type { Run, Service } from '#model/core/generated.ts';
 import { idFields, keyOf, parseKey } from '#model/core/keys.ts';
 import { type Kind, kinds } from '#model/core/kinds.ts';
 import { validateInput } from './input.ts';
-import { describeProblem, type Problem } from './problem.ts';
+import { describeProblem, type Problem } from '#model/core/problem.ts';
 import { resolveSchema, type Schema, schemaOf } from './schema.ts';
-import { maxRecordBytes, validateRecord } from './validate.ts';
 
 const allKinds = Object.keys(kinds) as Kind[];
 

@@ -1,14 +1,14 @@
 // Validates records: the schema, then rules across fields, then values that can't work. All input and stored records pass through here.
 // Guarantees: never throws for a JSON value; never changes the value; reports at most `maxProblems` problems, all in one pass.
-import { canonicalJson, specIdOf } from '#model/core/digest.ts';
+import { canonicalJson } from '#model/core/digest.ts';
+import { specIdOf } from '#model/apps/revision.ts';
 import type { Assignment, Service } from '#model/core/generated.ts';
 import { type AnyRecord, type Kind, kinds, type RecordByKind } from '#model/core/kinds.ts';
-import { largestPart, type Problem, problemOf, refusalOf, type UnknownField, unknownOf } from './problem.ts';
+import { problemOf, refusalOf, unknownOf } from './schema-problems.ts';
+import { largestPart, type Problem, type UnknownField } from '#model/core/problem.ts';
 import { checkRules } from './rules.ts';
 import { checkSchema, schemaOf } from './schema.ts';
 import { checkStartable } from '#model/apps/startable.ts';
-
-export type { Problem, UnknownField } from './problem.ts';
 
 /** The largest record that is written. The store accepts requests of 1.5 MiB, and the transaction needs some of it. */
 export const maxRecordBytes = Math.floor(1.4 * 1024 * 1024);

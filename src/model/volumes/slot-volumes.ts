@@ -1,6 +1,6 @@
 // The names of volumes that have none in a compose file, or that an image declares: `PREFIX.at.PATH_HASH`.
 // Guarantees: a path has the same name in each revision. The name shows its prefix, so that a grant can reserve all volumes of an image.
-import { slotSuffix } from '#model/apps/defaults.ts';
+import { slotSuffix } from './mounts.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Run } from '#model/core/generated.ts';
 import { isRuntimePath, normalizePath } from '#model/core/path.ts';

@@ -1,7 +1,7 @@
 // Leads a person's connections to an app, through the agent of its node. The caller carries the bytes.
 // Guarantees: if an instance does not accept a connection, others are tried before it fails.
 import { highestPort, type TunnelRequest } from '#api/tunnel-protocol.ts';
-import { hasEveryPort } from '#model/apps/defaults.ts';
+import { hasEveryPort } from '#model/network/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service, ServiceInstance } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/context.ts';

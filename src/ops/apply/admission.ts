@@ -1,5 +1,5 @@
 // Refuses changes before the first of them is written. The planner and the API enforce quotas and roles again later.
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Quota, Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';

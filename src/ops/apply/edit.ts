@@ -1,12 +1,12 @@
 // Reads a record for an editor, and writes the edited text back.
 // Guarantees: writes only the edited fields, and keeps concurrent changes to all others.
-import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { isObject, sameJson } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { AnyRecord, Kind } from '#model/core/kinds.ts';
-import { validateRecord } from '#model/validation/validate.ts';
 import type { OpContext } from '#ops/context.ts';
 import { parse } from '#ops/parsers.ts';
 import { scaledDatabaseNote } from '#ops/databases/guards.ts';

@@ -2,13 +2,14 @@
 // Guarantees: returns manifests only if all documents are valid. The error lists the problems of all documents, each with file, line, JSON
 // path, the value found and the allowed values.
 import { type Document, isCollection, isNode, LineCounter, parseAllDocuments } from 'yaml';
-import { idProblems, idsOf } from '#model/store/entry.ts';
+import { idsOf } from '#model/store/entry.ts';
+import { idProblems } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { MTLSPolicy, Service } from '#model/core/generated.ts';
 import { idFields, keyOf } from '#model/core/keys.ts';
 import { type AnyRecord, type Kind, kinds } from '#model/core/kinds.ts';
 import { type SecretContent, secretTitle, type SecretVersionId } from '#model/secrets/secrets.ts';
-import { describeProblem } from '#model/validation/problem.ts';
+import { describeProblem } from '#model/core/problem.ts';
 import { validateInput } from '#model/validation/input.ts';
 import { completed } from './field-ownership.ts';
 import { describeForeign } from './foreign-manifest.ts';

@@ -1,9 +1,9 @@
 // Checks schedules with the controller's own rules: a JSON schema can't check calendar expressions.
 import { scheduleProblem } from '#platform/time/cron.ts';
-import { scheduleOf } from '#model/apps/defaults.ts';
+import { scheduleOf } from '#model/jobs/defaults.ts';
 import type { Service } from '#model/core/generated.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
-import { type Problem, show } from '#model/validation/problem.ts';
+import { type Problem, show } from '#model/core/problem.ts';
 
 /** The problems of the schedules of a job, of backups or of updates. */
 export function scheduleProblems(record: AnyRecord): Problem[] {

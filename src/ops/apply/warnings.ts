@@ -5,17 +5,10 @@
 import type { Change } from './change.ts';
 import { changingFilesAdvice } from '#model/backups/words.ts';
 import { targetSpecOf } from '#model/network/call-target.ts';
-import {
-  calledProtocolOf,
-  dataVolumes,
-  dependenciesOf,
-  dependencyFieldOf,
-  extraPortsOf,
-  hasEveryPort,
-  replicasOf,
-  shareableVolumes,
-  timingsOf,
-} from '#model/apps/defaults.ts';
+import { dependenciesOf, dependencyFieldOf, replicasOf } from '#model/apps/defaults.ts';
+import { calledProtocolOf, extraPortsOf, hasEveryPort } from '#model/network/ports.ts';
+import { dataVolumes, shareableVolumes } from '#model/volumes/mounts.ts';
+import { timingsOf } from '#model/nodes/defaults.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -24,7 +17,7 @@ import { explain } from '#model/explain/reasons.ts';
 import { adviceOn, nextStep } from '#model/explain/advice.ts';
 import { enableDriver } from '#model/nodes/reasons.ts';
 import { editCommand } from '#model/core/commands.ts';
-import { peopleCaller, reservedService } from '#model/validation/rules.ts';
+import { peopleCaller, reservedService } from '#model/network/rules.ts';
 import { copiesChangingFiles, settingsTablesOf } from '#plan/backups/settings.ts';
 import { cycleOf } from '#plan/apps/services/dependencies.ts';
 import { duplicateInstancesWarning } from '#plan/nodes/disconnect.ts';

@@ -1,7 +1,7 @@
 import type { Change } from './change.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { parseManifests } from './manifest.ts';

@@ -1,14 +1,14 @@
 // Writes records without overwriting concurrent changes.
 // Guarantees: writes a record only if its mod_revision has not changed since the read. Reports a concurrent change to the operator's fields
 // as a conflict, keeps the fields of controllers and agents, and does not write unchanged records.
-import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import type { AnyRecord, Kind } from '#model/core/kinds.ts';
 import type { SecretVersionId } from '#model/secrets/secrets.ts';
 import { withoutDefaults } from '#model/validation/strip-defaults.ts';
-import { validateRecord } from '#model/validation/validate.ts';
 import { requestIn } from '#plan/apps/rollouts/request.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import type { Outcome } from '#store/commit.ts';

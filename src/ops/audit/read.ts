@@ -1,5 +1,6 @@
 // Lists audit records, and checks whether records were changed or removed.
-import { type ParsedEntry, parseEntry } from '#model/store/entry.ts';
+import type { ParsedEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { AuditHead, AuditRecord } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';

@@ -1,7 +1,8 @@
 // Lists the backups of volumes, requests a backup or a verification, and waits for it.
 import { passwordSecret } from '#model/backups/backups.ts';
 import { bytesText } from '#model/core/bytes.ts';
-import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Backup, BackupRequest } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';

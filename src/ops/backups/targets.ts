@@ -1,7 +1,7 @@
 // Adds, lists and removes the targets of backups. No operation returns their keys, or deletes a backup.
 import { type TargetKeys, targetSecret } from '#model/backups/backups.ts';
 import { count } from '#model/core/count.ts';
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { BackupStorage } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';

@@ -1,6 +1,7 @@
 // Keeps the record of the cluster's CA, and controls its rotation. The caller creates the keys, and passes only public facts.
 // Guarantees: keys and PEM data never reach the store. Each change has an audit record.
-import { encodeRecord, type Entry } from '#model/store/entry.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { CertificateAuthorities, Controller } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';

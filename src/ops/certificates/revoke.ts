@@ -1,7 +1,7 @@
 // Revokes certificates now, or has them replaced and revokes them some minutes later.
 // Guarantees: covers all valid certificates of the holder, including previous ones. Revoking needs no controller.
 import { PhotonError } from '#model/core/errors.ts';
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import type { RevokedCertificate } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';

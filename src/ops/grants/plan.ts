@@ -2,15 +2,14 @@
 // Guarantees: a grant is written in the transaction of the change that needs it, and has exactly the terms that the operator confirmed.
 import { backupCommandsOf } from '#model/backups/backups.ts';
 import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Grant, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
 import type { SecretVersionId } from '#model/secrets/secrets.ts';
 import { timestamp } from '#model/core/time.ts';
-import { validateRecord } from '#model/validation/validate.ts';
-import { describeProblem } from '#model/validation/problem.ts';
+import { describeProblem } from '#model/core/problem.ts';
 import { checkClaims, checkQuotas, checkServers } from '#ops/apply/admission.ts';
 import { changeOf, commitActs } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';

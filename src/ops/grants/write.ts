@@ -1,5 +1,5 @@
 // The writer for operations that change one record with `updateRecord`.
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { commitChange } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';
 import type { UpdateOptions } from '#store/update.ts';

@@ -1,5 +1,6 @@
 // Finds runs of jobs by `RUN` or `JOB/RUN`.
-import { type Entry, parseEntry } from '#model/store/entry.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { JobRun } from '#model/core/generated.ts';
 import { nextStep } from '#model/explain/advice.ts';

@@ -1,7 +1,7 @@
 // Runs one command with the image, variables and volumes of a service, as a job that exists only for this run.
 // Guarantees: checks the records and their grant before the first write. Deletes them at the end, also after an error or the signal.
 import { abilitiesOf } from '#model/core/drivers.ts';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Grant, JobRun, MTLSPolicy, Run, Service, ServiceRevision } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';

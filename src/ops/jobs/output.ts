@@ -1,7 +1,7 @@
 // Reads the last output of a run's tasks from the store.
 // Guarantees: uses only the output of the node that ran a task's last attempt. Each operation throws `not_found`, `invalid_record`, and
 // `invalid_argument` for a task that the run does not have.
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { JobOutput, JobRun } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';

@@ -1,5 +1,6 @@
 // Starts and stops runs of jobs, and waits for their end.
-import { encodeRecord, type Entry } from '#model/store/entry.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { JobRun, Service } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';

@@ -1,6 +1,7 @@
 // Deletes a node and all keys that it has written, revokes its certificates, and revokes tokens and approvals for its id.
-import { intentOf, nodeStateOf } from '#model/apps/defaults.ts';
-import { encodeRecord, type Entry } from '#model/store/entry.ts';
+import { intentOf, nodeStateOf } from '#model/nodes/defaults.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { CertificateBinding, IssuedCertificate, JoinToken, Node } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';

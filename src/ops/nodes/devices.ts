@@ -1,5 +1,5 @@
 // Adds people's devices to the WireGuard mesh, and deletes them. No operation sees a private key.
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { endpointAt, isInRange, wireguardRangeOf } from '#model/network/wireguard.ts';

@@ -1,7 +1,7 @@
 // Decides whether a node is drained. Pure.
 // Guarantees: reports done only if a controller has reported the node empty and no instance record is left, draining and invalid ones
 // included.
-import { intentOf, nodeStateOf } from '#model/apps/defaults.ts';
+import { intentOf, nodeStateOf } from '#model/nodes/defaults.ts';
 import { emptyText, holderOf, type LeftOver, leftOnNodes } from '#plan/placement/drain.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { hasEnded, movesOf, viewMove } from '#plan/volumes/move-record.ts';

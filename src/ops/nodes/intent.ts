@@ -1,6 +1,6 @@
 // Changes the intent of a node: cordoned, draining or active. Ends its suspension.
 // Each change throws `invalid_argument`, `not_found` and `invalid_record`.
-import { intentOf, nodeStateOf } from '#model/apps/defaults.ts';
+import { intentOf, nodeStateOf } from '#model/nodes/defaults.ts';
 import type { Move, Node } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { suspended, suspensionOf } from '#plan/store/suspension.ts';

@@ -1,6 +1,6 @@
 // Previews, starts and cancels a rebalance, and waits for its end.
 import { count } from '#model/core/count.ts';
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';

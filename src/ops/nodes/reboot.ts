@@ -1,6 +1,6 @@
 // Reboots machines one after another.
 // Guarantees: all progress is in the records of the nodes, so a call may be interrupted and repeated. It outlasts an outage of the store.
-import { intentOf } from '#model/apps/defaults.ts';
+import { intentOf } from '#model/nodes/defaults.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';

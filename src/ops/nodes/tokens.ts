@@ -1,5 +1,5 @@
 // Manages the tokens that let new machines join.
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { JoinToken } from '#model/core/generated.ts';

@@ -1,5 +1,5 @@
 // Lists, approves and rejects machines that ask to join without a token.
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { WaitingMachine } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';

@@ -1,10 +1,11 @@
 // Explains how the policies treat a call between two services.
 import { targetSpecOf } from '#model/network/call-target.ts';
-import { calledProtocolOf, extraPortsOf, hasEveryPort, meshModeOf } from '#model/apps/defaults.ts';
+import { calledProtocolOf, extraPortsOf, hasEveryPort } from '#model/network/ports.ts';
+import { meshModeOf } from '#model/network/defaults.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { CallTarget, ClusterMeta, MTLSPolicy, Node, Service, ServiceInstance } from '#model/core/generated.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
-import { peopleCaller, reservedService } from '#model/validation/rules.ts';
+import { peopleCaller, reservedService } from '#model/network/rules.ts';
 import { accessOf, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import { mayCallLocally, needsSidecars, readyOnOneNode } from '#plan/network/policies/local-calls.ts';
 import { anonymousOpenings, describeRule, type PolicyTarget, resolvePolicy } from '#plan/network/policies/mtls-policy.ts';

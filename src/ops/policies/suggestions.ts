@@ -1,7 +1,7 @@
 // Reads the calls that nodes have reported, and suggests policies for them.
 import type { ClusterMeta, MTLSPolicy, Service, ServiceInstance } from '#model/core/generated.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
-import { meshModeOf } from '#model/apps/defaults.ts';
+import { meshModeOf } from '#model/network/defaults.ts';
 import { type Suggestions, suggestPolicies } from '#plan/network/policies/suggested-policies.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, idsOfFound, listKind } from '#ops/records/read.ts';

@@ -1,6 +1,6 @@
 // Records which node has the data of a slot, if no record says so.
-import { runOfSlot } from '#model/apps/defaults.ts';
-import { encodeRecord } from '#model/store/entry.ts';
+import { runOfSlot } from '#model/volumes/mounts.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { isImageVolume, mostSources } from '#model/volumes/slot-volumes.ts';

@@ -1,13 +1,14 @@
 // Changes one record for operations such as `rollout pause` and `node drain`.
 // Guarantees: writes only if the record has not changed since the read, keeps all other fields, and never writes an invalid record.
-import { type Entry, encodeRecord, parseEntry } from '#model/store/entry.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { AnyRecord, Kind, RecordByKind } from '#model/core/kinds.ts';
-import { describeProblem } from '#model/validation/problem.ts';
+import { describeProblem } from '#model/core/problem.ts';
 import { validateInput } from '#model/validation/input.ts';
-import { validateRecord } from '#model/validation/validate.ts';
 import { type ServiceRequest, requestIn } from '#plan/apps/rollouts/request.ts';
 import { type UpdateOptions, updateRecord } from '#store/update.ts';
 import type { OpContext } from '#ops/context.ts';

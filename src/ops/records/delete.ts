@@ -1,6 +1,6 @@
 // Deletes records, unless the cluster still needs them.
 // Guarantees: deletes a record only if it has not changed since the read.
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { idFields } from '#model/core/keys.ts';
 import { type Kind, kinds } from '#model/core/kinds.ts';

@@ -1,6 +1,6 @@
 // Compares two JSON values field by field.
 import { isObject, ownField, sameJson } from '#model/core/json.ts';
-import { childPath, show } from '#model/validation/problem.ts';
+import { childPath, show } from '#model/core/problem.ts';
 
 /** One field that differs. */
 export interface Difference {

@@ -2,7 +2,7 @@
 import type { Service } from '#model/core/generated.ts';
 import { idFields } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
-import type { UnknownField } from '#model/validation/problem.ts';
+import type { UnknownField } from '#model/core/problem.ts';
 import type { OpContext } from '#ops/context.ts';
 import { isJobName, kindOf, parseIds } from './kinds.ts';
 import { checkExists, entryOf, findRecords, type Found, idsOfFound, kindOfFound, listKind, printable } from './read.ts';

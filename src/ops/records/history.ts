@@ -1,5 +1,6 @@
 // Reads earlier versions of a record, as far as the store still has them.
-import { type ParsedEntry, parseEntry } from '#model/store/entry.ts';
+import type { ParsedEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { OpContext } from '#ops/context.ts';
 

@@ -1,6 +1,6 @@
 // Checks that the cluster no longer needs a node.
 import { count } from '#model/core/count.ts';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
 import { clusterPrefix } from '#model/core/keys.ts';

@@ -1,5 +1,6 @@
 // Reads records from the store, and turns them into documents.
-import { type Entry, type InvalidRecord, type ParsedEntry, parseEntry } from '#model/store/entry.ts';
+import type { Entry, InvalidRecord, ParsedEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { idFields, isReportedKind, keyOf, prefixOf, type ReportedKind, reportsPrefix, root } from '#model/core/keys.ts';

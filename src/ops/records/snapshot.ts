@@ -1,7 +1,8 @@
 // Reads the cluster once as a controller sees it, so that operations can run the planner without writing.
 import { cronSchedules } from '#platform/time/cron.ts';
 import type { KeyValue } from '#platform/ports.ts';
-import { type Entry, type ParsedEntry, parseEntry } from '#model/store/entry.ts';
+import type { Entry, ParsedEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Event } from '#model/core/generated.ts';
 import { clusterPrefix, leaderKey } from '#model/core/keys.ts';
 import { type ClusterSnapshot, type ClusterTables, emptyTables, putParsed } from '#plan/core/cluster/snapshot.ts';

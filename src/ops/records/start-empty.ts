@@ -1,7 +1,8 @@
 // Lets a service start although its node lacks its data.
 // Guarantees: changes no file, and abandons only the copies that an instance or `install --restore` reports as missing.
 import { PhotonError } from '#model/core/errors.ts';
-import { encodeRecord, type Entry } from '#model/store/entry.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import type { Assignment, Volume } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { normalizePath } from '#model/core/path.ts';

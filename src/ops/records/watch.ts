@@ -1,5 +1,5 @@
 // Follows the changes of records.
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { idFields, keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import type { OpContext } from '#ops/context.ts';

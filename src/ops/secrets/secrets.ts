@@ -3,11 +3,11 @@
 import { replicasOf, updateOf } from '#model/apps/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Secret, Service } from '#model/core/generated.ts';
-import { secretCommand } from '#model/core/commands.ts';
 import {
   isReplacedInPlace,
   isUsable,
   parseSecretId,
+  secretCommand,
   type SecretId,
   secretKey,
   type SecretName,

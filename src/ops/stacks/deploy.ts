@@ -3,7 +3,7 @@
 // policies that let other stacks on a common network call this one.
 import type { ComposeBundle } from '#compose/bundle.ts';
 import { count } from '#model/core/count.ts';
-import { revisionOf } from '#model/core/digest.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { MTLSPolicy, Service } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';

@@ -1,6 +1,6 @@
 // Keeps a deployment from silently leaving a database, or the data in the volumes of an image, behind.
 // Guarantees: writes nothing. A database stays behind only if the user ignores its node.
-import { revisionOf } from '#model/core/digest.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import type { Service } from '#model/core/generated.ts';
 import { volumePrefixOf } from '#model/volumes/slot-volumes.ts';
 import type { Change } from '#ops/apply/change.ts';

@@ -3,8 +3,14 @@
 import type { Conversion } from '#compose/convert.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Secret, Service } from '#model/core/generated.ts';
-import { secretCommand } from '#model/core/commands.ts';
-import { deploymentSecretName, encodeVariables, isOfDeployment, type SecretContent, type SecretVersionId } from '#model/secrets/secrets.ts';
+import {
+  deploymentSecretName,
+  encodeVariables,
+  isOfDeployment,
+  secretCommand,
+  type SecretContent,
+  type SecretVersionId,
+} from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, type Found, idsOfFound, listKind } from '#ops/records/read.ts';
 import type { Written } from '#ops/records/written.ts';

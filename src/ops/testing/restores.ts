@@ -1,6 +1,6 @@
 // The service `notes` after an update, and the controller's part in its restore.
 import assert from 'node:assert/strict';
-import { revisionOf } from '#model/core/digest.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import type { Move, Run } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { putAlive } from './agents.ts';

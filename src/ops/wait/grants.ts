@@ -1,5 +1,5 @@
 // Ends a wait at once if a grant is missing: only an operator can change that.
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { JobRun, ServiceStatus } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { RecordByKind } from '#model/core/kinds.ts';

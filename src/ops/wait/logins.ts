@@ -1,5 +1,5 @@
 // Ends a wait at once if a registry requires a login: only a person can change that.
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { chooseLogin } from '#plan/secrets/logins.ts';

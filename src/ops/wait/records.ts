@@ -1,5 +1,6 @@
 // Reads the records of a wait's mirror.
-import { type Entry, type ParsedEntry, parseEntry } from '#model/store/entry.ts';
+import type { Entry, ParsedEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import type { KeyValue } from '#platform/ports.ts';
 

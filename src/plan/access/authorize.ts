@@ -1,7 +1,8 @@
 // Decides everything that a person asks of a controller. Pure.
 // Guarantees: what no rule allows is refused. A role for the cluster allows no more than with direct access to the store, the agents and
 // the secrets: their tables decide here too. A role for a stack allows no more than the same role for the cluster, and no access to a machine.
-import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { isObject } from '#model/core/json.ts';
 import { clusterIn, leaderKey, parseKey, reportsPrefix } from '#model/core/keys.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';

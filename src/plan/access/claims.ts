@@ -1,5 +1,7 @@
 // What a service takes that another stack could need too: host names, ports of machines, volumes, networks, and names on a network. Pure.
-import { hostPortsOf, joinedNetworksOf, slotSuffix } from '#model/apps/defaults.ts';
+import { hostPortsOf } from '#model/network/ports.ts';
+import { joinedNetworksOf } from '#model/network/defaults.ts';
+import { slotSuffix } from '#model/volumes/mounts.ts';
 import type { Service } from '#model/core/generated.ts';
 import { machinePortsOf } from '#model/network/publish.ts';
 import { streamName, streamsOf, wildcardOf } from '#model/ingress/routes.ts';

@@ -2,7 +2,7 @@
 // Guarantees: a kind without a row does not compile. A role for stacks reads and writes only what a row allows.
 import type * as t from '#model/core/generated.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
-import { reservedService } from '#model/validation/rules.ts';
+import { reservedService } from '#model/network/rules.ts';
 import { servicesOf } from '#plan/volumes/rebalance-step.ts';
 import { loginIn } from '#plan/secrets/logins.ts';
 import type { PersonRole } from './access-roles.ts';

@@ -1,6 +1,6 @@
 // What belongs to some stacks, and what a person with a role for them may add to them. Pure.
 // Guarantees: a stack keeps what an operator has given it, and takes nothing that another stack has. No refusal names another stack.
-import { joinedNetworksOf } from '#model/apps/defaults.ts';
+import { joinedNetworksOf } from '#model/network/defaults.ts';
 import type { MTLSPolicy, Service, Volume } from '#model/core/generated.ts';
 import { allowedStacksOf, databasesOn } from '#plan/databases/records.ts';
 import { policyIdOf } from '#plan/stacks/policies.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { passwordSecret, targetSecret } from '#model/backups/backups.ts';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { refusalOf, type Request } from '#plan/access/authorize.ts';
 import { Owners } from '#plan/access/owners.ts';

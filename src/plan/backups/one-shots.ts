@@ -1,7 +1,7 @@
 // The containers in which dumps, loads and hooks run: the app's own, with another command. Pure.
 // Guarantees: such a container has no device, published port, namespace of the machine or further capability, except the app's network.
 // A load has no network, and can write to no volume of the app.
-import { capabilitiesOf, containerOptionsOf, dockerCapabilities, resolveRun } from '#model/apps/defaults.ts';
+import { capabilitiesOf, containerOptionsOf, dockerCapabilities, resolveRun } from '#model/apps/run.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { isWithin } from '#plan/grants/host-access.ts';

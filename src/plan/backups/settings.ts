@@ -1,6 +1,6 @@
 // The effective backup settings of a service. Pure.
 // Guarantees: each field of the service replaces that of the cluster. Those of a stack are in the records of its services.
-import { dataVolumes, isMachineFile, slotSuffix } from '#model/apps/defaults.ts';
+import { dataVolumes, isMachineFile, slotSuffix } from '#model/volumes/mounts.ts';
 import type { ParsedEntry } from '#model/store/entry.ts';
 import type { BackupSettings, BackupTarget, ClusterMeta, Service } from '#model/core/generated.ts';
 import type { Schedule } from '#plan/core/cluster/snapshot.ts';

@@ -1,7 +1,9 @@
 // The data of a slot, and whether an agent can work on it now. Pure.
 // Guarantees: an order names only volumes that the slot's app uses, and only commands that its grant covers.
 import { backupCommandsOf } from '#model/backups/backups.ts';
-import { dataVolumes, isGlobal, isMachineFile, replicasOf, resolveRun, runOfSlot } from '#model/apps/defaults.ts';
+import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
+import { dataVolumes, isMachineFile, runOfSlot } from '#model/volumes/mounts.ts';
+import { resolveRun } from '#model/apps/run.ts';
 import type { Assignment, Service, Volume } from '#model/core/generated.ts';
 import { withVersionsOf } from '#model/secrets/secrets.ts';
 import { isImageVolume } from '#model/volumes/slot-volumes.ts';

@@ -1,5 +1,5 @@
 // Finds data that no schedule backs up, unless a user has opted out for it, and data for which `recover` would fail. Pure.
-import { dataVolumes, isMachineFile } from '#model/apps/defaults.ts';
+import { dataVolumes, isMachineFile } from '#model/volumes/mounts.ts';
 import type { Service, Volume } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { marker } from '#plan/databases/records.ts';

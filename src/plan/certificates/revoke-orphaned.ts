@@ -7,7 +7,7 @@ import type { Entry } from '#model/store/entry.ts';
 import type { CertificateBinding, IssuedCertificate } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
-import { reservedService } from '#model/validation/rules.ts';
+import { reservedService } from '#model/network/rules.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { sameJson } from '#model/core/json.ts';
 import { isRefused, nodeDeleted, revocationsOf } from './revocation.ts';

@@ -1,5 +1,5 @@
 // Containers and processes that belong to an agent: how an engine creates and reports them. Plain data.
-import type { ContainerOptions } from '#model/apps/defaults.ts';
+import type { ContainerOptions } from '#model/apps/run.ts';
 import type { Publication, Run } from '#model/core/generated.ts';
 
 /** Docker's own DNS server listens at this address in each container. */

@@ -1,6 +1,6 @@
 // Finds the changes after which an app would get an empty database, or none. Pure.
 // Guarantees: no refusal prevents a repair, or names a stack that the user cannot read.
-import { dataVolumes } from '#model/apps/defaults.ts';
+import { dataVolumes } from '#model/volumes/mounts.ts';
 import type { Backup, Run, Service } from '#model/core/generated.ts';
 import { kindOfImage } from '#plan/backups/dumps.ts';
 import { parseImage } from './engines.ts';

@@ -3,9 +3,13 @@
 // Guarantees: a service and each of its assignments give the same workload. The digest is a whole SHA-256, because a deployer chooses its
 // input.
 import { isLoopback } from '#model/core/address.ts';
-import { appAddrOf, calledProtocolOf, extraPortsOf, hasEveryPort, healthOf, healthOfRevision, meshModeOf } from '#model/apps/defaults.ts';
+import { healthOf, healthOfRevision } from '#model/apps/defaults.ts';
+import { appAddrOf } from '#model/nodes/defaults.ts';
+import { calledProtocolOf, extraPortsOf, hasEveryPort } from '#model/network/ports.ts';
+import { meshModeOf } from '#model/network/defaults.ts';
 import { backupCommandsOf } from '#model/backups/backups.ts';
-import { canonicalJson, canonicalRun, sha256Hex } from '#model/core/digest.ts';
+import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
+import { canonicalRun } from '#model/apps/revision.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment, Grant, Node, Run, Service, ServiceInstance, ServiceRevision } from '#model/core/generated.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';

@@ -2,7 +2,8 @@
 // Guarantees: each access has one spelling, `KIND` or `KIND:VALUE`, which grants, policies and messages share. Paths are compared as text:
 // only the agent can resolve links.
 import { isLoopback } from '#model/core/address.ts';
-import { dockerCapabilities, type PortsSpec } from '#model/apps/defaults.ts';
+import { dockerCapabilities } from '#model/apps/run.ts';
+import type { PortsSpec } from '#model/network/ports.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Run, Service } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';

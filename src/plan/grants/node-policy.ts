@@ -2,7 +2,7 @@
 // and the agent before each start.
 // Guarantees: a field of the policy does not compile without its rule. Paths are compared without `.`, `..` and repeated slashes; only the
 // agent can resolve symbolic links.
-import { claimedPortsOf, type PortsSpec } from '#model/apps/defaults.ts';
+import { claimedPortsOf, type PortsSpec } from '#model/network/ports.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment, NodePolicy, Run } from '#model/core/generated.ts';
 import { isImageId, registryHostOf } from '#plan/images/reference.ts';

@@ -1,7 +1,7 @@
 // Decides whether a machine can become a node, and what must change on it first.
 // Guarantees: keeps every setting of the machine's owner. Only ufw gets rules, and only for public ports: the agent opens the others
 // (ufw.ts). For other firewalls the operator gets the list of ports.
-import { portRangeOf } from '#model/apps/defaults.ts';
+import { portRangeOf } from '#model/nodes/defaults.ts';
 import { installPaths, installPorts, routePorts, type UnitProgram } from '#model/install/installation.ts';
 import { isObject } from '#model/core/json.ts';
 import { defaultConfigFile } from '#model/nodes/node-files.ts';

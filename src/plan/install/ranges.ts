@@ -1,5 +1,5 @@
 // Chooses address ranges that the networks of a machine do not use.
-import { defaultNetworkPool } from '#model/apps/defaults.ts';
+import { defaultNetworkPool } from '#model/network/defaults.ts';
 import { defaultServiceRange } from '#model/network/service-range.ts';
 import { overlaps, parseSubnet, type Subnet } from '#plan/core/subnet.ts';
 

@@ -2,7 +2,7 @@
 // Guarantees: never changes a rule of the machine's owner. Deletes a rule only if the addresses of all nodes are known, and after the rules
 // that replace it.
 import { addressKindOf, normalizedIp } from '#model/core/address.ts';
-import { portRangeOf } from '#model/apps/defaults.ts';
+import { portRangeOf } from '#model/nodes/defaults.ts';
 import type { ClusterMeta, Controller, Node } from '#model/core/generated.ts';
 import { installPorts } from '#model/install/installation.ts';
 import { wireguardRangeOf } from '#model/network/wireguard.ts';

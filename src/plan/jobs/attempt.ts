@@ -1,7 +1,7 @@
 // The running attempt of a task: finds its state, then acts on it.
 // Guarantees: an attempt has ended if its agent reports `gone`, or if its node is failed and the store confirms that the node's agent is
 // still absent. One transaction records the end and deletes the instance, so that no end is lost or counted twice.
-import { jobOf } from '#model/apps/defaults.ts';
+import { jobOf } from '#model/jobs/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { type ReasonFields, reasonFields, reasonFieldsOf, reasonOf, reasonTextOf } from '#model/explain/reasons.ts';

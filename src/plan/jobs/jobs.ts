@@ -1,8 +1,8 @@
 // Plans all runs of a job: run.ts plans a single run, schedule.ts when a run starts by schedule.
 // Guarantees: an instance without an active run ends; the job's `keep` limits how many ended runs stay; a broken run
 // stays as it is, with its instances.
-import { jobOf } from '#model/apps/defaults.ts';
-import { revisionOf } from '#model/core/digest.ts';
+import { jobOf } from '#model/jobs/defaults.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { JobRun, Service } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';

@@ -1,8 +1,8 @@
 // One run of a job: starts its tasks, retries failed ones, and ends when all tasks have ended.
 // Guarantees: each pass over a run is one transaction. The reason for an early end is recorded before any task stops, so that a clock
 // change can't reverse the decision. An ended run never changes.
-import { jobOf } from '#model/apps/defaults.ts';
-import { revisionOf } from '#model/core/digest.ts';
+import { jobOf } from '#model/jobs/defaults.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { JobRun } from '#model/core/generated.ts';
 import { type Explained, explain, reasonTextOf } from '#model/explain/reasons.ts';

@@ -2,7 +2,7 @@
 // Guarantees: each time of a schedule starts at most one run, even if controllers fail: the run's id is derived from the time, and
 // `next_run_at` of the status changes only after the run is created. Of several missed times, only the latest starts a run, if it is recent
 // enough. Times before the last edit or resumption of the schedule do not count. A clock that is set back starts no run twice.
-import { scheduleOf } from '#model/apps/defaults.ts';
+import { scheduleOf } from '#model/jobs/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { JobRun, Service } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';

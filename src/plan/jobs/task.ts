@@ -1,7 +1,7 @@
 // Starts the tasks of a run as instances, and writes their records.
 // Guarantees: the transaction that counts an attempt also creates its instance, so that two attempts of a task never run at once.
-import { resolveRun } from '#model/apps/defaults.ts';
-import { revisionOf } from '#model/core/digest.ts';
+import { resolveRun } from '#model/apps/run.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import type { Assignment, Run, Service, ServiceInstance } from '#model/core/generated.ts';
 import { explain, reasonFields, reasonOf, reasonTextOf } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';

@@ -1,6 +1,7 @@
 // What moves together with the data of a slot: its volumes, all that shares one of them on its node, and what joins these. Pure.
 // Guarantees: the group is closed: nothing outside it uses one of its volumes on that node.
-import { isMachineFile, runOfSlot, serviceKindOf, shareableVolumes } from '#model/apps/defaults.ts';
+import { isMachineFile, runOfSlot, shareableVolumes } from '#model/volumes/mounts.ts';
+import { serviceKindOf } from '#model/jobs/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, Service, Volume } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';

@@ -1,7 +1,7 @@
 // The data on a failed node: says for each slot what can be restored, and starts the restores of services with `recover`. Pure.
 // Guarantees: a restore starts by itself only after every user of the data must have stopped, while the machine is silent, without a mass
 // loss, and from backups that are young enough. One that an operator has cancelled is not repeated.
-import { dataVolumes } from '#model/apps/defaults.ts';
+import { dataVolumes } from '#model/volumes/mounts.ts';
 import { age } from '#model/core/duration.ts';
 import type { Move } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';

@@ -1,7 +1,7 @@
 // Turns the request for a restore into a move, or says why there is none. Pure.
 // Guarantees: data leaves a lost node only with `is_source_off`, and only together with all volumes that its services use there. A restore
 // into a new volume takes no name that the cluster knows.
-import { dataVolumes, isMachineFile, runOfSlot } from '#model/apps/defaults.ts';
+import { dataVolumes, isMachineFile, runOfSlot } from '#model/volumes/mounts.ts';
 import type { Backup, Move, Service, Volume } from '#model/core/generated.ts';
 import { restoreCommand } from '#model/core/commands.ts';
 import { isImageVolume } from '#model/volumes/slot-volumes.ts';

@@ -2,7 +2,7 @@
 // Guarantees: before the switch, a failure changes no data. The transaction of the switch orders the previous node to mark its copy,
 // however long that node is lost. The users stay stopped until the restored data is in place, and the revision for it is requested.
 import { backupCommandsOf } from '#model/backups/backups.ts';
-import { resolveRun } from '#model/apps/defaults.ts';
+import { resolveRun } from '#model/apps/run.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Move, Volume, VolumeOrder } from '#model/core/generated.ts';
 import { statusOfStep } from '#model/volumes/orders.ts';

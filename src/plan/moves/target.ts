@@ -1,5 +1,5 @@
 // Which nodes can take a group: the filters of placement for all its services together, and no other copy of its volumes in use. Pure.
-import { runOfSlot, shareableVolumes } from '#model/apps/defaults.ts';
+import { runOfSlot, shareableVolumes } from '#model/volumes/mounts.ts';
 import type { Move, Service, ServiceRevision } from '#model/core/generated.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import { whyNotPlaceable } from '#plan/nodes/node-health.ts';

@@ -2,7 +2,7 @@
 // Guarantees: the address is a unicast address that no other party of the cluster has, and a connection has shown the node there. An
 // address that is not verified yet keeps no other node from getting it.
 import { addressKindOf, isLoopback, normalizedIp, numberOfAddress } from '#model/core/address.ts';
-import { defaultNetworkPool } from '#model/apps/defaults.ts';
+import { defaultNetworkPool } from '#model/network/defaults.ts';
 import type { Node, NodeReport } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import type { AddressRefusal } from '#model/nodes/reasons.ts';

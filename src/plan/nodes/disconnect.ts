@@ -2,7 +2,10 @@
 // period; and whether a disconnected agent stops them in time.
 // Guarantees: counts from when this leader saw the loss. A new leader counts from the loss that is recorded on the node, so that the wait
 // does not restart; only this case depends on wall clocks. Services without a longer wait are not delayed.
-import { calledProtocolOf, dataVolumes, drainOf, hasEveryPort, resolveRun, runOf } from '#model/apps/defaults.ts';
+import { calledProtocolOf, hasEveryPort } from '#model/network/ports.ts';
+import { dataVolumes } from '#model/volumes/mounts.ts';
+import { drainOf } from '#model/network/defaults.ts';
+import { resolveRun, runOf } from '#model/apps/run.ts';
 import type { Assignment, Service } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { lostAtMs, type NodeView } from './node-health.ts';

@@ -2,7 +2,7 @@
 // Guarantees: a node is lost only if this leader has seen that its liveness is absent, and two lease times have passed since the leader
 // took over. If too many nodes are lost at once, none counts as lost, and `massLoss` is set. A node with a broken Node or liveness record
 // is unknown, never lost.
-import { intentOf, nodeStateOf, type Timings } from '#model/apps/defaults.ts';
+import { intentOf, nodeStateOf, type Timings } from '#model/nodes/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { DriverName, Node } from '#model/core/generated.ts';
 import type { InvalidIndex } from '#plan/core/cluster/invalid-records.ts';

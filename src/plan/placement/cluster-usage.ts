@@ -2,7 +2,7 @@
 // Guarantees: evaluated only if something is placed or allocated. The changes of a plan can be reverted, and the usage of a single service
 // can be replaced, so that the next plan costs only as much as has changed (usage-cache.ts).
 import { calledName } from '#model/core/address.ts';
-import { appAddrOf, portRangeOf } from '#model/apps/defaults.ts';
+import { appAddrOf, portRangeOf } from '#model/nodes/defaults.ts';
 import type { Assignment, Node, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { machineOf, type NodeView, type NodeViews } from '#plan/nodes/node-health.ts';

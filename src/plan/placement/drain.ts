@@ -4,7 +4,7 @@
 import type { InvalidRecord } from '#model/store/entry.ts';
 import type { Condition, ServiceInstance } from '#model/core/generated.ts';
 import { explain, reasonOf, reasonTextOf, sentenceOf } from '#model/explain/reasons.ts';
-import { reservedService } from '#model/validation/rules.ts';
+import { reservedService } from '#model/network/rules.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { explainMove, moveOf } from '#plan/volumes/move-record.ts';
 import { dataOn } from '#plan/volumes/placement.ts';

@@ -3,7 +3,8 @@
 // Guarantees: a new filter does not compile without its reason and its relaxation.
 import { calledName } from '#model/core/address.ts';
 import { bytesText, cpusText } from '#model/core/bytes.ts';
-import { appAddrOf, hostPortsOf } from '#model/apps/defaults.ts';
+import { appAddrOf } from '#model/nodes/defaults.ts';
+import { hostPortsOf } from '#model/network/ports.ts';
 import { abilitiesOf, driverOfRun } from '#model/core/drivers.ts';
 import type { DriverName, Node, Run, Service } from '#model/core/generated.ts';
 import { type MachinePort, machinePortsOf } from '#model/network/publish.ts';

@@ -1,6 +1,6 @@
 // The usage of one node: its ports, resources and instances, and the ports that the instances of a service share.
 // Guarantees: updated with each decision of a plan, so that two decisions never use the same port or the same memory.
-import { appAddrOf } from '#model/apps/defaults.ts';
+import { appAddrOf } from '#model/nodes/defaults.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment, Node, Resources, Run } from '#model/core/generated.ts';
 import type { NodeView } from '#plan/nodes/node-health.ts';

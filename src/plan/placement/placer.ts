@@ -9,7 +9,7 @@ import { routePorts } from '#model/install/installation.ts';
 import { addressKindOf, normalizedIp } from '#model/core/address.ts';
 import { ingressRole } from '#plan/ingress/cluster/ingress.ts';
 import { isFaulty } from '#plan/nodes/node-health.ts';
-import { hostPortsOf } from '#model/apps/defaults.ts';
+import { hostPortsOf } from '#model/network/ports.ts';
 import { machinePortsOf } from '#model/network/publish.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { Resources } from '#model/core/generated.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { updateOf } from '#model/apps/defaults.ts';
-import { revisionOf } from '#model/core/digest.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import type { Publication, Service } from '#model/core/generated.ts';
 import { hostAccessOf } from '#plan/grants/host-access.ts';
 import { policyRefusal } from '#plan/grants/node-policy.ts';

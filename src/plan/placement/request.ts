@@ -1,5 +1,6 @@
 // What one more instance of a service needs from a node.
-import { hostPortsOf, meshModeOf } from '#model/apps/defaults.ts';
+import { hostPortsOf } from '#model/network/ports.ts';
+import { meshModeOf } from '#model/network/defaults.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
 import type { DriverName, ExtraPort, Resources, Run, Service, ServiceRevision, Upstream } from '#model/core/generated.ts';
 import { DiskClaims, type Disks, disksOf } from '#plan/volumes/pools.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { resolveRun } from '#model/apps/defaults.ts';
+import { resolveRun } from '#model/apps/run.ts';
 import type { Run } from '#model/core/generated.ts';
 import { encodeVariables } from '#model/secrets/secrets.ts';
 import { hasRoom, secretFilesOf, unitSecretsOf, variablesOf } from './contents.ts';

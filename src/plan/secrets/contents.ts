@@ -1,6 +1,6 @@
 // Turns the secrets of an instance into files and variables. Pure.
 // Guarantees: every path stays in the directory of the instance, whatever a target says. No error contains a value.
-import type { ResolvedRun } from '#model/apps/defaults.ts';
+import type { ResolvedRun } from '#model/apps/run.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { SecretUse } from '#model/core/generated.ts';

@@ -1,6 +1,7 @@
 // Decides which records need a secret. Pure.
 // Guarantees: an invalid record needs every version of each secret that it may name.
-import { type ParsedEntry, parseEntry } from '#model/store/entry.ts';
+import type { ParsedEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Service } from '#model/core/generated.ts';
 import { parseKey } from '#model/core/keys.ts';
 import { withRunSpec } from '#model/apps/run-specs.ts';

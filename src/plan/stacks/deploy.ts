@@ -1,6 +1,6 @@
 // What `stack deploy` does besides writing the records of its compose files.
 // Guarantees: pure. Nothing of another stack is changed, and a policy stays as long as one of its services does.
-import { revisionOf } from '#model/core/digest.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import type { JobRun, MTLSPolicy, Service } from '#model/core/generated.ts';
 import { lastRun } from '#plan/apps/services/dependencies.ts';
 

@@ -2,7 +2,8 @@
 // Guarantees: an answer attracts a service only to the machine of the command, or to a node that the operator names. Nothing is guessed
 // if data is on several machines, or if a node gives no answer. Later deployments keep the result, and ask only about new mounts.
 import { nodeIdLabel } from '#model/placement/constraints.ts';
-import { dataVolumes, replicasOf } from '#model/apps/defaults.ts';
+import { replicasOf } from '#model/apps/defaults.ts';
+import { dataVolumes } from '#model/volumes/mounts.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Node, Run, Service } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';

@@ -2,7 +2,7 @@
 // Guarantees: the job has a name of its own, so the grant of the service does not cover it. It gets no calls and no port of the machine.
 import type { MTLSPolicy, Run, SecretUse, Service } from '#model/core/generated.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
-import { serviceOnly } from '#model/validation/rules.ts';
+import { serviceOnly } from '#model/jobs/rules.ts';
 
 /** What differs from the service. */
 export interface OneOff {

@@ -1,6 +1,7 @@
 // The policies that let services on a common network call each other, within a stack and between stacks. Pure.
 // Guarantees: a policy belongs to the stack of its caller, so the deployments of both stacks write the same record.
-import { calledProtocolOf, hasEveryPort, joinedNetworksOf } from '#model/apps/defaults.ts';
+import { calledProtocolOf, hasEveryPort } from '#model/network/ports.ts';
+import { joinedNetworksOf } from '#model/network/defaults.ts';
 import type { Environment, MTLSPolicy, Service } from '#model/core/generated.ts';
 import { shortened } from '#model/apps/unit-names.ts';
 

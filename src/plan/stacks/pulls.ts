@@ -1,7 +1,7 @@
 // Decides which image of its tag a service of a stack runs after a deployment. Pure.
 // Guarantees: a service that keeps its image keeps it also if its other settings change. If the image stays, this adds no revision. No
 // grant gets a digest that a deployer may have written.
-import { revisionOf } from '#model/core/digest.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import type { Grant, Service, ServiceRevision } from '#model/core/generated.ts';
 import { isGrantedAsItIs } from '#plan/grants/grants.ts';
 import { isLoopbackRegistry, loopbackPortOf } from '#plan/images/registry-addresses.ts';

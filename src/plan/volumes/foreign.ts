@@ -1,5 +1,5 @@
 // Data that other programs have on a node: the question to its agent, the answer, and which containers write to the data. Pure.
-import { isMachineFile } from '#model/apps/defaults.ts';
+import { isMachineFile } from '#model/volumes/mounts.ts';
 import { isObject } from '#model/core/json.ts';
 import { normalizePath } from '#model/core/path.ts';
 

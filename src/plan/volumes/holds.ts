@@ -1,7 +1,7 @@
 // Holds: slots that stay stopped while an agent works on their data. Pure.
 // Guarantees: a hold follows from records alone, so a new controller has the same ones. It also covers instances that begin to use the data
 // later. Tasks of jobs are never stopped; new ones wait. After a hold, a slot starts where its data is.
-import { runOfSlot, shareableVolumes } from '#model/apps/defaults.ts';
+import { runOfSlot, shareableVolumes } from '#model/volumes/mounts.ts';
 import type { Backup, Move } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';

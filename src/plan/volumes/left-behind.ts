@@ -1,6 +1,7 @@
 // Finds what a change leaves behind: databases in any volume, and other data in volumes of images, which no service record names. Pure.
 // Guarantees: data that an earlier change has left is not found again. An image that could not be read counts as having the same volumes.
-import { dataVolumes, isGlobal, replicasOf, runOfSlot, volumeOfSlot } from '#model/apps/defaults.ts';
+import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
+import { dataVolumes, runOfSlot, volumeOfSlot } from '#model/volumes/mounts.ts';
 import type { Run, Service, ServiceInstance, Volume } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { isImageVolume, unmountedPaths, volumeAt, volumePrefixOf } from '#model/volumes/slot-volumes.ts';

@@ -1,5 +1,5 @@
 // Which copies of volumes an app mounts on its node.
-import { mountedVolumes, runOfSlot } from '#model/apps/defaults.ts';
+import { mountedVolumes, runOfSlot } from '#model/volumes/mounts.ts';
 import { isImageVolume } from '#model/volumes/slot-volumes.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';

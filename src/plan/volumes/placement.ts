@@ -3,7 +3,7 @@
 // Guarantees: the transaction that creates the first instance with data also writes the volume record; for volumes of an
 // image, the one that copies the report of their data. The record outlives instances and services. If the operator releases the slot, or
 // deletes the node before an app has run there, the slot starts on another node without the data.
-import { dataVolumes, shareableVolumes, runOfSlot } from '#model/apps/defaults.ts';
+import { dataVolumes, runOfSlot, shareableVolumes } from '#model/volumes/mounts.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, ServiceInstance, Volume } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';

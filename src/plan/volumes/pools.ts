@@ -1,6 +1,6 @@
 // The disks of a node on which volumes are created, and the space that volumes claim there. Pure.
 // Guarantees: only a new volume needs room. A volume that exists stays in its pool, whatever its service asks for later.
-import { runOfSlot } from '#model/apps/defaults.ts';
+import { runOfSlot } from '#model/volumes/mounts.ts';
 import type { Assignment, Node, Run, Volume } from '#model/core/generated.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 

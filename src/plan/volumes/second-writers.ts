@@ -1,6 +1,7 @@
 // Finds the data that a service of a stack would begin to write to, beside a service that its compose files do not have. Pure.
 // Guarantees: services of the same files, read-only mounts and system paths are never found.
-import { dataVolumes, replicasOf, runOfSlot } from '#model/apps/defaults.ts';
+import { replicasOf } from '#model/apps/defaults.ts';
+import { dataVolumes, runOfSlot } from '#model/volumes/mounts.ts';
 import type { Service, Volume } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { isImageVolume } from '#model/volumes/slot-volumes.ts';

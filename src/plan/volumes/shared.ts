@@ -2,7 +2,9 @@
 // Guarantees: is asked only about slots without data of their own, so nothing that exists moves.
 // Slot 1 of a service shares with slot 1 of the other. Slots for which another service has no replica that writes share with slot 0.
 // A service that is scaled to 0 or deleted still counts, with the slots that have data.
-import { dataVolumes, replicasOf, serviceKindOf, shareableVolumes } from '#model/apps/defaults.ts';
+import { replicasOf } from '#model/apps/defaults.ts';
+import { dataVolumes, shareableVolumes } from '#model/volumes/mounts.ts';
+import { serviceKindOf } from '#model/jobs/defaults.ts';
 import type { Assignment, Run, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { Explained } from '#model/explain/reasons.ts';

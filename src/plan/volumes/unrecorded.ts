@@ -1,7 +1,7 @@
 // Data that nodes have and no record names, as after a restore of the store. Pure.
 // Guarantees: a report attracts no instance, and affects no slot whose node is known. It only lets a new slot wait for an operator. A
 // missing report does the same, but only from a restore until the node's first whole report.
-import { runOfSlot } from '#model/apps/defaults.ts';
+import { runOfSlot } from '#model/volumes/mounts.ts';
 import type { Node, NodeReport, Run } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';

@@ -2,7 +2,7 @@
 // Guarantees: copies a chain at most once an hour, and only after new records other than such copies.
 // Callers must: call `close` before they close the chain.
 import type { Timer } from '#platform/ports.ts';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { AuditHead } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { publicKeyInfo } from '#pki/x509/keys.ts';

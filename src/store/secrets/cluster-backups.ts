@@ -3,7 +3,7 @@
 // same reason, all clusters of a target share one repository at a fixed path; a tag names the cluster of each snapshot.
 import { readFile } from 'node:fs/promises';
 import type { TargetKeys } from '#model/backups/backups.ts';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { BackupStorage, BackupTarget, ClusterMeta } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';

@@ -1,6 +1,8 @@
 // The part of a rotation of the master key that is in the store.
 // Guarantees: a value is replaced only if it has not changed meanwhile, so any number of controllers may work at once, and stop anywhere.
-import { encodeRecord, type Entry, parseEntry } from '#model/store/entry.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { MasterKeys } from '#model/core/generated.ts';
 import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';

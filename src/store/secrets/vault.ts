@@ -5,7 +5,8 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import PQueue from 'p-queue';
 import { isTargetSecret, repositoryPathIn } from '#model/backups/backups.ts';
-import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Secret } from '#model/core/generated.ts';
 import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';

@@ -1,5 +1,5 @@
 // A master key for tests that create their CA without `init`.
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { MasterKeyFiles, masterKeyOf } from '#pki/ca/master-keys.ts';
 import type { Store } from '#platform/ports.ts';

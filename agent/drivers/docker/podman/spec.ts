@@ -3,7 +3,7 @@
 // Guarantees: a container gets no right that Docker would not give it for the same body, whatever its image says.
 import { constants } from 'node:os';
 import type { ContainerCreateOptions, HealthConfig, HostConfig, MountSettings } from 'dockerode';
-import { dockerCapabilities } from '#model/apps/defaults.ts';
+import { dockerCapabilities } from '#model/apps/run.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { capabilities } from '#model/apps/startable.ts';
 

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { makeDirectory } from '#platform/system/files.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { parseDuration } from '#model/core/duration.ts';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Service } from '#model/core/generated.ts';
 import { parseKey, prefixOf } from '#model/core/keys.ts';
 import { isUsable, secretName } from '#model/secrets/secrets.ts';

@@ -6,7 +6,7 @@ import { createServer, type Server } from 'node:net';
 import path from 'node:path';
 import { diskFiles } from '#platform/system/files.ts';
 import { listeningPorts } from '#platform/system/procfs.ts';
-import { portRangeOf } from '#model/apps/defaults.ts';
+import { portRangeOf } from '#model/nodes/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
 
 export const host = '127.0.0.1';

@@ -1,7 +1,8 @@
 // store credentials [--name NAME]: creates, renews or revokes a person's credentials for the store, or lists the people.
 import { join, resolve } from 'node:path';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
-import { type Entry, encodeRecord } from '#model/store/entry.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import type { ClientCertificate } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';

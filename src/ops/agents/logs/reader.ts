@@ -2,7 +2,7 @@
 // Guarantees: an instance's lines arrive once and in order, also after lost connections. After the end of an instance, its last lines are
 // read from what its node keeps.
 import { type LogQuery, ownPrograms } from '#api/agent-protocol.ts';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError, type ErrorCode } from '#model/core/errors.ts';
 import type { JobRun } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';

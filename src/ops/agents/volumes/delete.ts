@@ -1,7 +1,7 @@
 // Deletes a volume with its data, through the agents of its nodes.
 // Guarantees: deletes nothing while a service uses the volume, or while one of its nodes does not answer. The volume records change only after
 // the data is gone, so that a repeated command completes an interrupted one.
-import { encodeRecord } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Volume } from '#model/core/generated.ts';
 import { machineOf } from '#plan/nodes/node-health.ts';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { revisionOf } from '#model/core/digest.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import type { Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';

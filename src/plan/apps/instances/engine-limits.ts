@@ -1,5 +1,5 @@
 // What an engine can't do with a container, from Docker's answer to `GET /info`.
-import { resolveRun } from '#model/apps/defaults.ts';
+import { resolveRun } from '#model/apps/run.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Service } from '#model/core/generated.ts';
 

@@ -14,7 +14,8 @@ import {
   tableOf,
 } from '#plan/network/firewall/packet-filter.ts';
 import { cgroupNameOf } from '#plan/network/firewall/host-network.ts';
-import { capabilitiesOf, containerOptionsOf, type ResolvedRun, resolveRun, runOfSlot } from '#model/apps/defaults.ts';
+import { capabilitiesOf, containerOptionsOf, type ResolvedRun, resolveRun } from '#model/apps/run.ts';
+import { runOfSlot } from '#model/volumes/mounts.ts';
 import { abilitiesOf, driverOf } from '#model/core/drivers.ts';
 import type { Assignment, DriverName } from '#model/core/generated.ts';
 import { explainReason, type Reason, reasonOf, sentenceOf } from '#model/explain/reasons.ts';

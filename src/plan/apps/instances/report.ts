@@ -18,7 +18,7 @@ import {
   sentenceOf,
   withDetails,
 } from '#model/explain/reasons.ts';
-import { reservedService } from '#model/validation/rules.ts';
+import { reservedService } from '#model/network/rules.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { Unit } from '#plan/core/unit.ts';
 import { isTransientFailure, lastingAttempts } from '#plan/core/backoff.ts';

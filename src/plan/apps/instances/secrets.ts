@@ -1,7 +1,7 @@
 // Plans the secrets of the instances on this node: fetch them, write them to memory, signal the app, and remove them. Pure.
 // Guarantees: no unit is created or started without its secrets. An app gets one signal for all files that change together, and none if it
 // has started with them. An instance that is refused or leaves gets no new version. Secrets are removed only if the store is trusted.
-import { type ResolvedRun, resolveRun } from '#model/apps/defaults.ts';
+import { type ResolvedRun, resolveRun } from '#model/apps/run.ts';
 import { abilitiesOf, driverOf } from '#model/core/drivers.ts';
 import type { SecretUse } from '#model/core/generated.ts';
 import { explainReason, reasonOf } from '#model/explain/reasons.ts';

@@ -1,7 +1,8 @@
 // Adopts instances of a managed service that an operator wrote by hand: pins them to their node and gives them a slot.
 // Guarantees: an instance whose port is in use by another one is not adopted, and the status of the service reports it. Nor is one that
 // is registered for another program: a deployer can add `run`. No call reaches an adopted instance before its agent reports it.
-import { extraPortsOf, meshModeOf } from '#model/apps/defaults.ts';
+import { extraPortsOf } from '#model/network/ports.ts';
+import { meshModeOf } from '#model/network/defaults.ts';
 import type { Service, ServiceInstance } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { volumeWrites } from '#plan/volumes/placement.ts';

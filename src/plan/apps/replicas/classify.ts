@@ -1,6 +1,7 @@
 // Step 1 for a managed service: gives each of its instances a state, with the reason.
 // Guarantees: pure; an instance in doubt counts as current, so that it is left alone.
-import { hostPortsOf, meshModeOf } from '#model/apps/defaults.ts';
+import { hostPortsOf } from '#model/network/ports.ts';
+import { meshModeOf } from '#model/network/defaults.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
 import type { Assignment, DriverName, Node, Service, ServiceInstance, ServiceRevision } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';

@@ -1,7 +1,7 @@
 // The state of a managed service in one pass: what its record requests, its instances, and the revision that they should run.
 // Guarantees: decides nothing about instances, and writes nothing.
 import { isGlobal, replicasOf, updateOf } from '#model/apps/defaults.ts';
-import { revisionOf } from '#model/core/digest.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Service } from '#model/core/generated.ts';
 import type { Explained } from '#model/explain/reasons.ts';

@@ -2,7 +2,7 @@
 // Guarantees: pure. If there are more slots than replicas, slots that are not ready end first, then those on the nodes with the most
 // instances, then the highest numbers. If instances have data, their nodes do not matter. A slot with a broken record stays, as its content
 // is unknown.
-import { dataVolumes } from '#model/apps/defaults.ts';
+import { dataVolumes } from '#model/volumes/mounts.ts';
 import type { Entry, InvalidRecord } from '#model/store/entry.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import type { BlockedSlot } from '#plan/core/cluster/status.ts';

@@ -1,7 +1,7 @@
 // Decides whether a later change of a service has replaced an earlier one. Pure.
 import { count } from '#model/core/count.ts';
 import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
-import { revisionOf } from '#model/core/digest.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import type { Service, ServiceStatus } from '#model/core/generated.ts';
 
 /** What a change requests of a service. */

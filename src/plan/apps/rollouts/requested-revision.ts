@@ -1,6 +1,6 @@
 // Decides which revision a service requests: that of its spec, or a later one with the same spec that `update.follow` has added. Pure.
 // Guarantees: the result depends on records alone, and the controller changes it without a write to the service.
-import { revisionOf } from '#model/core/digest.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import type { Condition, Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 

@@ -4,23 +4,21 @@
 // versions of secrets that are not part of the revision may.
 // Ports that the instances of a service on a node share are allocated once and stay.
 import { backupCommandsOf } from '#model/backups/backups.ts';
-import { reservedService } from '#model/validation/rules.ts';
+import { reservedService } from '#model/network/rules.ts';
 import { calledName } from '#model/core/address.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
+import { healthOf, healthOfRevision } from '#model/apps/defaults.ts';
+import { appAddrOf } from '#model/nodes/defaults.ts';
 import {
-  appAddrOf,
   calledProtocolOf,
-  drainOf,
   extraPortsOf,
   fixedPortsOf,
-  type PortsSpec,
   hasEveryPort,
-  healthOf,
-  healthOfRevision,
-  meshModeOf,
+  type PortsSpec,
   type ResolvedExtraPort,
-  resolveRun,
-} from '#model/apps/defaults.ts';
+} from '#model/network/ports.ts';
+import { drainOf, meshModeOf } from '#model/network/defaults.ts';
+import { resolveRun } from '#model/apps/run.ts';
 import type { Assignment, InstancePort, Run, Service, ServiceInstance, ServiceRevision } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { withVersionsOf } from '#model/secrets/secrets.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { revisionOf } from '#model/core/digest.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import type { Grant, JobRun, Run, Service, ServiceInstance } from '#model/core/generated.ts';
 import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import { workloadOfAssignment, workloadOfService } from '#plan/grants/grants.ts';

@@ -4,7 +4,7 @@
 import { desiredOf } from '#model/apps/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, Service, ServiceInstance } from '#model/core/generated.ts';
-import { reservedService } from '#model/validation/rules.ts';
+import { reservedService } from '#model/network/rules.ts';
 import { grantedByRegistering } from '#plan/grants/grants.ts';
 import { planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
 

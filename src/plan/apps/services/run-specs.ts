@@ -1,7 +1,7 @@
 // Stores the `run` of assignments once for each node. The other parts of the planner write whole assignments, and know nothing of it.
 // Guarantees: an assignment names a run spec only if that exists when the assignment is written. A run spec stays while an assignment
 // names it, or may name it.
-import { specIdOf } from '#model/core/digest.ts';
+import { specIdOf } from '#model/apps/revision.ts';
 import type { ParsedEntry } from '#model/store/entry.ts';
 import type { Assignment, RunSpec } from '#model/core/generated.ts';
 import { parseKey } from '#model/core/keys.ts';

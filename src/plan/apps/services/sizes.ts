@@ -1,7 +1,8 @@
 // Limits size × instances: controllers and agents process the run spec of a service once for each of its instances. Pure.
 // Guarantees: whatever the records request, no instance starts if its service or its stack would then have more than twice its limit.
 import { backupCommandsOf } from '#model/backups/backups.ts';
-import { jobOf, resolveRun } from '#model/apps/defaults.ts';
+import { jobOf } from '#model/jobs/defaults.ts';
+import { resolveRun } from '#model/apps/run.ts';
 import type { Assignment, Run, Service } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';

@@ -1,7 +1,8 @@
 // Updates the assignments of running instances in place if their service changes without a new revision.
 // Guarantees: an assignment that is up to date is not evaluated again until it, its service or its node's address changes.
 import { portsTaken } from '#plan/placement/ports.ts';
-import { hasEveryPort, meshModeOf } from '#model/apps/defaults.ts';
+import { hasEveryPort } from '#model/network/ports.ts';
+import { meshModeOf } from '#model/network/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, Service } from '#model/core/generated.ts';
 import {

@@ -1,7 +1,9 @@
 // Services without a valid `run`: unmanaged ones, whose instances an operator registers; broken and ungranted ones, whose instances
 // stay as they are; deleted ones, whose instances end.
 // Guarantees: only the operator deletes an instance that no agent runs; a broken service ends no instance.
-import { drainOf, extraPortsOf, meshModeOf, replicasOf } from '#model/apps/defaults.ts';
+import { replicasOf } from '#model/apps/defaults.ts';
+import { drainOf, meshModeOf } from '#model/network/defaults.ts';
+import { extraPortsOf } from '#model/network/ports.ts';
 import type { Entry, InvalidRecord } from '#model/store/entry.ts';
 import type { InstancePort, Service, ServiceInstance } from '#model/core/generated.ts';
 import { type Explained, explain, explainedFields, explainReason, readReason } from '#model/explain/reasons.ts';

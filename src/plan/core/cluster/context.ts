@@ -1,7 +1,7 @@
 // The state of one plan: the snapshot, what follows from it, and the actions so far.
 // Guarantees: the usage of the nodes is evaluated at most once, and only if something is placed or allocated.
 import type { Prune } from '#model/backups/backups.ts';
-import { type Timings, timingsOf } from '#model/apps/defaults.ts';
+import { type Timings, timingsOf } from '#model/nodes/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { AnyRecord, Kind } from '#model/core/kinds.ts';

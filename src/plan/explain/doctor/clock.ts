@@ -1,5 +1,5 @@
 // Compares this machine's clock with the heartbeats of live nodes, as the store has no clock.
-import { timingsOf } from '#model/apps/defaults.ts';
+import { timingsOf } from '#model/nodes/defaults.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { backdateMs } from '#plan/certificates/lifetime.ts';
 import { reasonOf } from '#model/explain/reasons.ts';

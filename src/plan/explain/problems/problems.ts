@@ -2,7 +2,7 @@
 // Guarantees: pure; linear in the number of records; each problem once, the most severe first. A normal rollout is no problem.
 import { explain, explainReason } from '#model/explain/reasons.ts';
 import { editCommand } from '#model/core/commands.ts';
-import { describeProblem } from '#model/validation/problem.ts';
+import { describeProblem } from '#model/core/problem.ts';
 import { formatOf, formatRefusal } from '#plan/store/store-trust.ts';
 import { byId, idsOf, kindOf } from '#plan/core/entries.ts';
 import { certificateProblems, channelProblems, controllerProblems, dashboardProblems, hostProblems, storeProblems } from './cluster.ts';

@@ -1,5 +1,6 @@
 // Problems of nodes, services and jobs, from what controllers and agents have recorded.
-import { desiredOf, nodeStateOf, updateOf } from '#model/apps/defaults.ts';
+import { desiredOf, updateOf } from '#model/apps/defaults.ts';
+import { nodeStateOf } from '#model/nodes/defaults.ts';
 import { lastFailedRuns } from '#model/jobs/failed-runs.ts';
 import type { Condition, Service, ServiceInstance } from '#model/core/generated.ts';
 import { explain, type ReasonCode } from '#model/explain/reasons.ts';

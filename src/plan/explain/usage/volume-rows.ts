@@ -1,5 +1,5 @@
 // All volumes of a cluster, by name and node: from the records, and from what the agents report about their own nodes.
-import { mountedVolumes, runOfSlot, slotSuffix } from '#model/apps/defaults.ts';
+import { mountedVolumes, runOfSlot, slotSuffix } from '#model/volumes/mounts.ts';
 import type { Run } from '#model/core/generated.ts';
 import { isImageVolume, volumePrefixOf } from '#model/volumes/slot-volumes.ts';
 import { agesOf, type BackupAges } from '#plan/backups/findings.ts';

@@ -2,7 +2,7 @@
 // Guarantees: names only capabilities that the container lacks; names none for a process, or for an app that does not start as root.
 import type { Run } from '#model/core/generated.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
-import { capabilitiesOf } from '#model/apps/defaults.ts';
+import { capabilitiesOf } from '#model/apps/run.ts';
 
 interface Refusal {
   says: RegExp;

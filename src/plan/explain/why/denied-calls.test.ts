@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { nextReport } from '#plan/network/policies/seen-calls.ts';
 import { suggestPolicies } from '#plan/network/policies/suggested-policies.ts';

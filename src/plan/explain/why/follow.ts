@@ -1,6 +1,8 @@
 // What happens next to an instance without the operator: its agent retries or stops it; its node returns or counts as failed.
 // Guarantees: a time is given only if it is known; otherwise the condition, or the latest possible time.
-import { desiredOf, healthOf, resolveRun, timingsOf } from '#model/apps/defaults.ts';
+import { desiredOf, healthOf } from '#model/apps/defaults.ts';
+import { resolveRun } from '#model/apps/run.ts';
+import { timingsOf } from '#model/nodes/defaults.ts';
 import type { ErrorCode } from '#model/core/errors.ts';
 import type { Event, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';

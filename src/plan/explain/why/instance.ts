@@ -1,5 +1,7 @@
 // Explains an instance.
-import { desiredOf, meshModeOf, timingsOf } from '#model/apps/defaults.ts';
+import { desiredOf } from '#model/apps/defaults.ts';
+import { meshModeOf } from '#model/network/defaults.ts';
+import { timingsOf } from '#model/nodes/defaults.ts';
 import type { Assignment, Event, ServiceInstance } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { crashes } from '#plan/apps/rollouts/crash-loops.ts';

@@ -1,6 +1,7 @@
 // Shared parts of explanations: their types, and common look-ups.
 import type { Entry, InvalidRecord } from '#model/store/entry.ts';
-import { dependenciesOf, dependencyFieldOf, desiredOf, serviceKindOf } from '#model/apps/defaults.ts';
+import { dependenciesOf, dependencyFieldOf, desiredOf } from '#model/apps/defaults.ts';
+import { serviceKindOf } from '#model/jobs/defaults.ts';
 import type { Assignment, Event, JobRun, Service, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';

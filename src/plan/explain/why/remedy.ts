@@ -6,7 +6,7 @@ import { isPlaceable, type NodeView, whyNotPlaceable } from '#plan/nodes/node-he
 import { filters, missingPort, type PlacementFilter, refusalBy, type Search, unmetAffinity } from '#plan/placement/filters.ts';
 import type { PlacementRequest } from '#plan/placement/request.ts';
 import { Placer } from '#plan/placement/placer.ts';
-import { hostPortsOf } from '#model/apps/defaults.ts';
+import { hostPortsOf } from '#model/network/ports.ts';
 import { machinePortsOf } from '#model/network/publish.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { editCommand, pushCommand, uncordonCommand } from '#model/core/commands.ts';

@@ -1,5 +1,7 @@
 // Explains a service.
-import { dependenciesOf, desiredOf, isGlobal, replicasOf, runOf, scheduleOf, serviceKindOf, updateOf } from '#model/apps/defaults.ts';
+import { dependenciesOf, desiredOf, isGlobal, replicasOf, updateOf } from '#model/apps/defaults.ts';
+import { runOf } from '#model/apps/run.ts';
+import { scheduleOf, serviceKindOf } from '#model/jobs/defaults.ts';
 import type { Event, JobRun, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { parseKey } from '#model/core/keys.ts';
 import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';

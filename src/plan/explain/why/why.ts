@@ -4,7 +4,7 @@
 // The caller must: pass the plan of the same snapshot.
 import type { Entry } from '#model/store/entry.ts';
 import type { Event } from '#model/core/generated.ts';
-import { timingsOf } from '#model/apps/defaults.ts';
+import { timingsOf } from '#model/nodes/defaults.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { type ClusterPlan, planCluster } from '#plan/loops/cluster/cluster.ts';
 import { createContext } from '#plan/core/cluster/context.ts';

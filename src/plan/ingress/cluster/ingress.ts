@@ -4,12 +4,13 @@
 // A route and its local port are published in one transaction, and the port stays until no published table uses it. A
 // broken service keeps its published routes: an unreadable table is not replaced while it may have routes of an unreadable service.
 import { type CalledPort, calledName, parseCalledName } from '#model/core/address.ts';
-import { appAddrOf, extraPortsOf } from '#model/apps/defaults.ts';
+import { appAddrOf } from '#model/nodes/defaults.ts';
+import { extraPortsOf } from '#model/network/ports.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, IngressTable, Node, Service, ServiceStatus } from '#model/core/generated.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
-import { reservedService } from '#model/validation/rules.ts';
+import { reservedService } from '#model/network/rules.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 import { meshOf } from '#plan/apps/services/assignments.ts';
 import { planAction, type PlanContext, remove } from '#plan/core/cluster/context.ts';

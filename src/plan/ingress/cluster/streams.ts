@@ -5,7 +5,7 @@ import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, Service, StreamRoute } from '#model/core/generated.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
 import { mostStreams, placeOfStream, type Stream, streamName, streamsOf } from '#model/ingress/routes.ts';
-import { reservedService } from '#model/validation/rules.ts';
+import { reservedService } from '#model/network/rules.ts';
 import { runGap, workloadOfAssignment } from '#plan/grants/grants.ts';
 import { accessBeyond, streamAccessOf } from '#plan/grants/host-access.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';

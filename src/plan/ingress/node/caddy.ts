@@ -10,7 +10,7 @@ import type { IngressTable } from '#model/core/generated.ts';
 import { noRoute, routeErrorHeader } from '#model/ingress/route-options.ts';
 import type { AccountSource } from './basic-auth.ts';
 import { proxySettings, routeHandlers } from './route-handlers.ts';
-import { reservedService } from '#model/validation/rules.ts';
+import { reservedService } from '#model/network/rules.ts';
 import { dashboardRoutes } from './dashboard.ts';
 import { desiredTls, httpsServer } from './https.ts';
 import { type CaddySnapshot, type CaddyServer, type CaddyWrite, meshProcessOf, type NodeSnapshot } from '#plan/core/node/snapshot.ts';

@@ -6,7 +6,7 @@ import { sha256Hex } from '#model/core/digest.ts';
 import type { StreamRoute } from '#model/core/generated.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { streamName } from '#model/ingress/routes.ts';
-import { reservedService } from '#model/validation/rules.ts';
+import { reservedService } from '#model/network/rules.ts';
 import { accessBeyond, streamAccessOf } from '#plan/grants/host-access.ts';
 import { streamRefusal } from '#plan/grants/node-policy.ts';
 import { instanceName, type NodeSnapshot } from '#plan/core/node/snapshot.ts';

@@ -1,7 +1,8 @@
 // Decides how a restored cluster continues on one new machine after all previous ones are lost. Pure.
 // Guarantees: no slot starts before its data is restored, and no app beside a missing bind mount. Each step can be repeated.
 import { nodeIdLabel, parseConstraint } from '#model/placement/constraints.ts';
-import { isGlobal, isMachineFile, shareableVolumes } from '#model/apps/defaults.ts';
+import { isGlobal } from '#model/apps/defaults.ts';
+import { isMachineFile, shareableVolumes } from '#model/volumes/mounts.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { ClusterMeta, Grant, Move, Service, Volume } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';

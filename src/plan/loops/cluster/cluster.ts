@@ -7,7 +7,7 @@ import { dependenciesOf } from '#model/apps/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Service } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
-import { reservedService } from '#model/validation/rules.ts';
+import { reservedService } from '#model/network/rules.ts';
 import { type ClusterAction, clusterActionKinds } from '#plan/core/cluster/actions.ts';
 import { planAuthorities } from '#plan/certificates/ca-rotation.ts';
 import { createContext, planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
-import { dockerCapabilities } from '#model/apps/defaults.ts';
+import { dockerCapabilities } from '#model/apps/run.ts';
 import type { Assignment, Run } from '#model/core/generated.ts';
 import { desiredServer } from '#plan/ingress/node/caddy.ts';
 import { planAgainInMs, planNode } from './node.ts';

@@ -1,7 +1,9 @@
 // What a rebalance may move, and which nodes suit it. A unit is one slot, or all slots that move with some data.
 // Guarantees: a unit without data moves while its service answers all calls. The placer alone decides whether a node fits, and whether it
 // suits a service better.
-import { claimedPortsOf, replicasOf, serviceKindOf, updateOf } from '#model/apps/defaults.ts';
+import { replicasOf, updateOf } from '#model/apps/defaults.ts';
+import { claimedPortsOf } from '#model/network/ports.ts';
+import { serviceKindOf } from '#model/jobs/defaults.ts';
 import type { Move, Service, ServiceRevision } from '#model/core/generated.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import type { NodeUse } from '#plan/placement/node-usage.ts';

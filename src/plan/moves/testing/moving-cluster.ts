@@ -2,7 +2,7 @@
 // Guarantees: its agents report the copies that have left, but refuse no start and wait for no user. So the planner alone must keep the
 // laws, which each write checks: no acknowledged write is lost, and no two instances write to different copies of one volume.
 import assert from 'node:assert/strict';
-import { runOfSlot } from '#model/apps/defaults.ts';
+import { runOfSlot } from '#model/volumes/mounts.ts';
 import type { Move, Node, Service, VolumeOrder } from '#model/core/generated.ts';
 import { type OrderStatus, statusOfStep } from '#model/volumes/orders.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';

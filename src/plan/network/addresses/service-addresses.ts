@@ -1,6 +1,6 @@
 // Finds the engine, the bridge and the sidecar's addresses of a service on this node. Pure.
 import type { Assignment } from '#model/core/generated.ts';
-import { claimedPortsOf } from '#model/apps/defaults.ts';
+import { claimedPortsOf } from '#model/network/ports.ts';
 import { appAbilitiesOf } from '#model/core/drivers.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';

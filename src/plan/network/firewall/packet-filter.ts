@@ -3,7 +3,7 @@
 // removes them. They are removed only after the node was, and when nothing of it runs any more. A private port has its rules before a
 // sidecar opens it, and until the sidecar has closed it. The rules of local calls follow the containers that run.
 import { parseCalledName } from '#model/core/address.ts';
-import { hostPortsOf } from '#model/apps/defaults.ts';
+import { hostPortsOf } from '#model/network/ports.ts';
 import { appAbilitiesOf, driverOf } from '#model/core/drivers.ts';
 import { knownUnits } from '#plan/core/node/engines.ts';
 import type { Assignment } from '#model/core/generated.ts';
@@ -11,7 +11,7 @@ import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { dnsAddressOf } from '#model/network/service-range.ts';
 import { isOnTrial } from '#model/network/trial.ts';
 import { shortened } from '#model/apps/unit-names.ts';
-import { reservedService } from '#model/validation/rules.ts';
+import { reservedService } from '#model/network/rules.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Steps } from '#plan/apps/instances/local-instances.ts';
 import { userOf } from '#plan/grants/process-users.ts';

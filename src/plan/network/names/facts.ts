@@ -1,10 +1,10 @@
 // The names that need a virtual address, as the records of a cluster show them.
 import { calledName, parseCalledName } from '#model/core/address.ts';
-import { declaredPortsOf, hasEveryPort } from '#model/apps/defaults.ts';
+import { dependenciesOf } from '#model/apps/defaults.ts';
+import { declaredPortsOf, hasEveryPort } from '#model/network/ports.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
 import { defaultServiceRange, serviceRangeOf } from '#model/network/service-range.ts';
-import { peopleCaller, reservedService } from '#model/validation/rules.ts';
-import { dependenciesOf } from '#model/apps/defaults.ts';
+import { peopleCaller, reservedService } from '#model/network/rules.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { type AddressFacts, capacityOf, decideAddresses, type Naming } from './addresses.ts';
 import { nameAccessOf } from '#plan/grants/reserved.ts';

@@ -5,7 +5,7 @@
 // People are allowed unless a policy denies it: their role could also change the policies.
 import type { TargetSpec } from '#model/network/call-target.ts';
 import type { ClusterMeta, MTLSPolicy } from '#model/core/generated.ts';
-import { peopleCaller, reservedService } from '#model/validation/rules.ts';
+import { peopleCaller, reservedService } from '#model/network/rules.ts';
 import {
   anyService,
   type DecidingPolicy,

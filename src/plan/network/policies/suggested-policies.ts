@@ -4,7 +4,7 @@
 import { sha256Hex } from '#model/core/digest.ts';
 import type { MTLSPolicy, SeenCalls } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import { reservedService } from '#model/validation/rules.ts';
+import { reservedService } from '#model/network/rules.ts';
 import { type AccessQuery, accessOf } from './access-policy.ts';
 import { anyService } from './policy-order.ts';
 import { dayMs, reportEveryMs, silentMs } from './seen-calls.ts';

@@ -6,7 +6,7 @@ import type { Entry } from '#model/store/entry.ts';
 import type { CallTarget, Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { reservedService } from '#model/validation/rules.ts';
+import { reservedService } from '#model/network/rules.ts';
 import { publishedAuth } from '#plan/ingress/cluster/forward-auth.ts';
 import { sitePartOf, sitesOf } from './sites.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';

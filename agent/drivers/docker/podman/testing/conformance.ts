@@ -7,7 +7,7 @@ import type { Driver } from '#agent/drivers/driver.ts';
 import { driverConformance } from '#agent/testing/driver.conformance.ts';
 import { driverContextOf } from '#agent/testing/driver-context.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { dockerCapabilities } from '#model/apps/defaults.ts';
+import { dockerCapabilities } from '#model/apps/run.ts';
 
 const [clusterId, image] = ['conformance', 'localhost/busybox:1'];
 let port = 20_000;

@@ -2,7 +2,8 @@
 // Guarantees: a write is refused if its guards do not hold, as in the store; every written record is checked.
 import type { PruneResult } from '#model/backups/backups.ts';
 import assert from 'node:assert/strict';
-import { encodeRecord, parseEntry } from '#model/store/entry.ts';
+import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { formatVersion } from '#model/store/format.ts';
 import type { Assignment, Node, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { keyOf, parseKey } from '#model/core/keys.ts';
@@ -10,7 +11,6 @@ import { reasonFieldsOf } from '#model/explain/reasons.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { AnyRecord, Kind } from '#model/core/kinds.ts';
 import type { SecretId } from '#model/secrets/secrets.ts';
-import { validateRecord } from '#model/validation/validate.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import { type ClusterPlan, planCluster } from '#plan/loops/cluster/cluster.ts';
 import { PlanCache } from '#plan/loops/cluster/plan-cache.ts';

@@ -1,63 +1,9 @@
-// Turns validation errors into problems with a message for the operator and the JSON path of the field.
+// Turns the errors of a schema's validator into problems with a message for the operator and the JSON path of the field.
 import type { ErrorObject } from 'ajv';
-import { fieldsByForeignName, suggestion } from './foreign-spelling.ts';
+import { childPath, type Problem, show, type UnknownField } from '#model/core/problem.ts';
 import { nearest } from './did-you-mean.ts';
+import { fieldsByForeignName, suggestion } from './foreign-spelling.ts';
 import { resolveSchema, type Schema } from './schema.ts';
-
-/** One thing that is wrong with a record. */
-export interface Problem {
-  /** JSON path: `$.routes[0].host`. */
-  path: string;
-  /** The value at the path as JSON, truncated; 'nothing' if it is missing. */
-  found: string;
-  /** The broken rule: a JSON Schema keyword or a rule of this project. */
-  rule: string;
-  /** For people; does not repeat the path. */
-  message: string;
-  /** The most similar name or value that is allowed. */
-  nearest?: string;
-}
-
-/** Notes a broken rule. */
-export type Refuse = (path: string, found: unknown, rule: string, message: string) => void;
-
-/** A field that is not in the schema. */
-export interface UnknownField {
-  path: string;
-  nearest?: string;
-}
-
-const plainName = /^[A-Za-z_][A-Za-z0-9_]*$/;
-
-/** JSON path of a field or an array element below `parent`. */
-export function childPath(parent: string, name: string | number): string {
-  if (typeof name === 'number') return `${parent}[${name}]`;
-  return plainName.test(name) ? `${parent}.${name}` : `${parent}[${JSON.stringify(name)}]`;
-}
-
-/** A value as JSON, truncated to fit in a message. */
-export function show(value: unknown): string {
-  if (value === undefined) return 'nothing';
-  let text: string | undefined;
-  try {
-    text = JSON.stringify(value);
-  } catch {
-    return 'a value too deep to show';
-  }
-  if (text === undefined) return typeof value;
-  return text.length > 80 ? `${text.slice(0, 77)}…` : text;
-}
-
-const maxPartDepth = 4;
-
-/** Path of the part that makes up more than half of a value's text, at most `maxPartDepth` levels deep. */
-export function largestPart(value: unknown, path = '$', depth = 0): string {
-  if (value === null || typeof value !== 'object' || depth === maxPartDepth) return path;
-  const isList = Array.isArray(value);
-  const half = JSON.stringify(value).length / 2;
-  const found = Object.entries(value).find(([, part]) => (JSON.stringify(part)?.length ?? 0) > half);
-  return found ? largestPart(found[1], childPath(path, isList ? Number(found[0]) : found[0]), depth + 1) : path;
-}
 
 /** Turns a JSON pointer into a JSON path. The value shows whether a part is an array index or a field name. */
 function pathOf(pointer: string, root: unknown): string {
@@ -202,10 +148,4 @@ function findElsewhere(name: string, schema: Schema, path: string): string | und
 export function refusalOf(field: UnknownField, known: string): Problem {
   const hint = field.nearest === undefined ? '' : `; did you mean ${field.nearest}?`;
   return { ...field, found: 'an unknown field', rule: 'unknown_field', message: `is not a field of ${known}${hint}` };
-}
-
-/** One line: the path, then the message. */
-export function describeProblem(problem: Problem): string {
-  const hint = problem.nearest !== undefined && problem.rule !== 'unknown_field' ? `; did you mean ${problem.nearest}?` : '';
-  return `${problem.path} ${problem.message}${hint}`;
 }

@@ -1,0 +1,160 @@
+// Fills in the defaults of a run spec. Resolved parts keep the field names of the record, so that they can be written to the store.
+import { driverOfRun, plainOptions } from '#model/core/drivers.ts';
+import type * as t from '#model/core/generated.ts';
+import { publicationsOf } from '#model/network/publish.ts';
+import { resolveSecrets } from '#model/secrets/secrets.ts';
+
+/** The capabilities that Docker gives every container. They need no grant. */
+export const dockerCapabilities: readonly string[] =
+  'AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD NET_BIND_SERVICE NET_RAW SETFCAP SETGID SETPCAP SETUID SYS_CHROOT'.split(' ');
+
+/** All capabilities of a container, sorted. If it does not run as root, only setuid programs and file capabilities give it these. */
+export function capabilitiesOf({ sandbox = {} }: Pick<t.Run, 'sandbox'>): string[] {
+  const { cap_add: added = [], cap_drop: dropped = [], strict } = sandbox;
+  const kept = strict || dropped.includes('ALL') ? [] : dockerCapabilities.filter((name) => !dropped.includes(name));
+  return [...new Set([...kept, ...added])].sort();
+}
+
+const strictPidsLimit = 512;
+
+type GivenSandbox = NonNullable<t.Run['sandbox']>;
+type Sandbox = GivenSandbox & Required<Pick<GivenSandbox, 'cap_add' | 'no_new_privileges' | 'read_only_root'>>;
+type GivenVolume = NonNullable<t.Run['volumes']>[number];
+type Volume = GivenVolume & { read_only: boolean };
+
+/** Stops an app if neither its service nor its image names a signal. */
+export const defaultStopSignal = 'SIGTERM';
+
+/** A run spec with its defaults filled in. Fields without a default stay optional. */
+export interface ResolvedRun extends t.Run {
+  driver: t.DriverName;
+  args: string[];
+  env: Record<string, string>;
+  volumes: Volume[];
+  stop_timeout_s: number;
+  sandbox: Sandbox;
+}
+
+/** Fields without a default that only containers have. */
+export type ContainerOptions = Pick<
+  t.Run,
+  | 'cloud_metadata'
+  | 'extra_hosts'
+  | 'gpus'
+  | 'group_add'
+  | 'init'
+  | 'internal'
+  | 'ipv6'
+  | 'join'
+  | 'labels'
+  | 'network'
+  | 'pid'
+  | 'privileged'
+  | 'shm_bytes'
+  | 'sysctls'
+  | 'tmpfs'
+  | 'ulimits'
+  | 'working_dir'
+  | (typeof plainOptions)[number]
+> & {
+  devices?: (NonNullable<t.Run['devices']>[number] & { target: string })[];
+  files?: (NonNullable<t.Run['files']>[number] & { mode: string })[];
+};
+
+/** These fields of a run spec. Empty ones are absent and lists are sorted, because neither may change a revision. */
+export function containerOptionsOf(run: t.Run): ContainerOptions {
+  const { devices = [], extra_hosts, files = [], gpus = [], group_add = [], init, internal, ipv6, labels, shm_bytes, sysctls } = run;
+  const { cloud_metadata, join, network, pid, privileged, tmpfs = [], ulimits = [], working_dir } = run;
+  const sorted = <T>(list: readonly T[], key: (entry: T) => string): T[] => [...list].sort((a, b) => (key(a) < key(b) ? -1 : 1));
+  const options = {
+    cloud_metadata,
+    devices: sorted(devices, ({ source, target = source }) => target).map(({ permissions = 'rwm', source, target = source }) => ({
+      source,
+      target,
+      ...(permissions !== 'rwm' && { permissions }),
+    })),
+    extra_hosts,
+    files: sorted(files, ({ path }) => path).map(({ path, content, mode = '0444' }) => ({ path, content, mode })),
+    gpus: [...new Set(gpus)].sort(),
+    group_add: [...new Set(group_add)].sort(),
+    init,
+    internal,
+    ipv6,
+    join: join && { service: join.service, ...(join.network && { network: true }), ...(join.pid && { pid: true }) },
+    labels,
+    network,
+    pid,
+    privileged,
+    shm_bytes,
+    sysctls,
+    tmpfs: sorted(tmpfs, ({ path }) => path).map(({ options: flags = [], path, size_bytes }) => ({
+      path,
+      ...(size_bytes !== undefined && { size_bytes }),
+      ...(flags.length > 0 && { options: flags }),
+    })),
+    ulimits: sorted(ulimits, ({ name }) => name).map(({ name, soft, hard = soft }) => ({ name, soft, hard })),
+    working_dir,
+  };
+  const isSet = (value: unknown): boolean =>
+    typeof value === 'object' && value !== null ? Object.keys(value).length > 0 : value !== undefined && value !== false;
+  const plain = plainOptions.map((field) => [field, run[field]] as const);
+  return Object.fromEntries([...plain, ...Object.entries(options)].filter(([, value]) => isSet(value)));
+}
+
+/** The run spec of a service with its defaults, or undefined if the service is unmanaged. */
+export function runOf(service: Pick<t.Service, 'run'>): ResolvedRun | undefined {
+  return service.run && resolveRun(service.run);
+}
+
+/** Fills in the defaults of a run spec. Fields that this version does not know are dropped. */
+export function resolveRun(run: t.Run): ResolvedRun {
+  const sandbox = run.sandbox ?? {};
+  const pidsLimit = sandbox.pids_limit ?? (sandbox.strict ? strictPidsLimit : undefined);
+  return {
+    driver: driverOfRun(run),
+    ...(run.image !== undefined && { image: run.image }),
+    ...(run.pinned_image !== undefined && { pinned_image: run.pinned_image }),
+    ...(run.command !== undefined && { command: run.command }),
+    ...(run.digest !== undefined && { digest: run.digest }),
+    ...(run.unit !== undefined && { unit: run.unit }),
+    args: run.args ?? [],
+    env: run.env ?? {},
+    ...(run.env_file !== undefined && { env_file: run.env_file }),
+    ...(run.secrets?.length && { secrets: resolveSecrets(run.secrets) }),
+    ...(run.user !== undefined && { user: run.user }),
+    volumes: (run.volumes ?? []).map(
+      ({ content, external, file, local, must_exist, origin, per_slot, pool, read_only, size_bytes, source, target }) => ({
+        source,
+        target,
+        read_only: read_only ?? false,
+        ...(local === false && { local }),
+        ...(external && { external }),
+        ...(must_exist && { must_exist }),
+        ...(file && { file }),
+        ...(per_slot && { per_slot }),
+        ...(pool && { pool }),
+        ...(size_bytes && { size_bytes }),
+        ...(origin && { origin }),
+        ...(content && { content }),
+      }),
+    ),
+    ...(run.image_volumes !== undefined && { image_volumes: run.image_volumes }),
+    ...(run.volume_paths?.length && { volume_paths: run.volume_paths.toSorted() }),
+    ...(run.host_port !== undefined && { host_port: run.host_port }),
+    ...(run.publish?.length && { publish: publicationsOf(run) }),
+    ...(run.stop_signal !== undefined && { stop_signal: run.stop_signal }),
+    stop_timeout_s: run.stop_timeout_s ?? 10,
+    ...(run.restart_policy !== undefined && run.restart_policy !== 'always' && { restart_policy: run.restart_policy }),
+    sandbox: {
+      cap_add: sandbox.cap_add ?? [],
+      ...(sandbox.cap_drop?.length && { cap_drop: [...new Set(sandbox.cap_drop)].sort() }),
+      // Off as in Docker: images use sudo and file capabilities, and these give no more than the container's capabilities.
+      no_new_privileges: sandbox.strict === true || (sandbox.no_new_privileges ?? false),
+      ...(pidsLimit !== undefined && { pids_limit: pidsLimit }),
+      read_only_root: sandbox.read_only_root ?? false,
+      ...(sandbox.strict && { strict: true }),
+      ...(sandbox.unconfined?.length && { unconfined: [...new Set(sandbox.unconfined)].sort() }),
+    },
+    ...containerOptionsOf(run),
+  };
+}

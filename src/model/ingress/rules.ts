@@ -1,0 +1,57 @@
+// Rules for the routes of a service, and for the tables of ingress nodes.
+import { calledProtocolOf, extraPortsOf } from '#model/network/ports.ts';
+import { isNumericHost } from '#model/core/address.ts';
+import type { IngressTable, Service } from '#model/core/generated.ts';
+import { type Refuse, refuseDuplicates } from '#model/core/problem.ts';
+import { isHttpRoute, streamName, streamsOf } from './routes.ts';
+
+export function checkRoutes(service: Service, refuse: Refuse): void {
+  const routes = service.routes ?? [];
+  if (service.protocol === 'tcp' && routes.some((route) => isHttpRoute(route) && route.port === undefined)) {
+    refuse('$.routes', routes, 'protocol', `requires protocol http or grpc; found ${calledProtocolOf(service) ?? 'no ports'}`);
+  }
+  const extra = new Map(extraPortsOf(service).map(({ port, protocol }) => [port, protocol]));
+  for (const [at, { host, port }] of routes.entries()) {
+    if (host === undefined) continue;
+    const protocol = port === undefined ? 'http' : extra.get(port);
+    if (protocol !== undefined && protocol !== 'tcp') continue;
+    const found = protocol === undefined ? `${port}, which is not there` : `protocol ${protocol}`;
+    refuse(`$.routes[${at}].port`, port, 'protocol', `must be one of extra_ports with protocol http or grpc; found ${found}`);
+  }
+  const claims = routes.flatMap(({ host, path = '/' }, at) =>
+    host === undefined ? [] : [{ path: `$.routes[${at}]`, claim: host + path }],
+  );
+  refuseDuplicates(claims, ({ claim }) => claim, refuse, 'has the same host and path');
+  const streams = streamsOf(service).map(({ at, stream }) => ({ path: `$.routes[${at}]`, ...stream }));
+  refuseDuplicates(streams, streamName, refuse, 'listens at the same port');
+}
+
+export function checkTls({ routes = [] }: Service, refuse: Refuse): void {
+  for (const [at, { host, tls, tls_secret: secret }] of routes.entries()) {
+    if (host === undefined) continue;
+    const path = `$.routes[${at}].tls`;
+    const first = routes.find((route) => route.host === host);
+    if (first?.tls !== tls || first?.tls_secret !== secret)
+      refuse(path, tls, 'tls', `must be the same in all routes of ${host}, with its secret`);
+    else if ((tls === 'secret') !== (secret !== undefined)) refuse(path, tls, 'tls', 'must be secret exactly if the route has tls_secret');
+    else if (tls !== undefined && tls !== 'off' && isNumericHost(host)) refuse(path, tls, 'tls', `needs a host name; found ${host}`);
+    else if (tls === 'acme' && host.startsWith('*'))
+      refuse(path, tls, 'tls', 'cannot be acme for a wildcard, which needs a DNS challenge; use secret or internal');
+  }
+}
+
+export function checkIngress(table: IngressTable, refuse: Refuse): void {
+  const routes = table.routes.map((route, at) => ({ ...route, at: `$.routes[${at}]` }));
+  refuseDuplicates(
+    routes.map(({ at, id }) => ({ path: `${at}.id`, id })),
+    ({ id }) => id,
+    refuse,
+    'is the same id',
+  );
+  refuseDuplicates(
+    routes.map(({ at, host, path }) => ({ path: at, claim: host + path })),
+    ({ claim }) => claim,
+    refuse,
+    'has the same host and path',
+  );
+}

@@ -1,0 +1,42 @@
+// Fills in the defaults of jobs and their schedules.
+import type * as t from '#model/core/generated.ts';
+
+/** Whether the service runs continuously or to completion. */
+export function serviceKindOf(service: Pick<t.Service, 'kind'>): 'service' | 'job' {
+  return service.kind ?? 'service';
+}
+
+export interface ResolvedJob {
+  parallelism: number;
+  retries: number;
+  /** Absent: no time limit. */
+  deadline_s?: number;
+  keep: number;
+}
+
+/** Settings for the runs of a job. */
+export function jobOf(service: Pick<t.Service, 'job'>): ResolvedJob {
+  const job = service.job ?? {};
+  return {
+    parallelism: job.parallelism ?? 1,
+    retries: job.retries ?? 0,
+    ...(job.deadline_s !== undefined && { deadline_s: job.deadline_s }),
+    keep: job.keep ?? 10,
+  };
+}
+
+export type ResolvedSchedule = Required<NonNullable<t.Service['schedule']>>;
+
+/** The schedule of a job, with its defaults; undefined if it has none. */
+export function scheduleOf(service: Pick<t.Service, 'schedule'>): ResolvedSchedule | undefined {
+  const { schedule } = service;
+  return (
+    schedule && {
+      cron: schedule.cron,
+      time_zone: schedule.time_zone ?? 'UTC',
+      concurrency: schedule.concurrency ?? 'forbid',
+      paused: schedule.paused ?? false,
+      start_within_s: schedule.start_within_s ?? 300,
+    }
+  );
+}

@@ -1,0 +1,39 @@
+// Rules for what only jobs have, and what only services have.
+import type { Service } from '#model/core/generated.ts';
+import { childPath, type Refuse } from '#model/core/problem.ts';
+
+/** The fields that a job does not have. */
+export const serviceOnly = [
+  'mode',
+  'replicas',
+  'stopped',
+  'last_update',
+  'returned_to',
+  'promoted',
+  'routes',
+  'update',
+  'health',
+  'disconnect',
+  'recover',
+  'restart',
+  'pre_stop',
+  'backup',
+  'extra_ports',
+] as const;
+
+/** A job has no replicas, receives no calls and is not replaced while it runs. A service has no runs. */
+export function checkJob(service: Service, refuse: Refuse): void {
+  const isJob = service.kind === 'job';
+  for (const field of isJob ? serviceOnly : (['job', 'schedule'] as const)) {
+    if (service[field] === undefined) continue;
+    const message = isJob ? 'is for long-running services; leave it out of a job' : 'is for jobs; leave it out or set kind to job';
+    refuse(`$.${field}`, service[field], isJob ? 'service_only' : 'job_only', message);
+  }
+  if (isJob && !service.run) refuse('$.run', undefined, 'required', 'is missing: a job needs a program to run');
+  if (isJob && service.run?.restart_policy !== undefined)
+    refuse('$.run.restart_policy', service.run.restart_policy, 'service_only', 'is for long-running services; set job.retries instead');
+  for (const field of ['after', 'after_started'] as const) {
+    const at = service[field]?.indexOf(service.name) ?? -1;
+    if (at >= 0) refuse(childPath(`$.${field}`, at), service.name, 'self', 'must not contain the service itself');
+  }
+}

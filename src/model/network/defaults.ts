@@ -1,0 +1,38 @@
+// Fills in the defaults of calls and networks.
+import { abilitiesOf } from '#model/core/drivers.ts';
+import type * as t from '#model/core/generated.ts';
+
+/** The networks that a service joins; none outside of a stack. */
+export function joinedNetworksOf({ networks, stack }: Pick<t.Service, 'networks' | 'stack'>): readonly string[] {
+  return stack === undefined ? [] : (networks ?? [`${stack}_default`]);
+}
+
+/** How many seconds a draining instance may keep its connections. */
+export function drainOf(service: Pick<t.Service, 'drain_s'>): number {
+  return service.drain_s ?? 30;
+}
+
+export type ResolvedTraffic = Required<NonNullable<t.Service['traffic']>>;
+
+/** How sidecars call a service. By default one attempt may take as long as the whole call. */
+export function trafficOf(service: { traffic?: t.Service['traffic'] }): ResolvedTraffic {
+  const traffic = service.traffic ?? {};
+  const timeout_ms = traffic.timeout_ms ?? 60_000;
+  return {
+    timeout_ms,
+    try_timeout_ms: traffic.try_timeout_ms ?? timeout_ms,
+    retries: traffic.retries ?? 1,
+    max_requests: traffic.max_requests ?? 1024,
+    queue_ms: traffic.queue_ms ?? 1000,
+    prefer_local: traffic.prefer_local ?? false,
+    peer_id: traffic.peer_id ?? false,
+  };
+}
+
+/** Whether the instances of a service have a sidecar. */
+export function meshModeOf({ mesh_mode: mode, run }: Pick<t.Service, 'mesh_mode' | 'run'>): 'agent' | 'none' {
+  return mode ?? (run && abilitiesOf(run).isModule ? 'none' : 'agent');
+}
+
+/** `docker.network_pool` of an agent without this setting. */
+export const defaultNetworkPool = '10.210.0.0/16';

@@ -1,0 +1,56 @@
+// The ports of a service: those that it declares, and those of a node that it fixes.
+import { abilitiesOf } from '#model/core/drivers.ts';
+import type * as t from '#model/core/generated.ts';
+import { machinePortsOf } from './publish.ts';
+
+export type ResolvedExtraPort = t.ExtraPort & Required<Pick<t.ExtraPort, 'protocol'>>;
+
+/** The extra ports of a service, sorted by number: their order does not matter. */
+export function extraPortsOf({ extra_ports: ports = [] }: Pick<t.Service, 'extra_ports'>): ResolvedExtraPort[] {
+  const resolved = ports.map(({ port, protocol = 'tcp', host_port }) => ({
+    port,
+    protocol,
+    ...(host_port !== undefined && { host_port }),
+  }));
+  return resolved.sort((a, b) => a.port - b.port);
+}
+
+/** What decides the fixed ports: a service, a revision, or an assignment. */
+export interface PortsSpec extends Partial<Pick<t.Service, 'ports' | 'protocol' | 'run'>>, Pick<t.Assignment, 'app'> {
+  extra_ports?: readonly t.ExtraPort[];
+}
+
+/** The port of the node that is fixed for the main port, then for each extra port; undefined for one that is allocated. */
+export function fixedPortsOf({ app, extra_ports: extra = [], ports, protocol, run }: PortsSpec): (number | undefined)[] {
+  if (run?.network !== 'host') return [run, ...extra].map((one) => one?.host_port);
+  return [protocol && (ports?.[protocol] ?? app?.container_port), ...extra.map(({ port }) => port)];
+}
+
+/** Ports of a node that the service fixes. */
+export function hostPortsOf(spec: PortsSpec): number[] {
+  return fixedPortsOf(spec).filter((port) => port !== undefined);
+}
+
+/** The same, and those that it publishes. */
+export function claimedPortsOf(spec: PortsSpec): number[] {
+  return [...hostPortsOf(spec), ...machinePortsOf(spec.run).map(({ port }) => port)];
+}
+
+/** The protocol of calls to the app; undefined if it has no port for them, like a queue worker. */
+export function calledProtocolOf({ ports, protocol }: Pick<t.Service, 'ports' | 'protocol'>): t.Service['protocol'] | undefined {
+  return ports[protocol] === undefined ? undefined : protocol;
+}
+
+/** Whether the name of a service leads to every port of its containers, and to each port only itself. */
+export function hasEveryPort({ kind, mesh_mode: mode, run, stack }: Pick<t.Service, 'kind' | 'mesh_mode' | 'run' | 'stack'>): boolean {
+  return stack !== undefined && kind !== 'job' && mode !== 'none' && run !== undefined && abilitiesOf(run).hasOwnNetwork;
+}
+
+/** The main port of a service, if it has one, and its extra ports. */
+export function declaredPortsOf({
+  extra_ports: extra = [],
+  ports,
+  protocol,
+}: Pick<t.Service, 'extra_ports' | 'ports' | 'protocol'>): number[] {
+  return [ports[protocol], ...extra.map(({ port }) => port)].filter((port) => port !== undefined);
+}

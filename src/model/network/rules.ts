@@ -1,0 +1,103 @@
+// Rules for the ports and upstreams of a service, for policies, and for the networks of the cluster.
+import { extraPortsOf } from './ports.ts';
+import { addressKindOf, calledName, isLoopback, normalizedIp } from '#model/core/address.ts';
+import type { ClusterMeta, MTLSPolicy, Run, Service } from '#model/core/generated.ts';
+import { type Refuse, refuseDuplicates, show } from '#model/core/problem.ts';
+import { parseServiceRange, serviceRangeOf } from './service-range.ts';
+import { wireguardRangeOf } from './wireguard.ts';
+
+/** Service name of the mesh on ingress nodes. No Service record may have it. */
+export const reservedService = 'ingress';
+/** People, as callers in policies: they use `photoncloud-ctl port-forward`. No Service record may have this name. */
+export const peopleCaller = 'port-forward';
+
+/** A service that nothing calls has no ports at all: with a protocol or other ports, one was forgotten. */
+export function checkPortless({ drain_s, health, ports, protocol, run, traffic }: Service, refuse: Refuse): void {
+  if (!run || protocol !== 'tcp' || Object.keys(ports).length > 0) {
+    const message = `must have the port of the protocol: ${protocol}; found ${show(ports)}. If nothing calls the service, leave out both ports and protocol`;
+    refuse('$.ports', ports, 'protocol_port', message);
+    return;
+  }
+  const probe = health?.type !== undefined && ['http', 'tcp', 'grpc'].includes(health.type) ? health.type : undefined;
+  const needPort = { traffic, 'health.type': probe, 'health.path': health?.path, 'run.host_port': run.host_port };
+  for (const [path, value] of Object.entries(needPort)) {
+    if (value === undefined) continue;
+    refuse(`$.${path}`, value, 'port', 'needs a port, and this service has none; set protocol and ports, or leave it out');
+  }
+  if (drain_s !== undefined)
+    refuse('$.drain_s', drain_s, 'port', 'is for connections, which a service without ports does not get; set run.stop_timeout_s instead');
+}
+
+/** Callers choose a port by its number, and a node has each of its ports only once. */
+export function checkExtraPorts(service: Service, refuse: Refuse): void {
+  const { extra_ports: extra = [], ports, protocol, run } = service;
+  const main = ports[protocol];
+  if (extra.length === 0) return;
+  if (main === undefined) {
+    const message = 'need a main port, which gets the calls to all other ports; set protocol and ports';
+    return refuse('$.extra_ports', extra, 'protocol_port', message);
+  }
+  const inside = extra.map(({ port }, at) => ({ path: `$.extra_ports[${at}].port`, port }));
+  refuseDuplicates([{ path: `$.ports.${protocol}`, port: main }, ...inside], ({ port }) => String(port), refuse, 'is the same port');
+  const fixed = extra.map(({ host_port: port }, at) => ({ path: `$.extra_ports[${at}].host_port`, port }));
+  const onNode = [{ path: '$.run.host_port', port: run?.host_port }, ...fixed].filter(({ port }) => port !== undefined);
+  refuseDuplicates(onNode, ({ port }) => String(port), refuse, 'is the same port of the node');
+}
+
+export function checkPublish({ host_port: main, network, publish = [] }: Run, service: Service, refuse: Refuse): void {
+  if (publish.length > 0 && network !== undefined)
+    refuse('$.run.publish', publish, 'network', `has no effect with network ${network}; leave it out`);
+  const others = [main, ...extraPortsOf(service).map((one) => one.host_port), ...(service.upstreams ?? []).map(({ bind }) => bind)];
+  const fixed = publish.flatMap(({ address = '', host_port: port, protocol = 'tcp' }, at) => {
+    const path = `$.run.publish[${at}].host_port`;
+    // Docker's proxy would listen on all addresses, and share the port of a running program.
+    if (addressKindOf(address) === 'multicast')
+      refuse(
+        `$.run.publish[${at}].address`,
+        address,
+        'multicast',
+        `must be an address of the machine; found the multicast address ${address}`,
+      );
+    if (port === undefined && isLoopback(address)) refuse(path, port, 'required', 'is missing: a grant for loopback names the port');
+    if (port === undefined) return [];
+    if (protocol === 'tcp' && others.includes(port))
+      refuse(path, port, 'unique', `is also a host_port of the service, or the bind of an upstream: ${port}`);
+    return [{ path, name: `${port}/${protocol} on ${normalizedIp(address) ?? 'all addresses'}` }];
+  });
+  refuseDuplicates(fixed, ({ name }) => name, refuse, 'is the same port of the node');
+}
+
+export function checkUpstreams(service: Service, refuse: Refuse): void {
+  const upstreams = (service.upstreams ?? []).map((upstream, at) => ({ ...upstream, path: `$.upstreams[${at}]` }));
+  if (upstreams.length > 0 && service.mesh_mode === 'none') {
+    refuse('$.upstreams', service.upstreams, 'mesh_mode', 'need the sidecar; found mesh_mode none');
+  }
+  refuseDuplicates(upstreams, calledName, refuse, 'has the same service');
+  refuseDuplicates(
+    upstreams.filter(({ bind }) => bind !== undefined),
+    ({ bind }) => String(bind),
+    refuse,
+    'has the same bind port',
+  );
+}
+
+export function checkCluster(meta: ClusterMeta, refuse: Refuse): void {
+  const form = 'must be an IPv4 network with a prefix of 8 to 28 bits, such as 10.211.0.0/16';
+  for (const field of ['service_range', 'wireguard_range'] as const) {
+    const range = meta[field];
+    if (range !== undefined && !parseServiceRange(range)) refuse(`$.${field}`, range, 'network', `${form}; found ${show(range)}`);
+  }
+  const [services, mesh] = [serviceRangeOf(meta), parseServiceRange(wireguardRangeOf(meta) ?? '')];
+  if (mesh && mesh.first < services.first + services.size && services.first < mesh.first + mesh.size)
+    refuse('$.service_range', meta.service_range, 'network', `must not overlap the WireGuard mesh, ${wireguardRangeOf(meta)}`);
+}
+
+/** A policy says how calls are secured, for which it needs two fields, or whether they are allowed, or both. */
+export function checkPolicy({ access, mode, mtls_required: required, source_service: source }: MTLSPolicy, refuse: Refuse): void {
+  if (source === peopleCaller && mode !== undefined)
+    refuse('$.mode', mode, 'caller', `has no effect for ${peopleCaller}, whose connections are always secured; leave it out`);
+  if (mode === undefined && required === undefined && access !== undefined) return;
+  const missing = 'is missing: a policy needs mode and mtls_required, or only access';
+  if (mode === undefined) refuse('$.mode', undefined, 'required', missing);
+  if (required === undefined) refuse('$.mtls_required', undefined, 'required', missing);
+}

@@ -1,0 +1,44 @@
+// Rules for each entry of `run.volumes`.
+import { slotSuffix } from './mounts.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import type { Run } from '#model/core/generated.ts';
+import { isRuntimePath } from '#model/core/path.ts';
+import { type Refuse, show } from '#model/core/problem.ts';
+
+export function checkVolumes(run: Run, refuse: Refuse): void {
+  for (const [at, volume] of (run.volumes ?? []).entries()) {
+    if (!abilitiesOf(run).isContainer && !abilitiesOf(run).isModule && volume.source !== volume.target)
+      refuse(
+        `$.run.volumes[${at}].source`,
+        volume.source,
+        'same_path',
+        'must be the same as target: a process sees a path of its node at the same place',
+      );
+    if (!volume.source.startsWith('/') && isRuntimePath(volume.target))
+      refuse(
+        `$.run.volumes[${at}].target`,
+        volume.target,
+        'runtime',
+        'must not put a named volume at /dev, /proc or /sys; choose another path',
+      );
+    if (volume.external && volume.source.startsWith('/'))
+      refuse(`$.run.volumes[${at}].external`, true, 'external', 'is for named volumes; leave it out for a path');
+    for (const field of ['content', 'file', 'per_slot', 'pool', 'size_bytes'] as const)
+      if (volume[field] && (volume.external || (volume.source.startsWith('/') && field !== 'file')))
+        refuse(`$.run.volumes[${at}].${field}`, volume[field], field, "is for the cluster's own volumes; leave it out");
+    // Otherwise a deployer could prepare the volume that a later deployment of an operator will use.
+    const [, hash] = /^[^/]*\.sha-([0-9a-f]{32})$/.exec(volume.source) ?? [];
+    if (hash !== undefined && !(volume.read_only && volume.content?.startsWith(hash)))
+      refuse(`$.run.volumes[${at}].source`, volume.source, 'content', 'is named after its content, so it needs that content and read_only');
+    // A grant reserves the volumes of all slots by one name.
+    if (!volume.source.startsWith('/') && slotSuffix.test(volume.source))
+      refuse(`$.run.volumes[${at}].source`, volume.source, 'slot', 'must not end in .slot-N: such volumes belong to one slot');
+    if (/^(\/.*|[a-zA-Z0-9][a-zA-Z0-9_.-]*)$/s.test(volume.source)) continue;
+    refuse(
+      `$.run.volumes[${at}].source`,
+      volume.source,
+      'pattern',
+      `must be an absolute path or the name of a volume; found ${show(volume.source)}`,
+    );
+  }
+}

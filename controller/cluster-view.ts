@@ -136,12 +136,8 @@ export class ClusterView {
     this.#massLossMs = this.#clock.monotonic();
   }
 
-  snapshot(
-    revision: number,
-    images?: ClusterMemory['images'],
-    silentForMs?: ClusterMemory['silentForMs'],
-    pruned?: ClusterMemory['pruned'],
-  ): ClusterSnapshot {
+  /** Returns the input of a plan. `answers`: to the questions of previous plans. */
+  snapshot(revision: number, answers: Pick<ClusterMemory, 'images' | 'silentForMs' | 'pruned' | 'quorumWithout'> = {}): ClusterSnapshot {
     const missed = [...this.#missed.values()];
     for (const change of missed) this.#takeOver(change);
     this.#forgetPorts();
@@ -161,9 +157,7 @@ export class ClusterView {
         ingressBehindSinceMs: this.#ingressBehindSinceMs,
         clockOffMs: new Map([...this.#clocks].flatMap(([id, { offMs }]) => (offMs === undefined ? [] : [[id, offMs]]))),
         recall: this.#recall,
-        ...(images && { images }),
-        ...(pruned && { pruned }),
-        ...(silentForMs && { silentForMs }),
+        ...answers,
         ...(this.#massLossMs !== undefined && { massLossMs: this.#massLossMs }),
       },
     };

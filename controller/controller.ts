@@ -44,6 +44,8 @@ import { Prunes } from './repositories/prunes.ts';
 import type { Repositories } from './repositories/repositories.ts';
 import { StoreIdentity } from './store/known-store.ts';
 import { ClusterView } from './cluster-view.ts';
+import type { Voter } from '#plan/reboots/impact.ts';
+import { QuorumCheck } from './quorum-check.ts';
 
 export interface ControllerPorts {
   store: Store;
@@ -63,6 +65,8 @@ export interface ControllerPorts {
   audit?: AuditChain;
   /** Without them, no node is suspended. */
   users?: NodeUsers;
+  /** Without it, a member of the store reboots whether or not the others have a quorum. */
+  inspector?: { voters(): Promise<Voter[]> };
   /** Called after each successful pass. */
   watchdog?: () => void;
 }
@@ -145,6 +149,7 @@ class ClusterController implements Controller {
   readonly #images: ImageDigests | undefined;
   readonly #probes: MachineProbes;
   readonly #prunes: Prunes;
+  readonly #quorum: QuorumCheck;
   readonly #planCache = new PlanCache();
   /** The state of `nameChanges` that needs no more writes; a full pass checks again, as time frees addresses. */
   #settledNames: number | undefined;
@@ -188,6 +193,7 @@ class ClusterController implements Controller {
       ports.registries && new ImageDigests({ ...ports, registries: ports.registries, onAnswer: () => this.#runner.mark('images') });
     this.#probes = new MachineProbes(ports, () => this.#runner.mark('machines'));
     this.#prunes = new Prunes(ports.repositories, () => this.#runner.mark('prunes'));
+    this.#quorum = new QuorumCheck(ports, () => this.#runner.mark('quorum'));
     // Watches a single prefix, so that a transaction over several kinds of record arrives as one change.
     this.#mirror = openMirror(store, [clusterPrefix(config.clusterId)], { clock, random, log });
     this.#copying = {
@@ -243,6 +249,7 @@ class ClusterController implements Controller {
         this.#images?.ask(new Map());
         this.#probes.ask(new Map());
         this.#prunes.ask(new Map());
+        this.#quorum.ask(undefined);
         this.#events.forget();
       },
     });
@@ -305,6 +312,7 @@ class ClusterController implements Controller {
     await this.#runner.stop();
     this.#probes.ask(new Map());
     this.#prunes.ask(new Map());
+    this.#quorum.ask(undefined);
     await this.#shares.idle();
     this.#eventBound.stop();
     await this.#events.close();
@@ -375,11 +383,17 @@ class ClusterController implements Controller {
     const { clock } = this.#ports;
     const startedMs = clock.monotonic();
     const isCopied = await copyReports(this.#copying, leadership.fence, full);
-    const snapshot = this.#view.snapshot(this.#mirror.revision, this.#images?.answers, this.#probes.silentForMs, this.#prunes.results);
+    const snapshot = this.#view.snapshot(this.#mirror.revision, {
+      ...(this.#images && { images: this.#images.answers }),
+      silentForMs: this.#probes.silentForMs,
+      pruned: this.#prunes.results,
+      quorumWithout: this.#quorum.confirmed,
+    });
     const plan = planCluster(snapshot, this.#planCache);
     this.#images?.ask(plan.images);
     this.#probes.ask(plan.probes);
     this.#prunes.ask(plan.prunes);
+    this.#quorum.ask(plan.quorumWithout);
     plan.actions.push(...planCallTargets(snapshot.tables), ...this.#shares.plan());
     if (full) {
       const { actions, since } = planCertificates(snapshot, this.#ownerless);

@@ -78,7 +78,7 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const network = networkOf(settings, { store, endpoints });
   const ports = { store, clock: systemClock, random: systemRandom, log, files: diskFiles, network, audit, users, vault: api?.vault };
   const controller = await createController(
-    { ...ports, repositories: api?.repositories, registries: new RegistryClient(), watchdog: createWatchdog(systemClock, log) },
+    { ...ports, inspector, repositories: api?.repositories, registries: new RegistryClient(), watchdog: createWatchdog(systemClock, log) },
     {
       clusterId: cluster.cluster_id,
       name: `${hostname()}:${process.pid}`,

@@ -12,6 +12,7 @@ import { busyboxImage } from './images.ts';
 import type { Machine } from './machine.ts';
 import type { Running } from './shell.ts';
 import { containerOf, directoryOf, holderOf, mustCtl, nodeWithData, startOn } from './moving.ts';
+import type { RollingReboot } from '#model/core/generated.ts';
 
 let cluster: InstalledCluster;
 let one: Machine;
@@ -83,6 +84,7 @@ test('two machines reboot under load, one with the store; a run stops at a machi
   await ends(t, interrupted, exitCodes.interrupted);
   assert.match(await ends(t, reboot(`${both} --wait 5s`), exitCodes.timedOut), /if the machine does not return, check its console/);
   assert.match(await mustCtl(cluster, 'why', 'node/node-2'), /its reboot is ordered/);
+  assert.match((await cluster.admin.ctl(['problems'])).stdout, /the rolling reboot has stopped at node-2/);
   assert.equal((await nodeOf(one)).intent, undefined);
 
   await two.boot();
@@ -104,7 +106,7 @@ test('two machines reboot under load, one with the store; a run stops at a machi
     ],
   );
   assert.deepEqual([await bootsOf(one), await bootsOf(two), await nodeWithData(cluster, 'files')], [1, 1, 'node-2']);
-  assert.match(await mustCtl(cluster, 'audit', 'list', '-o', 'json'), /"actor": "[^"]*anna[^{]*\{[^}]*ordered[^}]*reboot\.phase/);
+  assert.match(await mustCtl(cluster, 'audit', 'list', '--subject', 'reboot'), /anna/);
 });
 
 test('through the API, --if-required reboots only the machine of the controller that runs the command, and once', async (t) => {
@@ -149,4 +151,23 @@ test('the dashboard shows a pending reboot, and reboots the machine', async (t) 
   await two.boot();
   await dialog.getByText('node-2 has rebooted').waitFor();
   assert.deepEqual(browser.faults, []);
+});
+
+test('a run that includes the machine of the controller completes after its command is killed', async (t) => {
+  const assertNoFailure = load(t);
+  const before = [await bootsOf(one), await bootsOf(two)];
+  const [firstOff, secondOff] = [one.untilOff(), two.untilOff()];
+  const killed = reboot('node-1 node-2 --yes');
+  await during(killed, secondOff);
+  await three.must('kill -KILL $(cat /tmp/pid)');
+  await two.boot();
+  await firstOff;
+  await one.boot();
+  await waitFor('the end of the run', async () => (await readRecord<RollingReboot>(cluster, 'reboot'))?.outcome === 'done');
+  assert.match(await ends(t, reboot('--follow'), exitCodes.done), /node-1 +rebooted\n/);
+  await assertNoFailure();
+  assert.deepEqual(
+    [await bootsOf(one), await bootsOf(two)],
+    before.map((boots) => boots + 1),
+  );
 });

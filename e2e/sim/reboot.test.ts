@@ -1,7 +1,7 @@
 // `node reboot` in the simulation, with the real operation, agents and controllers.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { previewReboot, rebootNodes } from '#ops/nodes/reboot.ts';
+import { previewReboot, startReboot, waitRebooted } from '#ops/nodes/reboot.ts';
 import { collect } from '#ops/testing/context.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { openAuditChain } from '#store/audit/chain.ts';
@@ -23,13 +23,19 @@ async function reboot({ history, machines, world }: Scene, rebooted: string[], s
   const audit = openAuditChain({ store, clusterId, clock, name: 'ctl', key: generateKey().privateKey });
   const context = { store, clusterId, clock, random, audit, signal, operator: 'anna', openAgents: () => assert.fail() };
   const { steps } = await previewReboot(context, { nodes });
-  const { events, result } = await collect(rebootNodes(context, { steps, timeoutMs: 600_000 }));
+  const input = { steps, timeoutMs: 600_000 };
+  await startReboot(context, input);
+  const interrupted = await collect(waitRebooted({ ...context, signal: AbortSignal.abort() }, input));
+  assert.equal(interrupted.result.outcome, 'interrupted');
+  while (rebooted.length < nodes.length) await clock.sleep(1000, signal);
+  const { events, result } = await collect(waitRebooted(context, input));
   if (result.outcome !== 'done') return JSON.stringify([result, events.at(-1)]);
   // As after a lost answer.
-  return (await collect(rebootNodes(context, { steps, timeoutMs: 600_000 }))).result.outcome;
+  await startReboot(context, input);
+  return (await collect(waitRebooted(context, input))).result.outcome;
 }
 
-test('machines reboot one after another while leaders end, and a repeated call reboots none again', async (t) => {
+test('machines reboot one after another without the command while leaders end, and a repeated call reboots none again', async (t) => {
   const [rebooted, over] = [[] as string[], new AbortController()];
   t.after(() => over.abort());
   let outcome: string | undefined;

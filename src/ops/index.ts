@@ -92,7 +92,7 @@ export { verifyCertificate } from './certificates/verify.ts';
 export { deleteNode, leaveNode } from './nodes/delete.ts';
 export { cordonNode, drainNode, resumeNode, uncordonNode, waitDrained } from './nodes/intent.ts';
 export { cancelRebalance, previewRebalance, startRebalance, waitRebalanced } from './nodes/rebalance.ts';
-export { previewReboot, rebootNodes } from './nodes/reboot.ts';
+export { cancelReboot, previewReboot, startReboot, waitRebooted } from './nodes/reboot.ts';
 export { addDevice, deleteDevice } from './nodes/devices.ts';
 export { labelNode } from './nodes/labels.ts';
 export { createToken, revokeToken } from './nodes/tokens.ts';

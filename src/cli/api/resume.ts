@@ -127,7 +127,7 @@ const readLogs: Resume<'readLogs'> = (input, { clock }) => {
 };
 
 /** Its timeout holds for each machine, so here it counts from the loss of the controller. */
-const rebootNodes: Resume<'rebootNodes'> = (input, { clock }) => {
+const waitRebooted: Resume<'waitRebooted'> = (input, { clock }) => {
   let lostMs: number | undefined;
   return {
     interrupted: () => ({ outcome: 'interrupted' }),
@@ -151,7 +151,6 @@ export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [neve
   followEvents,
   followJobOutput,
   readLogs,
-  rebootNodes,
   runOnce,
   restoreRevision: () => ({ interrupted: () => ({ outcome: 'interrupted' }) }),
   watchUsage: endless,
@@ -163,6 +162,7 @@ export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [neve
   waitGone: wait,
   waitMove: wait,
   waitRebalanced: wait,
+  waitRebooted,
   waitRun: wait,
   waitServices: wait,
 };

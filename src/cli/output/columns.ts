@@ -324,6 +324,11 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
     { name: 'DONE', cell: (r) => String(r.steps.filter(({ state }) => state === 'done').length) },
     { name: 'AGE', cell: (r, view) => ageOf(r.requested_at, view.nowMs) },
   ],
+  reboot: [
+    { name: 'MACHINES', cell: (r) => String(r.steps.length) },
+    { name: 'DONE', cell: (r) => String(r.done) },
+    { name: 'STATE', cell: (r) => r.outcome ?? r.message ?? '' },
+  ],
   'alert-channel': [
     { name: 'NAME', cell: (r) => r.name },
     { name: 'HOST', cell: (r) => r.host },

@@ -1,6 +1,6 @@
 // The reboot of a node: whether one is pending or under way, and its start.
 import { useState } from 'react';
-import { useOperation } from '#dashboard/api/queries.ts';
+import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Loaded, Notice } from '#dashboard/ui/layout.tsx';
@@ -14,7 +14,7 @@ export function SystemState({ node: { node_id: node, reboot } }: { node: RecordO
   if (reboot && reboot.phase !== 'returned')
     return (
       <Notice tone="busy" title={reboot.phase === 'ordered' ? 'Rebooting' : 'Draining for a reboot'}>
-        <p>If the reboot was interrupted, start it again. Uncordon cancels it.</p>
+        <p>Uncordon cancels it.</p>
       </Notice>
     );
   return (
@@ -30,33 +30,36 @@ export function SystemState({ node: { node_id: node, reboot } }: { node: RecordO
 
 export function RebootNode({ node }: { node: string }) {
   const [isOpen, setOpen] = useState(false);
-  const [progress, setProgress] = useState('');
   const preview = useOperation('previewReboot', { nodes: [node] }, { enabled: isOpen, watch: [] });
   const { notes = [], steps = [], warnings = [] } = preview.data ?? {};
-  const does = 'it is drained without its data, reboots, and gets back its previous state. Keep this page open';
+  const does = 'it is drained without its data, reboots, and gets back its previous state';
   return (
     <Action
       label="Reboot"
       title={`Reboot ${node}`}
-      operation="rebootNodes"
+      operation="startReboot"
       input={{ steps, timeoutMs }}
       changes={[{ subject: `node/${node}`, action: 'update', notes: [does, ...notes, ...warnings] }]}
       command={ctl('node', 'reboot', node)}
       look="danger"
       isIncomplete={preview.isFetching || !preview.isSuccess}
-      onOpen={() => {
-        setProgress('');
-        setOpen(true);
-      }}
+      onOpen={() => setOpen(true)}
       onClose={() => setOpen(false)}
-      onProgress={(event) => setProgress(event.type === 'progress' ? (event.rows[0]?.text ?? '') : 'waiting for the store')}
-      showResult={({ outcome, pending }) => (
-        <p>
-          <Sentence text={outcome === 'done' ? `${node} has rebooted` : `Stopped: ${progress}. ${pending?.advice ?? ''}`} />
-        </p>
-      )}
+      showResult={() => <RebootProgress node={node} />}
     >
-      <Loaded query={preview}>{() => <p role="status">{progress}</p>}</Loaded>
+      <Loaded query={preview}>{() => null}</Loaded>
     </Action>
+  );
+}
+
+function RebootProgress({ node }: { node: string }) {
+  const { data: [run] = [], isFetchedAfterMount } = useRecords('reboot');
+  const { advice = '', message = 'waiting for a controller', outcome } = (isFetchedAfterMount && run) || {};
+  const isOwn = run?.steps.some(({ node_id: id }) => id === node);
+  const ended = outcome === 'done' && isOwn ? `${node} has rebooted` : `Stopped: ${message}. ${advice}`;
+  return (
+    <p role="status">
+      <Sentence text={outcome === undefined ? message : ended} />
+    </p>
   );
 }

@@ -430,6 +430,7 @@ export interface Records {
   Peer?: Peer;
   Quota?: Quota;
   Rebalance?: Rebalance;
+  RollingReboot?: RollingReboot;
   RevokedCertificate?: RevokedCertificate;
   RunSpec?: RunSpec;
   SecretValue?: SecretValue;
@@ -4334,6 +4335,71 @@ export interface Rebalance {
      */
     problem?: string;
   }[];
+}
+/**
+ * The last run of `node reboot`: key `reboot`. The command writes its steps, and the controller carries them out.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "RollingReboot".
+ */
+export interface RollingReboot {
+  /**
+   * The machines, in their order.
+   *
+   * @minItems 1
+   * @maxItems 5000
+   *
+   * Items: One machine, with the consequences that the operator has accepted.
+   */
+  steps: {
+    node_id: NodeId;
+    /**
+     * The boot that ends. If the machine has another one, it does not reboot.
+     */
+    boot_id: string;
+    /**
+     * Services that have no ready instance meanwhile.
+     *
+     * @maxItems 4096
+     */
+    down: DnsLabel[];
+    /**
+     * The store has no quorum meanwhile.
+     */
+    stops_store: boolean;
+  }[];
+  /**
+   * The run stops at a machine that needs longer.
+   */
+  timeout_s: number;
+  /**
+   * An operator has cancelled the run, or acknowledged its failure.
+   */
+  cancelled?: boolean;
+  /**
+   * Number of the steps that are done. The next one is the current step.
+   */
+  done: number;
+  /**
+   * RFC 3339 date and time with zone.
+   */
+  since: string;
+  /**
+   * The node of the current step has been drained for it.
+   */
+  begun?: boolean;
+  /**
+   * Absent until the run has ended.
+   */
+  outcome?: 'done' | 'failed' | 'timed_out' | 'cancelled';
+  /**
+   * What the current step waits for, or why it has failed.
+   */
+  message?: string;
+  /**
+   * What the operator can do about that.
+   */
+  advice?: string;
 }
 /**
  * A revoked certificate: key `mtls/revoked/{fingerprint}`.

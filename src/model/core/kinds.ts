@@ -32,6 +32,7 @@ export interface RecordByKind {
   event: t.Event;
   move: t.Move;
   rebalance: t.Rebalance;
+  reboot: t.RollingReboot;
   'job-run': t.JobRun;
   'job-output': t.JobOutput;
   controller: t.Controller;
@@ -195,6 +196,7 @@ export const kinds = {
   event: { title: 'Event', schema: 'event', path: 'events/{kind}/{id}/{reason}', aliases: ['events'], operator: false },
   move: { title: 'Move', schema: 'move', path: 'moves/{service}/{move_id}', aliases: ['moves'], operator: false },
   rebalance: { title: 'Rebalance', schema: 'rebalance', path: 'rebalance', aliases: [], operator: false },
+  reboot: { title: 'RollingReboot', schema: 'reboot', path: 'reboot', aliases: [], operator: false },
   'job-run': {
     title: 'JobRun',
     schema: 'job-run',

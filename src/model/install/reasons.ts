@@ -54,13 +54,23 @@ export const installReasons = {
   reboot_draining: row(
     {},
     () => 'it is drained for a reboot',
-    ({ node }) => `if node reboot has ended, run it again. To cancel the reboot: ${uncordonCommand(node)}`,
+    ({ node }) => `if the rolling reboot has stopped, run node reboot again. To cancel the reboot: ${uncordonCommand(node)}`,
   ),
   reboot_ordered: row(
     {},
     () => 'its reboot is ordered, and it has not returned yet',
     ({ node }) =>
       `if the machine does not return, check its console and journalctl -u photoncloud-agent. To cancel the reboot: ${uncordonCommand(node)}`,
+  ),
+  reboot_turn: row(
+    { node: 'text', progress: 'text' },
+    ({ node, progress }) => `the rolling reboot is at ${node}: ${progress}`,
+    'nothing: it continues by itself. To cancel it: photoncloud-ctl node reboot --cancel',
+  ),
+  reboot_stopped: row(
+    { node: 'text', problem: 'text' },
+    ({ node, problem }) => `the rolling reboot has stopped at ${node}: ${problem}`,
+    'fix the cause, and run node reboot again. To acknowledge it instead: photoncloud-ctl node reboot --cancel',
   ),
   reboot_routes: row(
     {},

@@ -46,6 +46,7 @@ import serviceStatus from '#schemas/service-status.json' with { type: 'json' };
 import service from '#schemas/service.json' with { type: 'json' };
 import peer from '#schemas/peer.json' with { type: 'json' };
 import rebalance from '#schemas/rebalance.json' with { type: 'json' };
+import reboot from '#schemas/reboot.json' with { type: 'json' };
 import storeHistory from '#schemas/store-history.json' with { type: 'json' };
 import tlsReport from '#schemas/tls-report.json' with { type: 'json' };
 import volume from '#schemas/volume.json' with { type: 'json' };
@@ -129,6 +130,7 @@ const files: Record<SchemaFile, unknown> = {
   service,
   peer,
   rebalance,
+  reboot,
   'store-history': storeHistory,
   volume,
   grant,

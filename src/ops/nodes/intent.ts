@@ -1,6 +1,6 @@
 // Changes the intent of a node: cordoned, draining or active. Ends its suspension.
 // Each change throws `invalid_argument`, `not_found` and `invalid_record`.
-import { intentOf, nodeStateOf } from '#model/nodes/defaults.ts';
+import { intentOf } from '#model/nodes/defaults.ts';
 import type { Move, Node } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { suspended, suspensionOf } from '#plan/store/suspension.ts';
@@ -15,27 +15,9 @@ import { changeOf, commitAudited } from '#ops/audit/commit.ts';
 import { type MoveInput, moveOptionsOf, movePrefixes } from '#ops/moves.ts';
 import { massLossRefusal } from '#plan/explain/problems/refusals.ts';
 import { type Wait, waitRows } from '#ops/wait/rows.ts';
-
-type Intent = NonNullable<Node['intent']>;
+import { withIntent } from '#plan/nodes/intent.ts';
 
 const draining = 'draining';
-
-/** Sets the intent. A new drain removes the `draining` condition of a previous drain, so that only the controller's next report counts. */
-export function withIntent({ reboot: _cancelled, ...node }: Node, intent: Intent): Node {
-  const { intent: _previous, leave_data: _leaves, move_options: _options, ...rest } = node;
-  const conditions = node.conditions ?? [];
-  const marked = conditions.some(({ type }) => type === draining);
-  const next: Node = { ...rest, ...(intent !== 'active' && { intent }) };
-  if (intent === draining) {
-    if (intentOf(node) === draining) return node;
-    const { conditions: _conditions, ...others } = next;
-    const kept = conditions.filter(({ type }) => type !== draining);
-    return kept.length > 0 ? { ...others, conditions: kept } : others;
-  }
-  // Without the controller's condition, an operator wrote `state: draining` by hand: resets it too.
-  if (nodeStateOf(node) === draining && !marked) next.state = 'active';
-  return intentOf(node) === intent && next.state === node.state ? node : next;
-}
 
 /** Keeps new instances away from a node; running ones stay. @role operator, changes */
 export async function cordonNode(context: OpContext, { node }: { node: string }): Promise<Changed> {

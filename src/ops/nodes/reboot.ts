@@ -1,31 +1,26 @@
-// Reboots machines one after another.
-// Guarantees: all progress is in the records of the nodes, so a call may be interrupted and repeated. It outlasts an outage of the store.
-import { intentOf } from '#model/nodes/defaults.ts';
-import { asPhotonError } from '#model/core/errors.ts';
+// Previews, starts and cancels a rolling reboot, and waits for its end. The controller carries it out.
 import type { Node } from '#model/core/generated.ts';
-import { prefixOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { AgentsContext } from '#ops/agents/context.ts';
 import type { OpContext } from '#ops/context.ts';
 import { readSystems } from '#ops/doctor/nodes.ts';
-import { movePrefixes } from '#ops/moves.ts';
-import { changeRecord, readValid } from '#ops/records/change.ts';
+import { changeRecord, readValid, validated } from '#ops/records/change.ts';
 import { idOf } from '#ops/records/kinds.ts';
-import { checkExists, idsOfFound, listKind } from '#ops/records/read.ts';
-import { readSnapshot, tableReader } from '#ops/records/snapshot.ts';
+import { checkExists, idsOfFound, listKind, readOne } from '#ops/records/read.ts';
+import { readSnapshot } from '#ops/records/snapshot.ts';
 import type { Progress } from '#ops/wait/rollout-progress.ts';
-import { type Wait, waitRows } from '#ops/wait/rows.ts';
-import { type RebootStep, stopsStore } from '#plan/reboots/impact.ts';
-import { nextOfReboot, type RebootProgress, rebootOf } from '#plan/reboots/next.ts';
-import { planReboot, type RebootPlan } from '#plan/reboots/plan.ts';
-import { isRebooting, withoutReboot } from '#plan/reboots/record.ts';
-import type { Mirror } from '#store/mirror.ts';
-import { withIntent } from './intent.ts';
-
-const retryMs = 2000;
+import { type Wait, waitRows, type Row } from '#ops/wait/rows.ts';
+import type { RebootStep } from '#plan/reboots/impact.ts';
+import { planReboot, type RebootPlan, refuseOtherReboot } from '#plan/reboots/plan.ts';
+import type { RollingReboot } from '#model/core/generated.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { changeOf, commitAudited, retryOnConflict } from '#ops/audit/commit.ts';
+import { forEverMs } from '#ops/jobs/runs.ts';
+import { validIn } from '#ops/wait/records.ts';
 
 /**
- * The steps for `rebootNodes`: of the named nodes, or else of all. `machine`: the id of the caller's machine, which comes last.
+ * Returns the steps for `startReboot`: of the named nodes, or else of all. `machine`: the id of the caller's machine, which comes last.
  * Writes nothing. Throws `not_found`, `invalid_record`, `conflict`, `policy_refused` and `unsupported`.
  * @role viewer
  */
@@ -43,96 +38,67 @@ export async function previewReboot(
   return planReboot(snapshot, { nodes, isAll: input.nodes === undefined, systems, voters, machine: input.machine });
 }
 
+/** The steps of `previewReboot`, and the time that each may take. */
+export interface RebootInput {
+  steps: readonly RebootStep[];
+  timeoutMs: number;
+}
+
 /**
- * Drains each node without its data, reboots it, and waits for its services. Stops at the first that fails, or needs more than `timeoutMs`.
+ * Makes the controller drain and reboot each machine in turn. Replaces a run whose open steps are all among these, or throws `conflict`.
  * @role operator, changes
  */
-export async function* rebootNodes(context: OpContext, { steps, timeoutMs }: { steps: readonly RebootStep[]; timeoutMs: number }): Wait {
-  const rows = steps.map(({ node_id: id }): Progress & { name: string } => ({ name: idOf('node', id), state: 'waiting', text: 'queued' }));
+export function startReboot(context: OpContext, { steps, timeoutMs }: RebootInput): Promise<void> {
+  const key = keyOf(context.clusterId, 'reboot');
+  return retryOnConflict(async () => {
+    const since = timestamp(context.clock.now());
+    const record = validated('reboot', { steps: [...steps], timeout_s: Math.ceil(timeoutMs / 1000), done: 0, since });
+    const { tables } = (await readSnapshot(context)).snapshot;
+    refuseOtherReboot(tables, steps);
+    const write = { key, expect: (tables.reboot ?? tables.invalid.get(key))?.modRevision ?? 0, value: encodeRecord(record) };
+    await commitAudited(context, { writes: [write] }, [changeOf(context, write, undefined)]);
+  });
+}
+
+/** Ends the rolling reboot, or acknowledges its failure. `changed` is false if there is nothing to cancel. @role operator, changes */
+export async function cancelReboot(context: OpContext): Promise<{ changed: boolean }> {
+  if (!(await readOne(context, 'reboot', []))) return { changed: false };
+  const { changed } = await changeRecord(context, 'reboot', [], (run) => (run.outcome === 'done' ? run : { ...run, cancelled: true }));
+  return { changed };
+}
+
+/** So that the controller, which has the same timeout, has stopped the run when the wait ends. */
+const marginMs = 10_000;
+
+/** Waits until these steps are done, also in a run that has replaced theirs. Throws nothing. @role viewer */
+export async function* waitRebooted(context: OpContext, { steps, timeoutMs }: RebootInput): Wait {
+  const { clusterId } = context;
+  const key = keyOf(clusterId, 'reboot');
+  const shown = steps.map(({ node_id: name }): Progress & { name: string } => ({ name, state: 'waiting', text: 'queued' }));
+  const last: { run?: RollingReboot | undefined } = {};
   for (const [at, step] of steps.entries()) {
-    const running = rebootNode(context, step, timeoutMs);
+    const evaluate: Row['evaluate'] = (mirror) => progressOf((last.run = validIn(clusterId, 'reboot', mirror.get(key))[0]?.record), step);
+    const rows = [{ name: step.node_id, about: `node/${step.node_id}`, evaluate }];
+    const wait = waitRows(context, { rows, watched: [key] }, Math.min(timeoutMs + marginMs, forEverMs));
     try {
-      for (let next = await running.next(); ; next = await running.next()) {
-        if (next.done && next.value.outcome !== 'done') return next.value;
-        if (next.done) break;
-        if (next.value.type === 'progress') rows.splice(at, 1, ...next.value.rows);
-        yield next.value.type === 'progress' ? { type: 'progress', rows: [...rows] } : next.value;
+      for (let next = await wait.next(); ; next = await wait.next()) {
+        if (next.done && next.value.outcome === 'done') break;
+        if (next.done) return last.run?.outcome === 'timed_out' ? { ...next.value, outcome: 'timed_out' } : next.value;
+        if (next.value.type === 'progress') shown.splice(at, 1, ...next.value.rows);
+        yield next.value.type === 'progress' ? { type: 'progress', rows: [...shown] } : next.value;
       }
     } finally {
-      await running.return({ outcome: 'interrupted' });
+      await wait.return({ outcome: 'interrupted' });
     }
   }
-  for (const step of steps)
-    await changeRecord(context, 'node', [step.node_id], (node) => (rebootOf(node, step) ? withoutReboot(node) : node));
   return { outcome: 'done' };
 }
 
-async function* rebootNode(context: OpContext, step: RebootStep, timeoutMs: number): Wait {
-  const { clock, clusterId, signal } = context;
-  const { node_id: name } = step;
-  const kinds = ['node', 'liveness', 'controller', 'instance', 'service', 'service-status', 'volume'] as const;
-  const watched = [...kinds.map((kind) => prefixOf(clusterId, kind)), prefixOf(clusterId, 'assignment', name), ...movePrefixes(context)];
-  const read = tableReader(clusterId, watched);
-  const untilMs = clock.monotonic() + timeoutMs;
-  const state: { hasBegun: boolean; next: RebootProgress } = { hasBegun: false, next: { state: 'waiting', text: '' } };
-  const evaluate = (mirror: Mirror): Progress => {
-    const tables = read(mirror);
-    const node = tables.nodes.get(name)?.record;
-    state.hasBegun ||= node !== undefined && rebootOf(node, step) !== undefined;
-    state.next = nextOfReboot(tables, step, state.hasBegun);
-    const { act, ...progress } = state.next;
-    // An act ends the wait, but not the step.
-    return act && progress.state === 'waiting' ? { state: 'done', text: '' } : progress;
-  };
-  for (let wasDone = false; ; ) {
-    const about = `node/${name}`;
-    const wait = waitRows(context, { rows: [{ name, about, evaluate }], watched }, Math.max(0, untilMs - clock.monotonic()));
-    const result = yield* withoutActs(wait);
-    const { act, state: reached } = state.next;
-    if (result.outcome === 'interrupted' || result.outcome === 'timed_out') return result;
-    const obstacle = act && (await carryOut(context, step, act));
-    // Watches arrive in any order, so only a new read has instances that are as new as the node's record.
-    if (result.outcome === 'failed' || (reached === 'done' && wasDone)) return result;
-    wasDone = reached === 'done';
-    if (obstacle === undefined) continue;
-    yield { type: 'progress', rows: [{ name, state: 'waiting', text: obstacle }] };
-    await clock.sleep(retryMs, signal).catch(() => undefined);
-    if (clock.monotonic() >= untilMs) return { outcome: 'timed_out', pending: { about } };
-  }
-}
-
-async function* withoutActs(wait: Wait): Wait {
-  try {
-    for (let next = await wait.next(); ; next = await wait.next()) {
-      if (next.done) return next.value;
-      if (next.value.type === 'store' || next.value.rows[0]?.text !== '') yield next.value;
-    }
-  } finally {
-    await wait.return({ outcome: 'interrupted' });
-  }
-}
-
-/** Returns why it is not possible yet. */
-async function carryOut(context: OpContext, step: RebootStep, act: NonNullable<RebootProgress['act']>): Promise<string | undefined> {
-  const change = (node: Node): Node => {
-    const reboot = rebootOf(node, step);
-    if ('cancel' in act) return reboot ? withoutReboot(node) : node;
-    if ('order' in act) return reboot && isRebooting(node) ? { ...node, reboot: { ...reboot, phase: 'ordered' } } : node;
-    if (isRebooting(node) || reboot?.phase === 'returned') return node;
-    const [intent, at] = [intentOf(node), timestamp(context.clock.now())];
-    return {
-      ...withIntent(node, 'draining'),
-      ...(intent !== 'draining' && { leave_data: true }),
-      reboot: { boot_id: step.boot_id, phase: 'draining', intent, requested_at: at, ready: act.drain },
-    };
-  };
-  try {
-    if ('order' in act && !step.stops_store && stopsStore((await context.inspector?.voters()) ?? [], act.order))
-      return 'waiting for the other members of the store: without this one, it would have no quorum';
-    await changeRecord(context, 'node', [step.node_id], change);
-    return undefined;
-  } catch (thrown) {
-    if (!['store_unreachable', 'store_timeout'].includes(asPhotonError(thrown).code)) throw thrown;
-    return 'waiting for the store';
-  }
+function progressOf(run: RollingReboot | undefined, { boot_id: bootId, node_id: id }: RebootStep): Progress {
+  const at = run?.steps.findIndex((step) => step.node_id === id && step.boot_id === bootId) ?? -1;
+  if (!run || at < 0) return { state: 'failed', text: 'the record of its run was deleted or replaced' };
+  if (at < run.done) return { state: 'done', text: 'rebooted' };
+  const { advice, message = 'waiting for a controller', outcome } = run;
+  const text = at === run.done ? message : `queued after ${run.steps[run.done]?.node_id}: ${message}`;
+  return { state: outcome === undefined ? 'waiting' : 'failed', text, ...(advice !== undefined && { advice }) };
 }

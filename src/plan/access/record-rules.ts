@@ -124,6 +124,7 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   credential: { toRead: 'none', toWrite: 'none' },
   oidc: { toWrite: 'admin' },
   peer: ofCluster,
+  reboot: ofCluster,
   'node-report': ofCluster,
   'order-report': ofCluster,
   'alert-channel': ofCluster,

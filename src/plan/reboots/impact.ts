@@ -6,17 +6,9 @@ import { holderOf, type LeftOver } from '#plan/placement/drain.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { compareVersions } from '#plan/install/upgrade/upgrade.ts';
 import { forbidsReboot } from './record.ts';
+import type { RollingReboot } from '#model/core/generated.ts';
 
-/** One machine, with the consequences that the operator has accepted. */
-export interface RebootStep {
-  node_id: string;
-  /** The boot that ends. If the machine has another one, the step is done. */
-  boot_id: string;
-  /** Services that have no ready instance meanwhile. */
-  down: string[];
-  /** The store has no quorum meanwhile. */
-  stops_store: boolean;
-}
+export type RebootStep = RollingReboot['steps'][number];
 
 /** A member of the store with a vote. `hosts`: of its URLs. */
 export interface Voter {

@@ -12,23 +12,24 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { downWithout, readyOf, rebootRefusal, type RebootStep, stayingOf } from './impact.ts';
 import { isRebooting, type Reboot } from './record.ts';
 
-/** `act`: what the caller must do now. */
+/** `act`: what the controller must do now. */
 export interface RebootProgress {
-  state: 'waiting' | 'done' | 'failed';
+  state: 'waiting' | 'done' | 'failed' | 'cancelled';
   text: string;
   advice?: string;
-  act?: { drain: NonNullable<Reboot['ready']> } | { order: Node } | { cancel: true };
+  act?: { drain: NonNullable<Reboot['ready']> } | { order: true } | { cancel: true };
 }
 
 const waiting = (text: string, advice?: string): RebootProgress => ({ state: 'waiting', text, ...(advice !== undefined && { advice }) });
 const done: RebootProgress = { state: 'done', text: 'rebooted' };
+export const cancelled: RebootProgress = { state: 'cancelled', text: 'its reboot was cancelled', act: { cancel: true } };
 
 /** The reboot in the node's record, if it is that of the step. */
 export function rebootOf({ reboot }: Node, step: RebootStep): Reboot | undefined {
   return reboot?.boot_id === step.boot_id ? reboot : undefined;
 }
 
-/** `hasBegun`: the caller has seen the reboot in the node's record. */
+/** Returns the state of a step. `hasBegun`: the node's record has had its reboot. */
 export function nextOfReboot(tables: ClusterTables, step: RebootStep, hasBegun: boolean): RebootProgress {
   const { node_id: id } = step;
   const node = tables.nodes.get(id)?.record;
@@ -42,7 +43,7 @@ export function nextOfReboot(tables: ClusterTables, step: RebootStep, hasBegun: 
   if (reboot?.phase === 'returned') return other === undefined ? afterReturn(tables, node, reboot) : done;
   if (reboot && isRebooting(node) && reboot.phase === 'ordered') return afterOrder(node, reboot);
   if (!reboot || !isRebooting(node)) {
-    if (hasBegun) return { state: 'failed', text: 'its reboot was cancelled' };
+    if (hasBegun) return cancelled;
     const bootId = tables.liveness.get(id)?.record.boot_id;
     if (bootId === undefined) return waiting('waiting for its agent');
     if (bootId !== step.boot_id) return done;
@@ -70,7 +71,7 @@ function whileDraining(tables: ClusterTables, node: Node, { down: accepted, node
   const [first] = leaving;
   if (first) return waiting(`draining, ${count(leaving.length, 'instance')} left: ${first.instance}: ${holderOf(tables, first).message}`);
   const down = downWithout(tables, staying).filter((service) => !accepted.includes(service));
-  if (down.length === 0) return { ...waiting('rebooting'), act: { order: node } };
+  if (down.length === 0) return { ...waiting('rebooting'), act: { order: true } };
   const advice = 'make room on another node, or run the command again and accept that';
   return { state: 'failed', text: `not rebooted: ${down.join(', ')} can't move, and would be down`, advice };
 }

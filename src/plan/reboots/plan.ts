@@ -1,5 +1,5 @@
 // Decides which machines `node reboot` reboots, in which order, and what the operator must accept for that. Pure.
-// Guarantees: refuses before the first machine changes. A run that was interrupted continues, and reboots no machine twice.
+// Guarantees: refuses before the first machine changes. A run that has stopped continues, and reboots no machine twice.
 import { isGlobal } from '#model/apps/defaults.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -11,7 +11,7 @@ import { type LeftOver, leftOnNodes } from '#plan/placement/drain.ts';
 import { isPlaceable } from '#plan/nodes/node-health.ts';
 import { lacksDriver, lacksImage } from '#plan/placement/filters.ts';
 import { allows } from '#plan/placement/rules.ts';
-import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
+import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { isKnown, type Known } from '#plan/explain/doctor/finding.ts';
 import { type OsFacts, rebootCauses } from '#plan/explain/doctor/os.ts';
 import { massLossRefusal } from '#plan/explain/problems/refusals.ts';
@@ -42,20 +42,20 @@ export interface RebootRequest {
 /** A later run is a new one. */
 const continuesMs = 12 * 3_600_000;
 
-/** Throws `conflict`, `policy_refused` and `unsupported`. */
+/** Returns the steps of a new run. Throws `conflict`, `policy_refused` and `unsupported`. */
 export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): RebootPlan {
   const { nowMs, tables } = snapshot;
   const all = [...tables.nodes.values()].map(({ record }) => record);
-  const other = all.find((node) => isRebooting(node) && !request.nodes.includes(node))?.node_id;
-  if (other !== undefined)
-    throw new PhotonError('conflict', `the reboot of node/${other} has not ended`, {
-      next: `Name that node too, or cancel its reboot: photoncloud-ctl node uncordon ${other}`,
-    });
-  const hasReturned = ({ reboot }: Node): boolean =>
-    reboot?.phase === 'returned' && nowMs - (parseTimestamp(reboot.requested_at) ?? 0) < continuesMs;
+  refuseOtherReboot(tables, request.nodes);
+  const isRecent = (at: string): boolean => nowMs - (parseTimestamp(at) ?? 0) < continuesMs;
+  const previous = tables.reboot?.record;
+  const done = previous && previous.outcome !== 'done' && isRecent(previous.since) ? previous.steps.slice(0, previous.done) : [];
+  const doneStepOf = ({ node_id: id }: Node): RebootStep | undefined => done.find((step) => step.node_id === id);
+  const hasReturned = (node: Node): boolean =>
+    !isRebooting(node) && (doneStepOf(node) !== undefined || (node.reboot?.phase === 'returned' && isRecent(node.reboot.requested_at)));
   const begun = [...request.nodes.filter(hasReturned), ...request.nodes.filter(isRebooting)];
   const notes = begun.map(
-    (node) => `${node.node_id} ${isRebooting(node) ? 'continues its reboot from' : 'has rebooted already in'} an interrupted run`,
+    (node) => `${node.node_id} ${isRebooting(node) ? 'continues its reboot from' : 'has rebooted already in'} the previous run`,
   );
   // The member of a machine that reboots now is awaited before the next one.
   const voters = (request.voters ?? []).map((one) => ({ ...one, isHealthy: one.isHealthy || begun.some((node) => runsOn(one, node)) }));
@@ -75,7 +75,7 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
   const warnings: string[] = [];
   const steps = nodes.map((node): RebootStep => {
     const { node_id: id, reboot } = node;
-    const bootId = (begun.includes(node) ? reboot : tables.liveness.get(id)?.record)?.boot_id ?? '';
+    const bootId = (begun.includes(node) ? (reboot ?? doneStepOf(node)) : tables.liveness.get(id)?.record)?.boot_id ?? '';
     if (begun.includes(node) && reboot?.phase !== 'draining') return { node_id: id, boot_id: bootId, down: [], stops_store: false };
     const here = left.get(id) ?? [];
     const staying = [...here.filter((one) => !canMove(context, one)), ...(isRebooting(node) ? stayingOf(tables, here) : [])];
@@ -84,6 +84,18 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
     return step;
   });
   return { steps, notes, warnings: [...warnings, ...(fresh.length > 0 ? doubtsAbout(request.voters, all) : [])] };
+}
+
+/** Throws `conflict` if a node that is not among these reboots, or waits for its turn. */
+export function refuseOtherReboot(tables: ClusterTables, named: readonly { node_id: string }[]): void {
+  const run = tables.reboot?.record;
+  const open = run && run.outcome === undefined && !run.cancelled ? run.steps.slice(run.done) : [];
+  const rebooting = [...tables.nodes.values()].map(({ record }) => record).filter(isRebooting);
+  const other = [...open, ...rebooting].find(({ node_id: id }) => !named.some((one) => one.node_id === id))?.node_id;
+  if (other === undefined) return;
+  throw new PhotonError('conflict', `the reboot of node/${other} has not ended`, {
+    next: `Name that node too, or cancel its reboot: photoncloud-ctl node ${open.length > 0 ? 'reboot --cancel' : `uncordon ${other}`}`,
+  });
 }
 
 /** Throws if the node should reboot, but can't. */
@@ -123,7 +135,7 @@ function consequencesOf({ ip, roles }: Node, { down, stops_store: stops }: Reboo
     down.length > 0 && `these services are down, because their instances can't move: ${down.join(', ')}`,
     roles?.includes(ingressRole) === true && `its routes do not answer at ${ip}`,
     stops && 'the store has no quorum: apps continue, but nothing can be changed or replaced',
-    isOwn && 'this command ends, because it runs there. The controller ends the drain; to check the services, run the command again',
+    isOwn && 'this command ends, because it runs there. The controller continues; for the result: photoncloud-ctl node reboot --follow',
   ].filter((text) => text !== false);
 }
 

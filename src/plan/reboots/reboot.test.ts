@@ -7,6 +7,11 @@ import { type RebootStep, stopsStore } from './impact.ts';
 import { nextOfReboot } from './next.ts';
 import { planReboot, type RebootRequest } from './plan.ts';
 import type { Reboot } from './record.ts';
+import type { RollingReboot } from '#model/core/generated.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
+import { withIntent } from '#plan/nodes/intent.ts';
+import { findProblems } from '#plan/explain/problems/problems.ts';
+import { explain } from '#plan/explain/why/why.ts';
 
 const step: RebootStep = { node_id: 'a', boot_id: 'boot', down: [], stops_store: false };
 
@@ -84,13 +89,13 @@ test('the controller restores the intent once the new boot has reported, and the
 test('a repeated step does nothing in a later boot, and no step begins beside another reboot', () => {
   const cluster = clusterOf();
   assert.deepEqual(nextOfReboot(cluster.tables, { ...step, boot_id: 'previous' }, false), { state: 'done', text: 'rebooted' });
-  assert.equal(nextOfReboot(cluster.tables, step, true).state, 'failed');
+  assert.equal(nextOfReboot(cluster.tables, step, true).state, 'cancelled');
   mark(cluster, 'b', 'ordered');
   assert.equal(nextOfReboot(cluster.tables, step, false).act, undefined);
   assert.throws(() => plan(cluster, 'a'), { code: 'conflict' });
 });
 
-test('an interrupted run continues with its machines, but a later run reboots them again', () => {
+test('a run that has stopped continues with its machines, but a later run reboots them again', () => {
   const cluster = clusterOf();
   mark(cluster, 'c', 'returned', { boot_id: 'previous' });
   mark(cluster, 'b', 'ordered');
@@ -123,4 +128,89 @@ test('a reboot stops the store if the healthy other members are no majority', ()
     [stops(), stops(true, true, true), stops(false, true, true), stops(true, true, true, true, false)],
     [false, false, false, false],
   );
+});
+
+function start(cluster: ModelCluster, ids: string, more: Partial<RollingReboot> = {}): () => RollingReboot {
+  cluster.put('reboot', { steps: plan(cluster, ids).steps, timeout_s: 600, done: 0, since: timestamp(cluster.nowMs), ...more });
+  cluster.settle();
+  return () => cluster.tables.reboot?.record ?? assert.fail();
+}
+
+function confirmQuorum(cluster: ModelCluster): void {
+  cluster.quorumWithout = cluster.plan().quorumWithout?.node_id;
+  cluster.settle();
+}
+
+function comeBack(cluster: ModelCluster, id: string): void {
+  boot(cluster, id, 'next');
+  cluster.put('node-report', { last_heartbeat: timestamp(cluster.nowMs) }, id);
+  cluster.settle();
+}
+
+const phases = (cluster: ModelCluster): string => ['a', 'b'].map((id) => cluster.node(id)?.reboot?.phase ?? '-').join(' ');
+
+function problemsOf(cluster: ModelCluster): string[] {
+  const all = [...cluster.store].flatMap(([key, stored]) => parseEntry('test', { key, ...stored, lease: '1' }) ?? []);
+  const facts = { all, nowMs: cluster.nowMs, leader: 'one', strays: [], waiting: 0, previousMeta: undefined, access: undefined };
+  return findProblems(facts).flatMap(({ message, reason, subject }) => (reason === 'reboot_stopped' ? `${subject}: ${message}` : []));
+}
+
+test('the controller reboots one machine after another, each only once the store has a quorum without it', () => {
+  const cluster = clusterOf();
+  change(cluster, 'b', { intent: 'cordoned' });
+  const run = start(cluster, 'ab');
+  assert.deepEqual([phases(cluster), run().message], ['draining -', 'drained; checking that the store has a quorum without it']);
+  assert.throws(() => plan(cluster, 'a'), /node\/b has not ended/);
+  confirmQuorum(cluster);
+  assert.equal(phases(cluster), 'ordered -');
+  comeBack(cluster, 'a');
+  assert.deepEqual([phases(cluster), run().done], ['- draining', 1]);
+  confirmQuorum(cluster);
+  comeBack(cluster, 'b');
+  assert.deepEqual(
+    [phases(cluster), run().outcome, cluster.node('a')?.intent, cluster.node('b')?.intent],
+    ['- -', 'done', undefined, 'cordoned'],
+  );
+  assert.deepEqual(cluster.plan().actions, []);
+});
+
+test('a machine that stays off stops the run, why and problems show that, and the next run skips the machines that are done', () => {
+  const cluster = clusterOf();
+  const run = start(cluster, 'abc');
+  confirmQuorum(cluster);
+  comeBack(cluster, 'a');
+  confirmQuorum(cluster);
+  cluster.pass(600);
+  cluster.settle();
+  comeBack(cluster, 'b');
+  assert.deepEqual([run().outcome, cluster.node('c')?.intent], ['timed_out', undefined]);
+  assert.deepEqual(problemsOf(cluster), ['node/b: the rolling reboot has stopped at b: timed out after 10m: rebooting']);
+  const answer = explain({ snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'one' }, { kind: 'node', ids: ['c'] });
+  assert.equal(answer?.blocked[0]?.reason, 'reboot_stopped');
+  start(cluster, 'abc');
+  assert.deepEqual([run().done, cluster.node('c')?.reboot?.phase, problemsOf(cluster)], [2, 'draining', []]);
+});
+
+test('a refusal of the agent, a cancellation and an uncordon restore the intent, and no further machine reboots', () => {
+  const refuse = (cluster: ModelCluster): void => {
+    const details = { problem: 'no', requested_at: cluster.node('a')?.reboot?.requested_at ?? '' };
+    const condition = { type: 'reboot_refused', reason: 'reboot_refused', message: 'refused', details, since: timestamp(cluster.nowMs) };
+    change(cluster, 'a', { conditions: [condition, ...(cluster.node('a')?.conditions ?? [])] });
+  };
+  const cancel = (cluster: ModelCluster): void =>
+    cluster.put('reboot', { ...(cluster.tables.reboot?.record ?? assert.fail()), cancelled: true });
+  const uncordon = (cluster: ModelCluster): void => cluster.put('node', withIntent(cluster.node('a') ?? assert.fail(), 'active'));
+  for (const [end, outcome, problems] of [
+    [refuse, 'failed', 1],
+    [cancel, 'cancelled', 0],
+    [uncordon, 'cancelled', 0],
+  ] as const) {
+    const cluster = clusterOf();
+    const run = start(cluster, 'ab');
+    confirmQuorum(cluster);
+    end(cluster);
+    cluster.settle();
+    assert.deepEqual([run().outcome, phases(cluster), cluster.node('a')?.intent], [outcome, '- -', undefined]);
+    assert.equal(problemsOf(cluster).length, problems);
+  }
 });

@@ -1,4 +1,4 @@
-// The field `reboot` of a node: `node reboot` drains the node and orders the reboot, its agent reboots, and the controller ends the drain.
+// The field `reboot` of a node: the controller drains the node and orders the reboot, its agent reboots, and the controller ends the drain.
 // Guarantees: pure. The node gets back the intent that it had. A person who changes its intent cancels the reboot.
 import type { Node } from '#model/core/generated.ts';
 

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { keyOf } from '#model/core/keys.ts';
-import type { Node } from '#model/core/generated.ts';
 import { readValid } from '#ops/records/change.ts';
 import { MemoryAgents, putWebOn } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
@@ -16,34 +15,30 @@ export const tour: Tour = async (ops, cluster) => {
     );
   }
   const { openAgents } = new MemoryAgents({ n1: { system: { kernel: '6.1', is_flagged: true }, paths: () => [] }, old: {} });
-  const voters = ['10.0.0.1', '10.0.0.2', '10.0.0.3'].map((host) => ({ hosts: [host], isHealthy: true }));
-  const unasked = (): never => assert.fail();
-  const plain = { ...cluster, openAgents };
-  const context = { ...plain, inspector: { state: unasked, people: unasked, voters: () => Promise.resolve(voters) } };
-  const findings = await ops.diagnoseCluster(plain, { topics: ['network', 'os'] });
+  const context = { ...cluster, openAgents };
+  const findings = await ops.diagnoseCluster(context, { topics: ['network', 'os'] });
   assert.deepEqual(new Set(findings.map(({ result }) => result)), new Set(['warn']));
   assert.equal(findings.filter(({ advice }) => advice === 'photoncloud-ctl upgrade FILE').length, 2);
 
   await assert.rejects(ops.previewReboot(context, { ifRequired: true }), { code: 'conflict' });
   const { steps } = await ops.previewReboot(context, { nodes: ['n1'], ifRequired: true });
-  const run = async () => (await settle(cluster, collect(ops.rebootNodes(context, { steps, timeoutMs: 1000 })))).result.outcome;
-  const node = async (): Promise<Node> => (await readValid(cluster, 'node', ['n1'])).record;
-  const report = async (type: string, details = {}): Promise<number> => {
-    const conditions = [{ type, reason: type, details, message: type, since: '2026-12-01T00:00:00Z' }];
-    return putAs(cluster, keyOf('demo', 'node', 'n1'), { ...(await node()), conditions });
-  };
-  await ops.cordonNode(context, { node: 'n1' });
-  assert.equal(await run(), 'timed_out');
-  await report('draining');
-  // A member of the store fails after the preview.
-  Object.assign(voters[2] ?? {}, { isHealthy: false });
-  assert.deepEqual([await run(), (await node()).reboot?.phase], ['timed_out', 'draining']);
-  Object.assign(voters[2] ?? {}, { isHealthy: true });
-  assert.deepEqual([await run(), (await node()).reboot?.phase], ['timed_out', 'ordered']);
-  await report('reboot_refused', { requested_at: (await node()).reboot?.requested_at });
-  assert.equal(await run(), 'failed');
-  assert.deepEqual([(await node()).intent, (await node()).reboot], ['cordoned', undefined]);
-  await run();
-  await ops.uncordonNode(context, { node: 'n1' });
-  assert.equal((await node()).reboot, undefined);
+  const input = { steps, timeoutMs: 1000 };
+  const wait = async () => (await settle(cluster, collect(ops.waitRebooted(context, input)))).result.outcome;
+  assert.deepEqual(await ops.cancelReboot(context), { changed: false });
+  await ops.startReboot(context, input);
+  await assert.rejects(ops.startReboot(context, { ...input, steps: steps.map((one) => ({ ...one, node_id: 'old' })) }), {
+    code: 'conflict',
+  });
+  assert.deepEqual(await ops.cancelReboot(context), { changed: true });
+  const { record } = await readValid(cluster, 'reboot', []);
+  for (const [change, outcome] of [
+    [{}, 'timed_out'],
+    [{ outcome: 'timed_out' }, 'timed_out'],
+    [{ outcome: 'cancelled' }, 'failed'],
+    [{ outcome: 'done', done: 1, steps: steps.map((one) => ({ ...one, boot_id: 'later' })) }, 'failed'],
+    [{ outcome: 'done', done: 1 }, 'done'],
+  ] as const) {
+    await putAs(cluster, keyOf('demo', 'reboot'), { ...record, ...change });
+    assert.equal(await wait(), outcome);
+  }
 };

@@ -20,6 +20,7 @@ export const clusterActionKinds = {
   move_start: 'start a move of data',
   move_advance: 'advance a move of data',
   rebalance_advance: 'begin or end steps of the rebalance',
+  reboot_advance: 'continue the rolling reboot',
   job_schedule: 'start a scheduled run',
   job_advance: 'advance a run of a job: start its tasks, record their ends',
   instance_create: 'start an instance',

@@ -28,6 +28,7 @@ import { StackQuotas } from '#plan/apps/services/quotas.ts';
 import { reservedIn } from '#plan/grants/cluster-reserved.ts';
 import { InstanceSizes } from '#plan/apps/services/sizes.ts';
 import { type ServiceRange, serviceRangeOf } from '#model/network/service-range.ts';
+import type { Node } from '#model/core/generated.ts';
 
 /** Shared by all parts of the cluster planner, which add their actions to it. */
 export interface PlanContext {
@@ -63,6 +64,8 @@ export interface PlanContext {
   probes: Map<string, AgentAddress>;
   /** The prunes that the controller must run, by the id of their results. */
   prunes: Map<string, Prune>;
+  /** The node that reboots once the store has a quorum without it. */
+  quorumWithout?: Node;
   /** Key of a record of this cluster. */
   key(kind: Kind, ...ids: string[]): string;
 }

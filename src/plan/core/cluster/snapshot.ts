@@ -69,6 +69,7 @@ export interface ClusterTables {
   authorities: Entry<t.CertificateAuthorities> | undefined;
   masterKeys: Entry<t.MasterKeys> | undefined;
   rebalance: Entry<t.Rebalance> | undefined;
+  reboot: Entry<t.RollingReboot> | undefined;
   /** Only living controllers. */
   readonly controllers: Map<string, Entry<t.Controller>>;
   /** Broken records of all kinds, by key: unknown, never absent. */
@@ -165,6 +166,8 @@ export interface ClusterMemory {
   readonly silentForMs?: ReadonlyMap<string, number | 'answers'>;
   /** The results of `ClusterPlan.prunes`. */
   readonly pruned?: ReadonlyMap<string, PruneResult>;
+  /** The node of `ClusterPlan.quorumWithout`, once the other members of the store have a quorum. */
+  readonly quorumWithout?: string | undefined;
   /** When mass loss last existed. The grace period of nodes that stay lost counts from then. */
   massLossMs?: number;
 }
@@ -224,6 +227,7 @@ export function emptyTables(clusterId: string): ClusterTables {
     authorities: undefined,
     masterKeys: undefined,
     rebalance: undefined,
+    reboot: undefined,
     controllers: new Map(),
     invalid: new Map(),
     touched: new Map(),
@@ -364,6 +368,9 @@ function putOther(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): vo
     case 'peer':
       tables.peers.set(parsed.entry.record.address, parsed.entry);
       return;
+    case 'reboot':
+      tables.reboot = parsed.entry;
+      return;
     case 'rebalance':
       tables.rebalance = parsed.entry;
       return;
@@ -469,6 +476,7 @@ function removeRecord(tables: ClusterTables, key: string, kind: Kind, ids: Recor
   else if (kind === 'ca') tables.authorities = undefined;
   else if (kind === 'peer') tables.peers.delete(ids['address'] ?? '');
   else if (kind === 'rebalance') tables.rebalance = undefined;
+  else if (kind === 'reboot') tables.reboot = undefined;
   else if (kind === 'controller') tables.controllers.delete(ids['controller_id'] ?? '');
   else if (kind === 'move') tables.moves.delete(key);
   else if (kind === 'job-run') unnest(tables.jobRuns, service, ids['run_id'] ?? '');

@@ -15,6 +15,7 @@ import {
   localNameProblems,
   moveProblems,
   nodeProblems,
+  rebootProblems,
   statusProblems,
   unsavedProblems,
 } from './workloads.ts';
@@ -25,6 +26,7 @@ const checks: readonly ((facts: ProblemFacts) => ClusterProblem[])[] = [
   controllerProblems,
   certificateProblems,
   nodeProblems,
+  rebootProblems,
   statusProblems,
   instanceProblems,
   jobProblems,

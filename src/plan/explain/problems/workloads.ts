@@ -20,6 +20,7 @@ import { reasonIn } from '#plan/core/explained-reason.ts';
 import { localNameStates } from '#plan/explain/why/local-names.ts';
 import { runFailure } from '#plan/explain/why/run.ts';
 import { type ClusterProblem, type ProblemFacts, problemOf } from './problem.ts';
+import { rebootFailure } from '#plan/reboots/advance.ts';
 
 /** An invalid record has a problem of its own, and mass loss is one problem of the cluster. */
 function conditionReader({ all, stacks }: ProblemFacts): (subject: string, one: Condition, about: Partial<About>) => ClusterProblem[] {
@@ -45,6 +46,14 @@ export function nodeProblems(facts: ProblemFacts): ClusterProblem[] {
           ofCondition(subject, one, about).map((found) => (closing.has(one) ? { ...found, severity: 'critical' as const } : found)),
         ),
     ];
+  });
+}
+
+/** Returns the failure of the last rolling reboot. */
+export function rebootProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
+  return recordsOf(all, 'reboot').flatMap((run) => {
+    const failure = rebootFailure(run, nowMs);
+    return failure ? problemOf(`node/${failure.details?.['node']}`, { ...failure, since: run.since }) : [];
   });
 }
 

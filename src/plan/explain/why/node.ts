@@ -12,6 +12,7 @@ import { explainMoves, explainRebalance } from './moves.ts';
 import { blockCertificates, brokenSince, followPlan, invalidRecordReason, releaseOf, type Why } from './parts.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { checkMeshPath } from '#model/network/reasons.ts';
+import { explainTurn, rebootFailure } from '#plan/reboots/advance.ts';
 
 const mostLeft = 12;
 
@@ -54,6 +55,7 @@ export function explainNode(why: Why, id: string): boolean {
     const { phase, requested_at: since } = entry.record.reboot;
     why.block(`node ${id}`, explain(phase === 'ordered' ? 'reboot_ordered' : 'reboot_draining'), { since, about: { node: id } });
   }
+  explainRollingReboot(why, id);
   if (view.intent === 'cordoned') why.block('new instances', explain('cordoned', { node: id }), { about: { node: id } });
   if (view.intent === 'draining') blockDrain(why, view);
   else if (view.health === 'alive') for (const { record } of here) blockInstance(why, record);
@@ -62,6 +64,14 @@ export function explainNode(why: Why, id: string): boolean {
   if (at !== undefined && here.length === 0) why.follow(`node ${id} counts as failed unless its agent returns`, at);
   for (const { record } of here) followInstance(why, record);
   return true;
+}
+
+function explainRollingReboot(why: Why, id: string): void {
+  const run = why.tables.reboot?.record;
+  if (!run?.steps.slice(run.done).some(({ node_id: node }) => node === id)) return;
+  const failure = rebootFailure(run, why.snapshot.nowMs);
+  if (failure) why.block(`node ${id}`, { ...failure, since: run.since });
+  else if (run.outcome === undefined) why.answer.actual.push(explainTurn(run).message);
 }
 
 function instancesOn({ tables }: Why, id: string) {

@@ -33,6 +33,7 @@ import { hasHeldInstance } from '#plan/volumes/holds.ts';
 import { planMoves } from '#plan/moves/moves.ts';
 import { planBackups } from '#plan/backups/plan.ts';
 import { forgetVolumes } from '#plan/volumes/placement.ts';
+import { advanceRollingReboot } from '#plan/reboots/advance.ts';
 
 /** A plan, and what the controller must remember for the next one. */
 export interface ClusterPlan extends Plan<ClusterAction> {
@@ -43,6 +44,7 @@ export interface ClusterPlan extends Plan<ClusterAction> {
   images: Readonly<PlanContext['images']>;
   probes: Readonly<PlanContext['probes']>;
   prunes: Readonly<PlanContext['prunes']>;
+  quorumWithout?: PlanContext['quorumWithout'];
 }
 
 /** `cache`: from previous plans of the same tables. It saves time and does not change the plan. */
@@ -60,6 +62,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
   planMoves(context);
   advanceRebalance(context);
   planNodes(context);
+  advanceRollingReboot(context);
   forgetPeers(context);
   const ingress = planIngress(context);
   for (const name of serviceNames(context)) {
@@ -76,8 +79,8 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
   forgetVolumes(context);
   planRunSpecs(context);
   context.actions.sort((a, b) => rank[a.kind] - rank[b.kind]);
-  const { actions, blocked, images, nodes, probes, prunes } = context;
-  return { actions, blocked, massLoss: nodes.massLoss, lostCount: nodes.lostCount, images, probes, prunes };
+  const { actions, blocked, images, nodes, probes, prunes, quorumWithout } = context;
+  return { actions, blocked, massLoss: nodes.massLoss, lostCount: nodes.lostCount, images, probes, prunes, quorumWithout };
 }
 
 const rank = Object.fromEntries(Object.keys(clusterActionKinds).map((kind, at) => [kind, at])) as Record<ClusterAction['kind'], number>;

@@ -60,6 +60,7 @@ export class ModelCluster {
   readonly clockOffMs = new Map<string, number>();
   readonly silentForMs = new Map<string, number | 'answers'>();
   readonly pruned = new Map<string, PruneResult>();
+  quorumWithout: string | undefined;
   recall = new LastKnownRecords();
   /** Nodes whose agents are alive but do nothing. */
   readonly asleep = new Set<string>();
@@ -157,6 +158,7 @@ export class ModelCluster {
       clockOffMs: this.clockOffMs,
       silentForMs: this.silentForMs,
       pruned: this.pruned,
+      quorumWithout: this.quorumWithout,
       recall: this.recall,
       ...(this.registry && { images: this.#images }),
       ...(this.massLossMs !== undefined && { massLossMs: this.massLossMs }),

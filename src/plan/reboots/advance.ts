@@ -1,0 +1,96 @@
+// Carries out the steps of a rolling reboot, one machine after another. Pure.
+// Guarantees: all progress is in the records, and a node changes in one transaction with the run. After a step has failed or timed out, no
+// further machine reboots.
+import { intentOf } from '#model/nodes/defaults.ts';
+import { age } from '#model/core/duration.ts';
+import type { Node, RollingReboot } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
+import { withIntent } from '#plan/nodes/intent.ts';
+import type { RebootStep } from './impact.ts';
+import { cancelled, nextOfReboot, type RebootProgress, rebootOf } from './next.ts';
+import { isRebooting, withoutReboot } from './record.ts';
+
+const longestText = 1024;
+
+/** Adds the next change of the rolling reboot to the plan. Must run after `planNodes`, whose changes of a node come first. */
+export function advanceRollingReboot(context: PlanContext): void {
+  const { nowMs, tables } = context.snapshot;
+  const entry = tables.reboot;
+  const step = entry?.record.steps[entry.record.done];
+  if (!entry || !step || entry.record.outcome !== undefined) return;
+  const { key, record: run } = entry;
+  const deadlineMs = (parseTimestamp(run.since) ?? 0) + 1000 * run.timeout_s;
+  context.blocked.push({ key, ...explainTurn(run), ...(deadlineMs > nowMs && { retryAt: deadlineMs }) });
+  const stored = tables.nodes.get(step.node_id);
+  if (context.actions.some((action) => action.key === stored?.key)) return;
+  const now = timestamp(nowMs);
+  const progress = progressOf(context, run, step, stored?.record);
+  // The operator's command has ended at the timeout, and has said that no further machine reboots.
+  const isLast = run.done + 1 === run.steps.length;
+  const isLate = nowMs >= deadlineMs && (progress.state === 'waiting' || (progress.state === 'done' && !isLast));
+  const node = stored && (isLate ? stored.record : nodeAfter(stored.record, step, progress, now));
+  const next = runAfter(run, isLate ? { ...progress, state: 'timed_out' } : progress, now);
+  if (next.done === run.done && node && rebootOf(node, step)) next.begun = true;
+  const writes = stored && node && !sameJson(node, stored.record) ? [replace(stored, node)] : [];
+  if (writes.length === 0 && sameJson(next, run)) return;
+  planAction(context, 'reboot_advance', key, `${step.node_id}: ${progress.text}`, [replace(entry, next), ...writes]);
+}
+
+function progressOf(context: PlanContext, run: RollingReboot, step: RebootStep, node: Node | undefined): RebootProgress {
+  const { memory, tables } = context.snapshot;
+  if (run.cancelled) return cancelled;
+  const progress = nextOfReboot(tables, step, run.begun ?? false);
+  if (!node || !progress.act || !('order' in progress.act) || step.stops_store) return progress;
+  context.quorumWithout = node;
+  if (memory.quorumWithout === step.node_id) return progress;
+  return { state: 'waiting', text: 'drained; checking that the store has a quorum without it' };
+}
+
+function nodeAfter(node: Node, step: RebootStep, { act, state }: RebootProgress, now: string): Node {
+  const reboot = rebootOf(node, step);
+  if (state === 'done' || (act && 'cancel' in act)) return reboot ? withoutReboot(node) : node;
+  if (!act) return node;
+  if (!('drain' in act)) return reboot ? { ...node, reboot: { ...reboot, phase: 'ordered' } } : node;
+  if (isRebooting(node)) return node;
+  const intent = intentOf(node);
+  return {
+    ...withIntent(node, 'draining'),
+    ...(intent !== 'draining' && { leave_data: true }),
+    reboot: { boot_id: step.boot_id, phase: 'draining', intent, requested_at: now, ready: act.drain },
+  };
+}
+
+function runAfter(
+  { advice: _advice, begun, message: _message, ...run }: RollingReboot,
+  { advice, state, text }: Omit<RebootProgress, 'state'> & { state: RebootProgress['state'] | 'timed_out' },
+  now: string,
+): RollingReboot {
+  const done = run.done + 1;
+  if (state === 'done') return { ...run, done, since: now, ...(done === run.steps.length ? { outcome: 'done' } : { message: 'queued' }) };
+  return {
+    ...run,
+    ...(begun && { begun }),
+    ...(state !== 'waiting' && { outcome: state, since: now }),
+    message: text.slice(0, longestText),
+    ...(advice !== undefined && { advice: advice.slice(0, longestText) }),
+  };
+}
+
+/** Returns the current step of a run as a reason. */
+export function explainTurn({ done, message = 'waiting for a controller', steps }: RollingReboot): Explained {
+  return explain('reboot_turn', { node: steps[done]?.node_id ?? '', progress: message });
+}
+
+const failureShownMs = 86_400_000;
+
+/** Returns why a run has stopped within the last day, unless an operator has cancelled it. */
+export function rebootFailure(run: RollingReboot, nowMs: number): Explained | undefined {
+  const { done, message = '', outcome, since, steps } = run;
+  if ((outcome !== 'failed' && outcome !== 'timed_out') || run.cancelled) return undefined;
+  if (nowMs - (parseTimestamp(since) ?? 0) >= failureShownMs) return undefined;
+  const problem = outcome === 'failed' ? message : `timed out after ${age(1000 * run.timeout_s)}: ${message}`;
+  return explain('reboot_stopped', { node: steps[done]?.node_id ?? '', problem });
+}

@@ -31,7 +31,7 @@ node_modules/.setup: package-lock.json
 	npm ci --no-fund --no-audit
 	@touch $@
 
-$(validators): node_modules/.setup schemas/validators.ts src/model/core/drivers.ts $(wildcard schemas/*.json schemas/api/* controller/api/openapi/document.ts */config-schema.ts src/cli/config-schema.ts)
+$(validators): node_modules/.setup schemas/validators.ts src/model/core/drivers.ts $(wildcard schemas/*.json schemas/api/* controller/api/openapi/document.ts */config-schema.ts */config/config-schema.ts src/cli/config-schema.ts)
 	node schemas/validators.ts
 	@touch $@
 

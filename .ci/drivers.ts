@@ -4,7 +4,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { driverNames } from '#model/core/drivers.ts';
 
 const table = 'src/model/core/drivers.ts';
-const list = 'agent/drivers/index.ts';
+const list = 'agent/loops/drivers.ts';
 const name = `(?:${driverNames.join('|')})`;
 
 const rules = [

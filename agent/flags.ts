@@ -7,7 +7,7 @@ import type { LogFormat, LogLevel } from '#platform/log.ts';
 import { version } from '#platform/version.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isIp } from '#model/core/address.ts';
-import { defaultConfigFile } from './config.ts';
+import { defaultConfigFile } from '#agent/config/config.ts';
 import type { JoinOptions } from './join/join.ts';
 
 export interface Flags {

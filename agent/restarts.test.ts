@@ -6,7 +6,7 @@ import { silentLog } from '#platform/silent-log.ts';
 import type { Log } from '#platform/ports.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { NodeActionKind } from '#plan/core/node/snapshot.ts';
-import type { AgentConfig } from './config.ts';
+import type { AgentConfig } from '#agent/config/config.ts';
 import type { Life } from './testing/simulated/gate.ts';
 import { type Bed, cluster, configOf, joined, perService, withBed } from './testing/testbed.ts';
 

@@ -6,10 +6,10 @@ import { test } from 'node:test';
 import { diskFiles } from '#platform/system/files.ts';
 import { createStateFiles } from '#platform/system/state-files.ts';
 import { TestLog } from '#store/testing/helpers.ts';
-import { pathsOf } from './config.ts';
-import { readStorePlace, writeStorePlace } from './state/persisted-state.ts';
+import { pathsOf } from '#agent/config/config.ts';
+import { readStorePlace, writeStorePlace } from '#agent/store/persisted-state.ts';
 import { openOwnStore } from './store.ts';
-import type { AgentConfig } from './config.ts';
+import type { AgentConfig } from '#agent/config/config.ts';
 import { TlsPin } from '#store/tls-pin.ts';
 
 test('the new address of a moved store is kept over restarts, until the configuration changes', async () => {

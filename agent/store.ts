@@ -8,12 +8,12 @@ import { openEtcd } from '#store/etcd/client.ts';
 import { followIdentity, storeOptions } from '#store/options.ts';
 import { EndpointDiscovery } from '#store/endpoint-discovery.ts';
 import { TlsPin } from '#store/tls-pin.ts';
-import { type AgentConfig, pathsOf } from './config.ts';
-import { NodeIdentity, noteRefused } from './identity/node-certificate.ts';
-import { TrustBundle } from './identity/trust-bundle.ts';
-import { readStorePlace, writeStorePlace } from './state/persisted-state.ts';
-import type { AgentInterfaces } from './interfaces.ts';
-import { withWriteBudget } from './write-budget.ts';
+import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
+import { NodeIdentity, noteRefused } from '#agent/certificates/node-certificate.ts';
+import { TrustBundle } from '#agent/certificates/trust-bundle.ts';
+import { readStorePlace, writeStorePlace } from '#agent/store/persisted-state.ts';
+import type { AgentInterfaces } from '#agent/core/interfaces.ts';
+import { withWriteBudget } from '#agent/core/write-budget.ts';
 
 /** `controllers`: the controllers to ask for the store's endpoints; absent: none. */
 export async function openOwnStore(

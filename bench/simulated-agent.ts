@@ -1,5 +1,5 @@
 // The real agent on a simulated machine, with its own connection to a real etcd.
-import { createAgent } from '#agent/agent.ts';
+import { createAgent } from '#agent/loops/agent.ts';
 import { SimulatedHost } from '#agent/testing/simulated/host.ts';
 import type { SimulatedAuthority } from '#agent/testing/simulated/signer.ts';
 import { configOf } from '#agent/testing/testbed.ts';

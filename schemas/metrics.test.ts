@@ -18,8 +18,8 @@ test('docs/metrics.md covers each file that defines metrics', () => {
   const files = globSync(['src/**/*.ts', 'agent/**/*.ts', 'controller/**/*.ts', 'mesh-agent/**/*.ts'], { cwd: root });
   const defining = files.filter((file) => /new (Gauge|Counter|Histogram|Summary)\b/.test(readFileSync(join(root, file), 'utf8')));
   assert.deepEqual(defining.sort(), [
-    'agent/metrics.ts',
-    'agent/usage/metrics.ts',
+    'agent/core/metrics.ts',
+    'agent/explain/usage/metrics.ts',
     'controller/metrics.ts',
     'mesh-agent/telemetry/metrics.ts',
     'src/chainfire/metrics.ts',

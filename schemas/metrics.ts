@@ -1,7 +1,7 @@
 // The metrics of all programs, as they register them, and the page docs/metrics.md.
 import type { Registry } from 'prom-client';
-import { createAgentMetrics } from '#agent/metrics.ts';
-import { createUsageMetrics } from '#agent/usage/metrics.ts';
+import { createAgentMetrics } from '#agent/core/metrics.ts';
+import { createUsageMetrics } from '#agent/explain/usage/metrics.ts';
 import { createMetrics as createStoreMetrics } from '#chainfire/metrics.ts';
 import type { Store } from '#chainfire/store.ts';
 import type { Controller } from '#controller/controller.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { schema as agent } from '#agent/config-schema.ts';
+import { schema as agent } from '#agent/config/config-schema.ts';
 import { schema as controller } from '#controller/config-schema.ts';
 
 interface Setting {

@@ -1,13 +1,13 @@
 // Receives the files of a new volume.
 import { on } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Archives } from '#agent/state/archives.ts';
+import type { Archives } from '#agent/volumes/archives.ts';
 import type { ArchiveAnswer, VolumeArchive } from '#api/agent-protocol.ts';
 import { refuse } from '#api/clients/gate.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { ClientCertificate } from '#model/core/generated.ts';
 import { functionRefusal } from '#plan/access/api-access.ts';
-import { grantChannel } from './channel.ts';
+import { grantChannel } from '#agent/core/channel.ts';
 import type { VolumeSource } from './volumes.ts';
 
 export interface ArchiveSink {

@@ -2,8 +2,8 @@
 // Guarantees: a person names only nodes; their addresses come from a controller. All requests together try a few paths at a time.
 import type { ServerResponse } from 'node:http';
 import PQueue from 'p-queue';
-import { readOs } from '#agent/machine/os.ts';
-import { tryPath } from '#agent/machine/paths.ts';
+import { readOs } from '#agent/nodes/os.ts';
+import { tryPath } from '#agent/nodes/paths.ts';
 import type { NodeAddress } from '#api/protocol.ts';
 import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { answerLines } from './usage.ts';

@@ -3,7 +3,7 @@
 // paths: a controller decides with the same ones whether it passes a request on.
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
-import type { DebugSessions } from '#agent/debug/sessions.ts';
+import type { DebugSessions } from '#agent/apps/debug/sessions.ts';
 import {
   parseArchivePath,
   parseCallsPath,

@@ -11,10 +11,10 @@ import type { Credentials } from '#api/signer-client.ts';
 import { ClientGate } from '#api/clients/gate.ts';
 import type { RouteOptions } from './routes.ts';
 import { Tunnels } from './tunnels.ts';
-import type { OrderTools } from '#agent/orders/handler.ts';
-import { copiesPath } from '#agent/orders/peer.ts';
-import type { Receiver } from '#agent/orders/receive.ts';
-import type { PassResult } from '#agent/part.ts';
+import type { OrderTools } from '#agent/volumes/orders/handler.ts';
+import { copiesPath } from '#agent/moves/peer.ts';
+import type { Receiver } from '#agent/moves/receive.ts';
+import type { PassResult } from '#agent/core/part.ts';
 
 export interface AgentApiOptions extends RouteOptions {
   store: Store;

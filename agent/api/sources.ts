@@ -5,10 +5,10 @@ import { asPhotonError } from '#model/core/errors.ts';
 import { appProcessPrefix } from '#model/apps/unit-names.ts';
 import { timestamp } from '#model/core/time.ts';
 import { type GoneInstance, type LogItem, type LogQuery, ownPrograms } from '#api/agent-protocol.ts';
-import { type AgentConfig, pathsOf } from '#agent/config.ts';
-import type { Driver } from '#agent/drivers/driver.ts';
+import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
+import type { Driver } from '#agent/core/driver.ts';
 import type { LogFiles } from '#agent/processes/log-file.ts';
-import { LogArchive } from '#agent/state/log-archive.ts';
+import { LogArchive } from '#agent/explain/logs/log-archive.ts';
 import type { LogRequest, LogSource } from './logs.ts';
 
 /** Name of the agent's own output among those of processes. */

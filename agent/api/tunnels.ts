@@ -16,7 +16,7 @@ import { refuse } from '#api/clients/gate.ts';
 import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
 import { functionRefusal } from '#plan/access/api-access.ts';
 import { type TunnelTarget, tunnelTarget } from '#plan/network/tunnels/target.ts';
-import { grantChannel } from './channel.ts';
+import { grantChannel } from '#agent/core/channel.ts';
 import { PeopleAccess } from './people-access.ts';
 
 export interface TunnelsOptions {

@@ -4,8 +4,8 @@ import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { refuse } from '#api/clients/gate.ts';
 import { functionRefusal } from '#plan/access/api-access.ts';
 import type { DataQuery } from '#plan/volumes/foreign.ts';
-import type { Driver } from '#agent/drivers/driver.ts';
-import type { NodeVolumes } from '#agent/usage/volumes.ts';
+import type { Driver } from '#agent/core/driver.ts';
+import type { NodeVolumes } from '#agent/explain/usage/volumes.ts';
 
 export interface VolumeSource {
   volumes: Pick<NodeVolumes, 'has' | 'list' | 'remove'>;

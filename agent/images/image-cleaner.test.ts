@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import type { Event } from '#model/core/generated.ts';
 import { keyOf, reportsPrefix } from '#model/core/keys.ts';
 import { silentLog } from '#platform/silent-log.ts';
-import type { AgentConfig } from '#agent/config.ts';
+import type { AgentConfig } from '#agent/config/config.ts';
 import { type Bed, cluster, configOf, withBed } from '#agent/testing/testbed.ts';
 import { ImageCleaner, type ImageCleanerOptions } from './image-cleaner.ts';
 import { PushedImages } from './pushed-images.ts';

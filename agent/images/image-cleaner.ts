@@ -8,10 +8,10 @@ import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import type { DiskSpace } from '#plan/explain/usage/usage.ts';
 import { mostImages } from '#api/protocol.ts';
 import { asJson } from '#platform/system/state-files.ts';
-import { storeOf } from '#agent/drivers/engines.ts';
-import type { AgentInterfaces } from '#agent/interfaces.ts';
-import type { AgentConfig } from '#agent/config.ts';
-import type { Part } from '#agent/part.ts';
+import { storeOf } from '#agent/core/engines.ts';
+import type { AgentInterfaces } from '#agent/core/interfaces.ts';
+import type { AgentConfig } from '#agent/config/config.ts';
+import type { Part } from '#agent/core/part.ts';
 
 export interface ImageCleanerOptions {
   interfaces: Pick<AgentInterfaces, 'clock' | 'engineDisk' | 'engines' | 'files' | 'log' | 'signer'>;

@@ -8,8 +8,8 @@ import { sameJson } from '#model/core/json.ts';
 import { mostPushedImages, pushProblem, sumOf } from '#plan/images/pushes.ts';
 import type { DiskSpace } from '#plan/explain/usage/usage.ts';
 import type { Clock, Log } from '#platform/ports.ts';
-import type { PushStore } from '#agent/drivers/driver.ts';
-import type { Part } from '#agent/part.ts';
+import type { PushStore } from '#agent/core/driver.ts';
+import type { Part } from '#agent/core/part.ts';
 import { archiveOf } from './archive.ts';
 
 export interface PushedImagesOptions {

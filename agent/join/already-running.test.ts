@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '#platform/silent-log.ts';
 import { createRegistry, serveHealth } from '#platform/net/health-server.ts';
-import { createAgentMetrics } from '#agent/metrics.ts';
+import { createAgentMetrics } from '#agent/core/metrics.ts';
 import { runsAlready } from './already-running.ts';
 
 test('an agent of another node or cluster at the health address does not count as already running', async () => {

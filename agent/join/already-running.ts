@@ -1,9 +1,9 @@
 // Checks whether the agent of a configuration is already running on this machine.
 import { parseListen } from '#platform/net/health-server.ts';
 import { isUnspecified } from '#model/core/address.ts';
-import type { AgentConfig } from '#agent/config.ts';
+import type { AgentConfig } from '#agent/config/config.ts';
 import { exchange } from '#platform/net/http-request.ts';
-import { infoLine } from '#agent/metrics.ts';
+import { infoLine } from '#agent/core/metrics.ts';
 
 /** Compares cluster and node in the answer, because another agent or program may use this port. */
 export async function runsAlready({ health, cluster, node }: Pick<AgentConfig, 'health' | 'cluster' | 'node'>): Promise<boolean> {

@@ -17,7 +17,7 @@ import { readCsr } from '#pki/x509/csr.ts';
 import { issueLeaf, issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey, publicKeyInfo } from '#pki/x509/keys.ts';
 import { type JoinRequest, paths } from '#api/protocol.ts';
-import { outwardAddress } from './machine-info.ts';
+import { outwardAddress } from '#agent/nodes/machine-info.ts';
 import { findParts, type FoundParts } from './initial-config.ts';
 import { joinCluster, type JoinOptions } from './join.ts';
 

@@ -12,12 +12,12 @@ import { askToJoin, type JoinOutcome } from '#api/join-client.ts';
 import { generateKey, type KeyPair, readPrivateKey } from '#pki/x509/keys.ts';
 import { askAddresses, askStoreEndpoints } from '#api/signer-client.ts';
 import { type BackoffRule, pauseMs } from '#plan/core/backoff.ts';
-import { type AgentConfig, parseAgentConfig, pathsOf } from '#agent/config.ts';
+import { type AgentConfig, parseAgentConfig, pathsOf } from '#agent/config/config.ts';
 import { type FoundParts, firstConfig } from './initial-config.ts';
-import { hasJoined, nodeCertificates, readCredentials } from '#agent/identity/node-certificate.ts';
-import { TrustBundle } from '#agent/identity/trust-bundle.ts';
-import { readAgent, refuseForeign } from '#agent/state/persisted-state.ts';
-import type { MachineFacts } from '#agent/interfaces.ts';
+import { hasJoined, nodeCertificates, readCredentials } from '#agent/certificates/node-certificate.ts';
+import { TrustBundle } from '#agent/certificates/trust-bundle.ts';
+import { readAgent, refuseForeign } from '#agent/store/persisted-state.ts';
+import type { MachineFacts } from '#agent/core/interfaces.ts';
 import { hostsOf } from '#plan/network/wireguard/addresses.ts';
 import { firstState } from '#plan/network/wireguard/interface.ts';
 import {

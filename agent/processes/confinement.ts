@@ -4,7 +4,7 @@
 import type { ChildProcess } from 'node:child_process';
 import { closeSync, openSync, realpathSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { commandLine } from '#agent/debug/command-line.ts';
+import { commandLine } from './command-line.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isWithin } from '#plan/grants/host-access.ts';
 import { normalizePath } from '#model/core/path.ts';

@@ -3,7 +3,7 @@
 import type { Assignment } from '#model/core/generated.ts';
 import { servicesWithoutUser, type UidRange, uidsAfter } from '#plan/grants/process-users.ts';
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
-import type { AgentConfig } from '#agent/config.ts';
+import type { AgentConfig } from '#agent/config/config.ts';
 
 /** `path`: the state file with the uid of each service. */
 export interface ServiceUsersOptions {

@@ -5,7 +5,7 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, statSync, watch, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
-import { commandLine } from '#agent/debug/command-line.ts';
+import { commandLine } from './command-line.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { appJournal } from '#model/install/installation.ts';

@@ -1,9 +1,9 @@
 // The versions of secrets that this node needs. For a boot without controllers, they are also on its disk.
 // Guarantees: the disk has only ciphertext, under a key of the node, and nothing with `policy.keep_secrets = false`. A failed write fails no
 // pass and delays no start.
-import type { Part, PassResult } from '#agent/part.ts';
-import type { AgentPaths } from '#agent/config.ts';
-import type { LocalPolicy } from '#agent/policy.ts';
+import type { Part, PassResult } from '#agent/core/part.ts';
+import type { AgentPaths } from '#agent/config/config.ts';
+import type { LocalPolicy } from '#agent/core/policy.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { SecretValue } from '#model/core/generated.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { AgentConfig } from '#agent/config.ts';
+import type { AgentConfig } from '#agent/config/config.ts';
 import { type Bed, cluster, withBed } from '#agent/testing/testbed.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';

@@ -1,6 +1,6 @@
 // What the agent gives to its drivers, on real files and processes.
-import { type AgentConfig, pathsOf } from '#agent/config.ts';
-import type { DriverContext } from '#agent/drivers/driver.ts';
+import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
+import type { DriverContext } from '#agent/core/driver.ts';
 import { LogFiles } from '#agent/processes/log-file.ts';
 import { createProcessStarter } from '#agent/processes/supervisor.ts';
 import { silentLog as log } from '#platform/silent-log.ts';

@@ -1,7 +1,7 @@
 // Tests that every driver must pass, for all that its row in the table of drivers claims. A simulated driver is only an engine.
 import assert from 'node:assert/strict';
 import { afterEach, describe, it, type TestContext } from 'node:test';
-import type { Driver } from '#agent/drivers/driver.ts';
+import type { Driver } from '#agent/core/driver.ts';
 import type { Engine, Unit, UnitSpec } from '#platform/ports.ts';
 import type { CheckFailure } from '#plan/core/unit.ts';
 import type { PhotonError } from '#model/core/errors.ts';

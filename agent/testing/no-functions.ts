@@ -1,5 +1,5 @@
 // What an agent's API needs, for tests that use only a part of it. Knows no instances.
-import { DebugSessions } from '#agent/debug/sessions.ts';
+import { DebugSessions } from '#agent/apps/debug/sessions.ts';
 import { silentLog } from '#platform/silent-log.ts';
 
 const refuse = (): Promise<never> => Promise.reject(new Error('not part of this test'));

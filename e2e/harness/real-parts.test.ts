@@ -10,7 +10,7 @@ import { createScratch } from './scratch.ts';
 const rule = /tests on real parts are named \*\.real\.test\.ts/;
 
 test('the suffix .real.test.ts marks tests that need external programs such as etcd or Docker', () => {
-  assert.ok(isHermetic('/pc/agent/agent.test.ts'));
+  assert.ok(isHermetic('/pc/agent/loops/agent.test.ts'));
   assert.ok(!isHermetic('/pc/agent/docker.real.test.ts'));
   assert.ok(!isHermetic('/pc/e2e/demo/cluster.ts'));
 });

@@ -6,7 +6,7 @@ import { randomInt } from 'node:crypto';
 import { cpSync, globSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { dirname, join } from 'node:path';
-import { namesPortRange } from '#agent/packet-filter/names-ports.ts';
+import { namesPortRange } from '#agent/network/firewall/names-ports.ts';
 import { memoryPrefixes, ownerFile } from '#agent/secrets/memory.ts';
 import { removeNoted } from './containers.ts';
 import { endProcesses, noteStarted, ownDirectory, processesOf } from './owned.ts';

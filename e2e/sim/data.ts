@@ -1,11 +1,11 @@
 // The data in the volumes of the simulated nodes: apps write to it, and the handlers of orders copy it. Marks and orders are the agent's own.
 // Laws: no app runs without its acknowledged writes unless an operator says so, no backup is made of a missing copy, and no two instances ever write to different copies of one volume.
-import type { OrderHandlers, OrderRun, OrderTools } from '#agent/orders/handler.ts';
+import type { OrderHandlers, OrderRun, OrderTools } from '#agent/volumes/orders/handler.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Volume, VolumeOrder } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { Clock } from '#platform/ports.ts';
-import type { FindCopy } from '#agent/state/copy-ids.ts';
+import type { FindCopy } from '#agent/volumes/copy-ids.ts';
 import { anyCopy } from '#plan/volumes/copy-ids.ts';
 
 /** What the data needs of a node. */

@@ -1,7 +1,7 @@
 // The simulated cluster: simulated machines and store, with the real controllers and agents. Programs that end are restarted after a while.
 // Guarantees: everything depends only on the seed. Keys and certificates are random, but nothing recorded depends on their bytes.
 import { configOf } from '#agent/testing/testbed.ts';
-import { type Agent, createAgent } from '#agent/agent.ts';
+import { type Agent, createAgent } from '#agent/loops/agent.ts';
 import { Gate, Life } from '#agent/testing/simulated/gate.ts';
 import { SimulatedFiles } from '#agent/testing/simulated/files.ts';
 import { SimulatedHost } from '#agent/testing/simulated/host.ts';

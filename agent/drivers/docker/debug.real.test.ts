@@ -27,7 +27,7 @@ import { systemRandom } from '#platform/random.ts';
 import { SimulatedClock, systemClock } from '#platform/time/clock.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { DebugContainers } from './debug.ts';
-import { DebugSessions } from '#agent/debug/sessions.ts';
+import { DebugSessions } from '#agent/apps/debug/sessions.ts';
 
 const clusterId = `debug-${randomBytes(3).toString('hex')}`;
 const store = new MemoryStore(systemClock).client('test');

@@ -10,14 +10,14 @@ import { engineError, statusOf } from './errors.ts';
 import { connectedRun, startCopy, startExec } from './exec.ts';
 import type { HeldStarts } from './held-starts.ts';
 import type { DockerImages } from './images.ts';
-import { copyCommand } from '#agent/debug/copy-command.ts';
+import { copyCommand } from '#agent/apps/debug/copy-command.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { type LocalPolicy, refused } from '#agent/policy.ts';
+import { type LocalPolicy, refused } from '#agent/core/policy.ts';
 import { containerName } from '#model/apps/unit-names.ts';
 import type { DebugRequest, TerminalSize } from '#api/debug-protocol.ts';
 import { policyRefusal } from '#plan/grants/node-policy.ts';
 import type { Clock, ContainerEngine, Log, MayUseImage, Timer, Unit } from '#platform/ports.ts';
-import type { DebugRun, DebugTarget } from '#agent/debug/sessions.ts';
+import type { DebugRun, DebugTarget } from '#agent/apps/debug/sessions.ts';
 
 /** The node, and the engine that runs its apps. */
 export interface DebugContainersOptions extends EngineSocket {

@@ -1,8 +1,8 @@
 // The driver docker: apps as containers of a Docker engine.
-import { pathsOf } from '#agent/config.ts';
-import type { Driver, DriverContext } from '#agent/drivers/driver.ts';
-import { PullGuard } from '#agent/packet-filter/pull-guard.ts';
-import { Archives } from '#agent/state/archives.ts';
+import { pathsOf } from '#agent/config/config.ts';
+import type { Driver, DriverContext } from '#agent/core/driver.ts';
+import { PullGuard } from '#agent/network/firewall/pull-guard.ts';
+import { Archives } from '#agent/volumes/archives.ts';
 import { engineSocketOf } from '#model/nodes/container-engines.ts';
 import { harmlessFiles } from '#plan/grants/host-access.ts';
 import { tableOf } from '#plan/network/firewall/packet-filter.ts';

@@ -23,7 +23,7 @@ import { probeTargetOf } from '#plan/apps/health/probing.ts';
 import { createDockerEngine } from './engine.ts';
 import { confinedCalls } from './system-calls.ts';
 import { DockerNetworks } from './networks.ts';
-import { createProber } from '#agent/health/probe.ts';
+import { createProber } from '#agent/apps/health/probe.ts';
 import { overlaps, parseSubnet } from '#plan/core/subnet.ts';
 import { driverConformance } from '#agent/testing/driver.conformance.ts';
 import { driverContextOf } from '#agent/testing/driver-context.ts';

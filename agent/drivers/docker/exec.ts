@@ -2,8 +2,8 @@
 // Docker cannot end such a command: if the person disappears, it only sees the end of its input.
 import { type Duplex, Writable } from 'node:stream';
 import type Docker from 'dockerode';
-import { copyCommand, copyProbe } from '#agent/debug/copy-command.ts';
-import type { DebugRun } from '#agent/debug/sessions.ts';
+import { copyCommand, copyProbe } from '#agent/apps/debug/copy-command.ts';
+import type { DebugRun } from '#agent/apps/debug/sessions.ts';
 import { type CopyRequest, type DebugRequest, outputStreams } from '#api/debug-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { FrameSplitter } from '#plan/explain/logs/docker-frames.ts';

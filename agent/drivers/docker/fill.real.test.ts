@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
 import Docker from 'dockerode';
-import { Archives } from '#agent/state/archives.ts';
+import { Archives } from '#agent/volumes/archives.ts';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';

@@ -5,7 +5,7 @@ import { randomUUID } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { chmod, chown, mkdir, opendir, readdir, rename, rm, stat } from 'node:fs/promises';
 import type Docker from 'dockerode';
-import type { Archives } from '#agent/state/archives.ts';
+import type { Archives } from '#agent/volumes/archives.ts';
 import { archiveRoot } from '#api/agent-protocol.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';

@@ -2,8 +2,8 @@
 // Guarantees: changes nothing, reads no file, and reports nothing beyond the node's policy.
 import { opendir } from 'node:fs/promises';
 import type Docker from 'dockerode';
-import { holdsDatabase } from '#agent/drivers/find-copy.ts';
-import { type Ceiling, withHostPath } from '#agent/drivers/host-paths.ts';
+import { holdsDatabase } from '#agent/volumes/find-copy.ts';
+import { type Ceiling, withHostPath } from '#agent/grants/host-paths.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { beyondCeiling } from '#plan/grants/node-policy.ts';

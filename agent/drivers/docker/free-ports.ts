@@ -3,7 +3,7 @@
 import type { HostConfig } from 'dockerode';
 import { normalizedIp } from '#model/core/address.ts';
 import type { MachinePort } from '#model/network/publish.ts';
-import { checkPortFree } from '#agent/drivers/free-port.ts';
+import { checkPortFree } from '#agent/network/free-port.ts';
 
 function portsOf({ PortBindings: bindings }: HostConfig): MachinePort[] {
   return Object.entries((bindings ?? {}) as Record<string, { HostIp: string; HostPort: string }[]>).flatMap(([target, places]) =>

@@ -2,7 +2,7 @@
 // Guarantees: each passes the checks of an app's container. Docker keeps none of its output. It is removed with its unnamed volumes.
 import type { Duplex } from 'node:stream';
 import type Docker from 'dockerode';
-import type { OneShots, OneShotStreams } from '#agent/drivers/driver.ts';
+import type { OneShots, OneShotStreams } from '#agent/core/driver.ts';
 import { outputStreams } from '#api/debug-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { UnitSpec } from '#platform/ports.ts';

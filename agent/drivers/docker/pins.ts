@@ -3,7 +3,7 @@
 // of data. Pins exist only while Docker creates or starts a container. Nothing below a pin is ever deleted.
 import { type FileHandle, mkdir, open, readdir, rename, rmdir, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import type { OpenPath } from '#agent/drivers/host-paths.ts';
+import type { OpenPath } from '#agent/grants/host-paths.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { runProgram, runTool } from '#platform/system/exec.ts';
 

@@ -2,7 +2,7 @@
 // Guarantees: creates, finds and deletes nothing in a pool whose mount is missing. Follows no link that an app may have made.
 import { chmod, rename, stat, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { checkMounted, withHostPath } from '#agent/drivers/host-paths.ts';
+import { checkMounted, withHostPath } from '#agent/grants/host-paths.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { defaultPool, type Pool } from '#plan/volumes/pools.ts';
 import { runProgram } from '#platform/system/exec.ts';

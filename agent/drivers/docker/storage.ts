@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
 import type Docker from 'dockerode';
-import type { StorageDirectories } from '#agent/drivers/driver.ts';
+import type { StorageDirectories } from '#agent/core/driver.ts';
 import { type StoreInfo, usesContainerdStore } from '#plan/apps/instances/engine-api.ts';
 import { type ContainerdInfo, snapshotDirectory, snapshotLayers } from './containerd.ts';
 

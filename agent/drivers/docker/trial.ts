@@ -19,7 +19,7 @@ import type { UnitNetwork } from '#platform/ports.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { listTable } from '#platform/system/packet-filter.ts';
 import { systemClock } from '#platform/time/clock.ts';
-import { type AgentConfig, pathsOf } from '#agent/config.ts';
+import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import { dockerClient } from './client.ts';
 import { labelNames, resolvConfTarget } from './container-spec.ts';
 import { engineError } from './errors.ts';

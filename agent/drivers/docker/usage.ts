@@ -1,5 +1,5 @@
 // Measures containers: from the kernel if they run on this machine, otherwise from the engine.
-import { readKernelFile, usageOfCgroup } from '#agent/usage/kernel-files.ts';
+import { readKernelFile, usageOfCgroup } from '#agent/processes/kernel-files.ts';
 import { trafficOf } from '#plan/explain/usage/files.ts';
 import type { Usage } from '#plan/explain/usage/usage.ts';
 import type { Unit } from '#platform/ports.ts';

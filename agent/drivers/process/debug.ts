@@ -10,11 +10,11 @@ import { type DebugRequest, outputStreams, type TerminalSize } from '#api/debug-
 import type { ObservedProcess } from '#platform/ports.ts';
 import { findProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { readSecretEnv } from '#agent/drivers/env-file.ts';
+import { readSecretEnv } from '#agent/grants/env-file.ts';
 import { terminalOf } from '#platform/system/procfs.ts';
-import { commandLine } from '#agent/debug/command-line.ts';
-import { copyCommand } from '#agent/debug/copy-command.ts';
-import type { DebugRun, DebugTarget } from '#agent/debug/sessions.ts';
+import { commandLine } from '#agent/processes/command-line.ts';
+import { copyCommand } from '#agent/apps/debug/copy-command.ts';
+import type { DebugRun, DebugTarget } from '#agent/apps/debug/sessions.ts';
 
 const resizeTimeoutMs = 15_000;
 const shell = ['/bin/sh', '-c', 'command -v bash >/dev/null && exec bash; exec sh'];

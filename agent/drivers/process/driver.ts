@@ -1,5 +1,5 @@
 // The driver process: apps as processes of this machine, and units of systemd that it already has.
-import type { Driver, DriverContext } from '#agent/drivers/driver.ts';
+import type { Driver, DriverContext } from '#agent/core/driver.ts';
 import { readJournal } from '#agent/processes/journal.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { appProcessPrefix } from '#model/apps/unit-names.ts';

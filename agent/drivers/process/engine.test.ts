@@ -33,7 +33,7 @@ import { driverConformance } from '#agent/testing/driver.conformance.ts';
 import { driverContextOf } from '#agent/testing/driver-context.ts';
 import { openProcessDriver } from './driver.ts';
 import { isAlive, processesNaming, processesWith } from '#platform/system/procfs.ts';
-import { createProber } from '#agent/health/probe.ts';
+import { createProber } from '#agent/apps/health/probe.ts';
 import { createProcessEngine } from './engine.ts';
 import { createProcessStarter } from '#agent/processes/supervisor.ts';
 import { starterConformance } from '#agent/testing/starter.conformance.ts';

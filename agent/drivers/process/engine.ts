@@ -20,9 +20,9 @@ import type {
 } from '#platform/ports.ts';
 import { normalizePath } from '#model/core/path.ts';
 import type { CheckFailure } from '#plan/core/unit.ts';
-import { readSecretEnv } from '#agent/drivers/env-file.ts';
-import { checkPortFree } from '#agent/drivers/free-port.ts';
-import { type Ceiling, checkMounted, withHostPath } from '#agent/drivers/host-paths.ts';
+import { readSecretEnv } from '#agent/grants/env-file.ts';
+import { checkPortFree } from '#agent/network/free-port.ts';
+import { type Ceiling, checkMounted, withHostPath } from '#agent/grants/host-paths.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import { resolveUser } from '#agent/processes/users.ts';
 

@@ -1,5 +1,5 @@
 // Measures processes, each with its descendants.
-import { kernelProcesses, readKernelFile, usageOfCgroup } from '#agent/usage/kernel-files.ts';
+import { kernelProcesses, readKernelFile, usageOfCgroup } from '#agent/processes/kernel-files.ts';
 import { appProcessPrefix } from '#model/apps/unit-names.ts';
 import { familyOf, usageOfFamily } from '#plan/explain/usage/files.ts';
 import type { Usage } from '#plan/explain/usage/usage.ts';

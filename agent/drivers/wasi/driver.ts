@@ -3,8 +3,8 @@
 // than the machine's programs and the volumes of the module.
 import { realpath } from 'node:fs/promises';
 import { join } from 'node:path';
-import { pathsOf } from '#agent/config.ts';
-import type { Driver, DriverContext } from '#agent/drivers/driver.ts';
+import { pathsOf } from '#agent/config/config.ts';
+import type { Driver, DriverContext } from '#agent/core/driver.ts';
 import { findProcess } from '#agent/drivers/process/debug.ts';
 import { createProcessEngine } from '#agent/drivers/process/engine.ts';
 import { usageOfProcesses } from '#agent/drivers/process/usage.ts';

@@ -18,7 +18,7 @@ import type {
   UnitSpec,
 } from '#platform/ports.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
-import type { MachineAddresses } from '#agent/interfaces.ts';
+import type { MachineAddresses } from '#agent/core/interfaces.ts';
 import { createProcessEngine } from '#agent/drivers/process/engine.ts';
 import { ExistingUnits } from '#agent/drivers/process/existing-units.ts';
 import { tableOf } from '#plan/network/firewall/packet-filter.ts';

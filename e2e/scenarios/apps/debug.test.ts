@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import tls from 'node:tls';
 import { stripVTControlCharacters } from 'node:util';
-import { commandLine } from '#agent/debug/command-line.ts';
+import { commandLine } from '#agent/processes/command-line.ts';
 import { type Cluster, ctlEnvironment, startCluster, viaApi } from '#e2e/harness/cluster.ts';
 import { commandOf } from '#e2e/harness/programs.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';

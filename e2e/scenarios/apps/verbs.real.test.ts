@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { commandLine } from '#agent/debug/command-line.ts';
+import { commandLine } from '#agent/processes/command-line.ts';
 import { dockerClient } from '#agent/drivers/docker/client.ts';
 import { startCopy, startExec } from '#agent/drivers/docker/exec.ts';
 import { type Cluster, ctlEnvironment } from '#e2e/harness/cluster.ts';

@@ -78,7 +78,7 @@ const killedHere: Record<NodeActionKind, 'up' | 'down' | 'test' | 'simulated'> =
   trust_roots: 'simulated',
   // Needs a sidecar that has missed both the change of its files and the notification.
   reload_sidecar: 'simulated',
-  // They change the machine itself: agent/packet-filter/isolation.real.test.ts.
+  // They change the machine itself: agent/network/firewall/isolation.real.test.ts.
   write_packet_filter: 'simulated',
   remove_packet_filter: 'simulated',
   allow_local_calls: 'simulated',

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { chmodSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { createSidecarAdmin } from '#agent/sidecar/sidecar.ts';
+import { createSidecarAdmin } from '#agent/network/sidecars/sidecar.ts';
 import { type AgentHandle, type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';

@@ -16,10 +16,10 @@ const reads = new RegExp(
 
 /** Files that read such text, and why they may. */
 const exceptions: Readonly<Record<string, string>> = {
-  'agent/caddy/route-certificates.ts': 'errors of Caddy',
+  'agent/ingress/route-certificates.ts': 'errors of Caddy',
   'agent/drivers/docker/errors.ts': 'errors of the Docker Engine',
   'agent/drivers/docker/mounts.ts': 'errors of the Docker Engine',
-  'agent/drivers/host-paths.ts': 'removes the path from an error of Node.js',
+  'agent/grants/host-paths.ts': 'removes the path from an error of Node.js',
   'controller/api/join.ts': 'a code, not a sentence',
   'mesh-agent/http2/request.ts': 'encodes a header',
   'mesh-agent/io/call-failure.ts': 'removes line breaks',

@@ -1,6 +1,6 @@
 // Follows how much each node has written to the store, and decides which node wrote too much and which old keys must go. Pure.
 // Guarantees: counts every key that a node may write, also invalid and unknown ones. An honest agent stays below the limits: it writes
-// more slowly (agent/write-budget.ts), and its oldest output and events are deleted in time.
+// more slowly (agent/core/write-budget.ts), and its oldest output and events are deleted in time.
 import { type SharePart, shareBytes, shareOf, WriteMeter, writeBytes } from './node-share.ts';
 
 interface PartUsage {

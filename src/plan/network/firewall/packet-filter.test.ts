@@ -1,4 +1,4 @@
-// agent/packet-filter/isolation.real.test.ts tests the rules with packets.
+// agent/network/firewall/isolation.real.test.ts tests the rules with packets.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sha256Hex } from '#model/core/digest.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { openDockerDriver } from '#agent/drivers/docker/driver.ts';
-import type { Driver } from '#agent/drivers/driver.ts';
+import type { Driver } from '#agent/core/driver.ts';
 import { driverConformance } from '#agent/testing/driver.conformance.ts';
 import { driverContextOf } from '#agent/testing/driver-context.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';

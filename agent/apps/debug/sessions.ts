@@ -1,0 +1,180 @@
+// Terminals in and beside instances, and copies of their files, for people.
+// Guarantees: each is in the audit before it starts anything. What it has started is removed when it ends, also if the client disappears. A
+// client that sends too much, or reads nothing, delays only its own terminal and needs little memory.
+import { once } from 'node:events';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Duplex, Writable } from 'node:stream';
+import { createWebSocketStream, type WebSocket } from 'ws';
+import { grantChannel } from '#agent/core/channel.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
+import { plainText } from '#api/agent-protocol.ts';
+import {
+  type DebugEnd,
+  type DebugRequest,
+  type ExecOptions,
+  parseDebugChange,
+  parseDebugRequest,
+  type TerminalSize,
+} from '#api/debug-protocol.ts';
+import type { DebugReport } from '#api/protocol.ts';
+import { refuse } from '#api/clients/gate.ts';
+import { functionRefusal } from '#plan/access/api-access.ts';
+import type { Log } from '#platform/ports.ts';
+import { commandLine } from '#agent/processes/command-line.ts';
+
+/** A running container or process of an app. */
+export interface DebugTarget {
+  /** It is a container that waits for the request `attach` instead. */
+  isHeld?: true;
+  /** Starts a command beside or in it. Removes everything if that fails, or if the signal fires before. */
+  start(request: DebugRequest, signal: AbortSignal): Promise<DebugRun>;
+}
+
+/** Resolves with undefined if the instance does not run here. */
+export type FindDebugTarget = (service: string, instanceId: string) => Promise<DebugTarget | undefined>;
+
+/** A command beside an app. */
+export interface DebugRun {
+  input: Writable;
+  /** Passes on all output with the number of its stream, and resolves at its end. */
+  output(send: (stream: number, bytes: Buffer) => Promise<void>): Promise<void>;
+  /** Never rejects: the command may have ended. */
+  resize(size: TerminalSize): Promise<void>;
+  exitCode(): Promise<number>;
+  /** Ends the command, and everything that it has started. */
+  remove(): Promise<void>;
+}
+
+export interface DebugOptions {
+  log: Log;
+  policy: () => NodePolicy;
+  find: FindDebugTarget;
+  /** Writes to the audit, or throws. */
+  report: (report: DebugReport) => Promise<void>;
+}
+
+/** Terminals at the same time: of one person, and of all. */
+const most = { ofPerson: 4, ofAll: 8 };
+const longestLine = 400;
+/** Messages that may wait in memory. */
+const mostWaiting = 2;
+
+export class DebugSessions {
+  readonly #options: DebugOptions;
+  /** Who uses them. */
+  readonly #open = new Set<{ user: string }>();
+
+  constructor(options: DebugOptions) {
+    this.#options = options;
+  }
+
+  async answer(
+    client: ClientCertificate,
+    { instanceId, service }: { service: string; instanceId: string },
+    request: IncomingMessage,
+    response: ServerResponse,
+  ): Promise<void> {
+    const { find, log, policy, report } = this.#options;
+    const refusal = functionRefusal('debug', client, policy());
+    if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
+    const { user } = client;
+    const own = [...this.#open].filter((one) => one.user === user).length;
+    if (own >= most.ofPerson || this.#open.size >= most.ofAll)
+      return refuse(response, 429, 'api_denied', `this node has ${this.#open.size} open terminals already, ${own} of them yours`);
+    const session = { user };
+    this.#open.add(session);
+    try {
+      const target = await find(service, instanceId);
+      if (!target) return refuse(response, 404, 'not_found', 'the instance does not run on this node');
+      const forbidden = functionRefusal('exec', client, policy());
+      if (target.isHeld && forbidden !== undefined) return refuse(response, 403, 'policy_refused', forbidden);
+      await converse(await grantChannel(request), async (asked, signal) => {
+        if (asked.attach !== target.isHeld)
+          throw new PhotonError('conflict', `the instance ${target.isHeld ? 'has not started yet' : 'has started already'}`);
+        if (asked.exec && forbidden !== undefined)
+          throw new PhotonError('policy_refused', forbidden, {
+            next: `Open a shell beside the app instead: photoncloud-ctl debug ${instanceId}`,
+          });
+        const command = plainText(typed(instanceId, asked)).slice(0, longestLine);
+        await report({ user, service, instance_id: instanceId, command }).catch((thrown: unknown) => {
+          throw new PhotonError('api_unreachable', `could not write this to the audit: ${asPhotonError(thrown).explain()}`, {
+            cause: thrown,
+          });
+        });
+        log.info({ user, service, instance: instanceId }, 'a person opens a terminal beside an instance');
+        return target.start(asked, signal);
+      });
+    } finally {
+      this.#open.delete(session);
+    }
+  }
+}
+
+/** The command line that the person could have typed. */
+function typed(instanceId: string, { attach, command, copy, exec, image }: DebugRequest): string {
+  if (attach) return commandLine(['run', instanceId]);
+  if (copy)
+    return commandLine(
+      copy.action.startsWith('read') ? ['cp', `${instanceId}:${copy.path}`, '-'] : ['cp', '-', `${instanceId}:${copy.path}`],
+    );
+  if (exec) return commandLine(['exec', ...typedOptions(exec), instanceId, '--', ...(command ?? [])]);
+  return commandLine(['debug', instanceId, ...(image === undefined ? [] : ['--image', image]), ...(command ? ['--', ...command] : [])]);
+}
+
+/** Without the values of variables, which may be passwords. */
+function typedOptions({ detach, env = [], user, workdir }: ExecOptions): string[] {
+  const valued = [['-u', user], ['-w', workdir], ...env.map((line) => ['-e', line.split('=')[0]])];
+  return [...(detach ? ['-d'] : []), ...valued.flatMap(([flag = '', value]) => (value === undefined ? [] : [flag, value]))];
+}
+
+/** Connects the client with the command that it requests, until one of them ends. */
+async function converse(channel: WebSocket, start: DebugTarget['start']): Promise<void> {
+  const over = new AbortController();
+  channel.once('close', () => over.abort());
+  const stream = createWebSocketStream(channel, { readableObjectMode: true, readableHighWaterMark: mostWaiting, decodeStrings: false });
+  // The loop below ends too.
+  stream.on('error', () => undefined);
+  const end = (result: DebugEnd): void => {
+    over.abort();
+    stream.end(JSON.stringify(result));
+  };
+  const fail = (thrown: unknown): void => end({ message: asPhotonError(thrown).explain() });
+  let run: DebugRun | undefined;
+  const take = async (data: Buffer | string): Promise<void> => {
+    if (run) return pass(data, run, over.signal);
+    const request = typeof data === 'string' ? parseDebugRequest(data) : undefined;
+    if (!request) throw new PhotonError('invalid_argument', 'the first message is not a valid request');
+    run = await start(request, over.signal);
+    void finish(run, stream).then((code) => end({ exit_code: code }), fail);
+  };
+  try {
+    for await (const data of stream as AsyncIterable<Buffer | string>) if (!over.signal.aborted) await take(data).catch(fail);
+  } catch {
+    // The client has disappeared.
+  } finally {
+    over.abort();
+    await run?.remove();
+  }
+}
+
+/** Passes on all output, and returns the exit code. */
+async function finish(run: DebugRun, stream: Duplex): Promise<number> {
+  await run.output(
+    (number, bytes) =>
+      new Promise((resolve, reject) => {
+        stream.write(Buffer.concat([Buffer.of(number), bytes]), (error) => (error ? reject(error) : resolve()));
+      }),
+  );
+  return run.exitCode();
+}
+
+async function pass(data: Buffer | string, run: DebugRun, signal: AbortSignal): Promise<void> {
+  if (typeof data !== 'string') {
+    if (!run.input.write(data)) await once(run.input, 'drain', { signal }).catch(() => undefined);
+    return;
+  }
+  const change = parseDebugChange(data);
+  if (change === 'end') run.input.end();
+  else if (change) await run.resize(change);
+}

@@ -1,0 +1,149 @@
+// Probes the apps of this node, each on its own timer.
+// Guarantees: one probe at a time per instance. After a restart of the unit, its probe state starts again. Leaving instances are not
+// probed, and their late answers are ignored. An exception skips one probe.
+import { isLeaving, type LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { ProbeState } from '#plan/core/node/snapshot.ts';
+import { healthOf, type ResolvedHealth } from '#model/apps/defaults.ts';
+import { driverOf } from '#model/core/drivers.ts';
+import { contain } from '#platform/exceptions.ts';
+import { asPhotonError } from '#model/core/errors.ts';
+import type { Clock, Log, Prober, ProbeResult, ProbeTarget, Random, Timer } from '#platform/ports.ts';
+import { jittered } from '#platform/random.ts';
+import { afterProbe, firstProbeState, probePauseMs, runKey, sharedPauseMs } from '#plan/apps/health/health.ts';
+import { checkProblem } from '#plan/apps/health/container-check.ts';
+import { type CheckTarget, checkTargetOf, probeTargetOf } from '#plan/apps/health/probing.ts';
+import type { Engines } from '#agent/core/engines.ts';
+import type { Part, PassResult } from '#agent/core/part.ts';
+
+interface Probed {
+  unit: string;
+  /** When this run of the unit began, wall clock, ms; undefined if unknown. */
+  startedAt: number | undefined;
+  target: ProbeTarget | CheckTarget;
+  health: ResolvedHealth;
+  state: ProbeState;
+  timer?: Timer;
+  ended: AbortController;
+}
+
+export interface ProbesOptions {
+  clock: Clock;
+  random: Random;
+  log: Log;
+  prober: Prober;
+  /** They run health commands. */
+  engines: Engines;
+  /** Called when an app's readiness, or the reason for a failure, has changed. */
+  onChange: (name: string) => void;
+}
+
+/** What to probe of an instance; undefined if it has no probe, is leaving, or is known not to run. */
+function desiredOf(work: LocalInstance): Omit<Probed, 'state' | 'ended'> | undefined {
+  const { assignment } = work;
+  const health = healthOf({ health: assignment.health, protocol: assignment.protocol ?? 'tcp' });
+  const found = work.unit.known ? work.unit.value : undefined;
+  const target = checkTargetOf(work, health) ?? probeTargetOf(work, health);
+  if (!target || isLeaving(work)) return undefined;
+  let unit = 'elsewhere';
+  if (driverOf(assignment)) {
+    if (work.unit.known && found?.state !== 'running') return undefined;
+    unit = found ? runKey(found) : 'unknown';
+  }
+  return { unit, startedAt: found?.startedAt, target, health };
+}
+
+/** The probes of all instances, and their states. */
+export class Probes implements Part {
+  readonly #options: ProbesOptions;
+  readonly #probed = new Map<string, Probed>();
+
+  constructor(options: ProbesOptions) {
+    this.#options = options;
+  }
+
+  /** Probes exactly the instances in `work`. While an engine is unreachable, existing probes continue. */
+  follow({ work }: Pick<PassResult, 'work'>): void {
+    const known = new Map(work.map((one) => [one.name, one]));
+    for (const [name, probed] of this.#probed) {
+      const one = known.get(name);
+      if (one && !one.unit.known && !isLeaving(one)) continue;
+      if (!one || !desiredOf(one)) this.#drop(name, probed);
+    }
+    for (const one of work) {
+      if (!one.unit.known && this.#probed.has(one.name)) continue;
+      const desired = desiredOf(one);
+      if (desired) this.#follow(one.name, desired);
+    }
+  }
+
+  states(): Map<string, ProbeState> {
+    return new Map([...this.#probed].map(([name, probed]) => [name, probed.state]));
+  }
+
+  close(): void {
+    for (const [name, probed] of this.#probed) this.#drop(name, probed);
+  }
+
+  #follow(name: string, desired: Omit<Probed, 'state' | 'ended'>): void {
+    const previous = this.#probed.get(name);
+    if (previous?.unit === desired.unit) {
+      previous.target = desired.target;
+      previous.health = desired.health;
+      return;
+    }
+    if (previous) this.#drop(name, previous);
+    const { clock } = this.#options;
+    const ageMs = desired.startedAt === undefined ? 0 : Math.max(0, clock.now() - desired.startedAt);
+    const state = firstProbeState(desired.unit, false, clock.monotonic(), ageMs);
+    const probed: Probed = { ...desired, state, ended: new AbortController() };
+    this.#probed.set(name, probed);
+    this.#begin(name, probed);
+  }
+
+  #begin(name: string, probed: Probed): void {
+    const again = (): void => {
+      if (this.#probed.get(name) === probed) this.#beginAfter(probed.health.interval_s * 1000, name, probed);
+    };
+    contain('probe', { destroy: again }, () => this.#probe(name, probed))();
+  }
+
+  #beginAfter(pauseMs: number, name: string, probed: Probed): void {
+    probed.timer?.cancel();
+    probed.timer = this.#options.clock.after(pauseMs, () => this.#begin(name, probed));
+  }
+
+  #drop(name: string, probed: Probed): void {
+    probed.timer?.cancel();
+    probed.ended.abort();
+    this.#probed.delete(name);
+  }
+
+  async #ask({ ended, target }: Probed): Promise<ProbeResult> {
+    const { engines, prober } = this.#options;
+    if (target.type !== 'command') return prober.probe(target, ended.signal);
+    const engine = engines[target.driver];
+    if (!engine?.check) return { ok: false, reason: `the driver ${target.driver} is off` };
+    try {
+      const failure = await engine.check(target.instance, target.command, target.timeoutMs);
+      if (!failure) return { ok: true };
+      return { ok: false, reason: checkProblem(failure), ...(failure.timeoutMs !== undefined && { timeoutMs: failure.timeoutMs }) };
+    } catch (error) {
+      return { ok: false, reason: checkProblem({ output: asPhotonError(error).message }) };
+    }
+  }
+
+  async #probe(name: string, probed: Probed): Promise<void> {
+    const { clock, random, log, onChange } = this.#options;
+    const result = await this.#ask(probed);
+    if (this.#probed.get(name) !== probed) return;
+    const before = probed.state;
+    const now = clock.monotonic();
+    probed.state = afterProbe(before, result, probed.health, now);
+    const pauseMs = probePauseMs(probed.state, probed.health, now);
+    this.#beginAfter(probed.state.ready ? sharedPauseMs(pauseMs, now) : jittered(random, pauseMs, 0.1), name, probed);
+    if (probed.state.ready && !before.ready)
+      log.debug({ instance: name, probes: probed.state.probes, duration_ms: Math.round(now - before.sinceMs) }, 'the probe succeeds');
+    const counted = probed.state.failures > 0 && (probed.state.reason !== before.reason || before.failures < probed.health.unhealthy_after);
+    if (probed.state.ready !== before.ready || counted || before.probes === 0) onChange(name);
+  }
+}

@@ -1,0 +1,319 @@
+// The task `backup`: saves the volumes of a slot, with a dump or between hooks.
+// Guarantees: a failed dump or `before` leaves no snapshot. `after` runs once `before` has begun, also after a failure. A snapshot is deleted
+// only after a newer one was saved, which lacks no volume that has ever existed.
+import { chmod, lstat, open } from 'node:fs/promises';
+import { unusable } from '#agent/volumes/orders/copies.ts';
+import type { OrderRun, Progress } from '#agent/volumes/orders/handler.ts';
+import { mountBelow } from '#agent/volumes/orders/users.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { VolumeOrder } from '#model/core/generated.ts';
+import type { OrderVolume } from '#model/volumes/orders.ts';
+import { dumpMount, dumpOf, kindOfImage, loadOf, partialCode, type Work } from '#plan/backups/dumps.ts';
+import { sqlite, sqlitePath } from '#plan/backups/scripts/sqlite.ts';
+import { besideApp, configuredFilesOf, type DatabaseFiles, loadedFilesOf, snapshotPathOf, withDump } from '#plan/backups/one-shots.ts';
+import type { UnitSpec } from '#platform/ports.ts';
+import { hasTool } from '#platform/system/exec.ts';
+import { asFileError } from '#platform/system/files.ts';
+import type { Snapshot } from '#platform/system/restic.ts';
+import { type Databases, findDatabases, type SqliteFile, sqliteProblems } from './databases.ts';
+import { runOnEach, type Shown } from './sandbox.ts';
+import { whileSpaceLasts } from './scratch.ts';
+import { type BackupContext, dumpPath, isFinished, savedOf, Session, sqliteFilePrefix, tags } from './session.ts';
+
+const hookMs = 600_000;
+const startMs = 60_000;
+const mostListed = 100;
+/** Each is an argument of restic, and a part of every list of snapshots. */
+const mostSqliteTags = 1000;
+
+interface Attempt extends BackupContext {
+  run: OrderRun;
+  session: Session;
+  /** What the backup lacks, although it succeeds. */
+  warnings: string[];
+}
+
+/** What a snapshot has besides the files of the volumes. */
+interface Addition {
+  tags?: string[];
+  shown?: Shown;
+  /** Patterns of the files that it replaces. */
+  excluded?: string[];
+}
+
+export async function backUp(context: BackupContext, run: OrderRun): Promise<Progress> {
+  const { step } = run.order;
+  const at = { ...context, run, warnings: [], session: await Session.open(context, run, 'write') };
+  if (step === 'delete') return finish(at);
+  const bytes = step === 'prepare' ? await saveFiles(at, [tags.unfinished]) : await betweenHooks(at, () => saveContent(at));
+  return { ...(step === undefined ? await finish(at) : step === 'final' && (await resultOf(at)).progress), total_bytes: bytes };
+}
+
+/** A single file of the machine has no directory of its own that a restore could replace. */
+export async function directoriesAmong(volumes: readonly OrderVolume[]): Promise<OrderVolume[]> {
+  const isFile = async (source: string) => source.startsWith('/') && (await lstat(source).catch(() => undefined))?.isFile();
+  const files = await Promise.all(volumes.map(({ source }) => isFile(source)));
+  return volumes.filter((_, at) => !files[at]);
+}
+
+const orderTag = ({ order }: OrderRun): string => `order=${order.order_id}`;
+
+async function betweenHooks(at: Attempt, work: () => Promise<number>): Promise<number> {
+  const { after, before } = at.session.app.backup ?? {};
+  let bytes = 0;
+  let failure: PhotonError | undefined;
+  try {
+    if (before?.length) await hook(at, 'before', before, at.run.signal);
+    bytes = await work();
+  } catch (thrown) {
+    failure = asPhotonError(thrown);
+  }
+  // It may undo `before`, so it also runs for an order that was deleted.
+  if (after?.length)
+    await hook(at, 'after', after).catch((thrown: unknown) => {
+      const own = asPhotonError(thrown);
+      failure = failure ? new PhotonError(failure.code, `${failure.explain()}. Then ${own.describe()}`) : own;
+    });
+  if (failure) throw failure;
+  return bytes;
+}
+
+async function hook(at: Attempt, name: string, command: string[], signal?: AbortSignal): Promise<void> {
+  const what = `the hook backup.${name}`;
+  const limit = new AbortController();
+  const timer = at.clock.after(hookMs, () => limit.abort());
+  try {
+    await at.session.runOnce(what, await specOf(at, { command }), { signal: AbortSignal.any([limit.signal, ...(signal ? [signal] : [])]) });
+  } catch (thrown) {
+    throw limit.signal.aborted ? new PhotonError('timeout', `${what} timed out after ${hookMs / 60_000} minutes`) : thrown;
+  } finally {
+    timer.cancel();
+  }
+}
+
+/** During a stop, the container has no network. `unneeded`: a volume that it does not get. */
+async function specOf({ clock, run, session, unitOf }: Attempt, work: Work, unneeded?: string): Promise<UnitSpec> {
+  const { app } = session;
+  const { described: whole, spec } = await session.container();
+  const described = { ...whole, volumes: whole.volumes.filter(({ source }) => source !== unneeded) };
+  if (run.order.step === 'final') return besideApp(spec, work, app, described, undefined);
+  for (const untilMs = clock.monotonic() + startMs; !unitOf(app); await clock.sleep(500, run.signal))
+    if (clock.monotonic() > untilMs)
+      throw new PhotonError('process_failed', `its dump or hook needs the app, and ${app.service}/${app.slot} does not run`);
+  return besideApp(spec, work, app, described, unitOf(app));
+}
+
+async function saveContent(at: Attempt): Promise<number> {
+  const { run, session, usersOf } = at;
+  const { content, step, volumes } = run.order;
+  const own = { tags: [orderTag(run)] };
+  if (content !== 'dump') {
+    // Without `dump: []`, the slot has no instance. Another service may share its volumes.
+    const isStopped = step === 'final' || (!session.app.backup?.dump && volumes.every(({ source }) => usersOf(source)?.length === 0));
+    return saveFiles(at, isStopped ? [...own.tags, tags.stopped] : own.tags);
+  }
+  const { dump, load } = session.app.backup ?? {};
+  if (dump?.length && load) return save(at, [own, await dumpServer(at, [])]);
+  if (dump?.length) {
+    const found = await databasesOf(at);
+    if (found.areInUse || found.sqlite.length > 0)
+      at.warnings.push('a restore does not load its dump, and uses changing files of a database. Set backup.load, or remove backup.dump');
+    return save(at, [own, await dumpServer(at, [])]);
+  }
+  const { found, tracked } = await trackSqlite(at);
+  if (found.doubtful.length > 0) withoutDump(at, sqliteProblems.doubtful(found.doubtful.map(pathInSnapshot)));
+  return save(at, [own, tracked, await dumpServer(at, found.servers), await copySqlite(at, found.sqlite)]);
+}
+
+/** Saves the volumes without a dump. */
+async function saveFiles(at: Attempt, own: string[]): Promise<number> {
+  // A search would prolong the stop, so the last pass takes the tags of the first one.
+  const isTracked = at.run.order.step !== 'final' && !at.session.app.backup?.dump;
+  return save(at, [{ tags: own }, isTracked ? (await trackSqlite(at)).tracked : {}]);
+}
+
+async function databasesOf({ copies, run }: Attempt, wasSqlite?: (file: SqliteFile) => boolean): Promise<Databases> {
+  return findDatabases(copies, await directoriesAmong(run.order.volumes), run.signal, wasSqlite);
+}
+
+const pathInSnapshot = ({ below, source }: SqliteFile): string => snapshotPathOf(source) + below;
+
+const sqliteTagsOf = ([newest]: readonly Snapshot[]): string[] => newest?.tags.filter((tag) => tag.startsWith(sqliteFilePrefix)) ?? [];
+
+/** Finds the databases, and warns of broken ones. A file of SQLite keeps its tag from backup to backup for as long as it exists. */
+async function trackSqlite(at: Attempt): Promise<{ found: Databases; tracked: Addition }> {
+  const known = new Set(sqliteTagsOf(await at.session.restic.snapshots()));
+  const tagOf = (file: SqliteFile): string => tags.sqliteFile(pathInSnapshot(file));
+  const found = await databasesOf(at, (file) => known.has(tagOf(file)));
+  if (found.broken.length > 0) at.warnings.push(sqliteProblems.broken(found.broken.map(pathInSnapshot)).explain());
+  return { found, tracked: { tags: [...found.broken, ...found.sqlite].slice(0, mostSqliteTags).map(tagOf) } };
+}
+
+/** Such a copy is better than no backup. */
+function withoutDump({ run, warnings }: Attempt, why: string): Addition {
+  run.signal.throwIfAborted();
+  warnings.push(`it is a copy of changing files, which may not open: ${why}. Set backup.stop: true, or backup.dump`);
+  return {};
+}
+
+function shownOf({ copies }: Attempt, volume: OrderVolume): Shown {
+  return { path: snapshotPathOf(volume.source), open: (use) => copies.withDirectory(volume, use) };
+}
+
+/** The snapshot keeps the originals too, for their owners and attributes. restic stores most of their blocks once. */
+async function copySqlite(at: Attempt, files: Databases['sqlite']): Promise<Addition> {
+  const { clock, run, scratch, session, warnings } = at;
+  if (files.length === 0) return {};
+  if (!(await hasTool('sqlite3'))) return withoutDump(at, `${run.order.node_id} lacks the package sqlite3, which copies SQLite`);
+  const volumes = run.order.volumes.filter(({ source }) => files.some((file) => file.source === source));
+  const paths = files.map(pathInSnapshot);
+  try {
+    const spool = await scratch.create(run.order.order_id, { source: '.sqlite', service: session.app.service }, volumes[0]);
+    const shown: Shown = { path: sqlitePath, open: (use) => scratch.with(spool, use) };
+    const all = [shown, ...volumes.map((volume) => shownOf(at, volume))];
+    const [failed] = await scratch.with(spool, ({ held }) =>
+      whileSpaceLasts({ clock, directories: [held], what: 'the copy of SQLite' }, (full) =>
+        runOnEach(sqlite.copy, paths, { shown: all, signal: AbortSignal.any([run.signal, full]) }),
+      ),
+    );
+    if (failed) withoutDump(at, `SQLite could not copy ${failed.path}: ${failed.error}`);
+    return { shown, tags: warnings.length === 0 ? [tags.sqlite] : [] };
+  } catch (thrown) {
+    return withoutDump(at, asPhotonError(thrown).message);
+  }
+}
+
+async function dumpServer(at: Attempt, found: DatabaseFiles[]): Promise<Addition> {
+  const { run, scratch, session } = at;
+  const { order_id: id, volumes } = run.order;
+  const { app } = session;
+  const isOwnDump = !!app.backup?.dump?.length;
+  const only = found.length === 1 ? found[0] : undefined;
+  const kind = kindOfImage(app.run) ?? only?.kind;
+  const work = dumpOf(app, kind);
+  if (!work) return found.length > 0 ? withoutDump(at, `the volumes have ${found.length} databases`) : {};
+  if (!isOwnDump && app.run.image === undefined) return withoutDump(at, 'only a container gets a dump of its database');
+  const spool = await scratch.create(id, { source: '.dump', service: app.service }, volumes[0]);
+  // A default dump asks the server, and needs none of its files.
+  const dump = async (): Promise<void> => {
+    const spec = await specOf(at, work, only?.source);
+    await scratch.with(spool, ({ held }) => writeDump(at, 'script' in work ? withDump(spec, spool, false) : spec, work, held));
+  };
+  const failure = await dump().then(() => undefined, asPhotonError);
+  // Files alone do not prove that the app is their server: it may only store them.
+  if (failure && !isOwnDump && !kindOfImage(app.run) && !(await hadDump(session))) return withoutDump(at, failure.message);
+  if (failure) throw failure;
+  const shown: Shown = { path: dumpPath, open: (use) => scratch.with(spool, use) };
+  const own = isOwnDump ? [tags.ownDump] : [];
+  if (!loadOf(app, kind, isOwnDump)) return { shown, tags: own };
+  if (!kind) return { shown, tags: [...own, tags.load] };
+  // A new server may have created its files only now. A directory that is not in use is not the one of the dump.
+  const { areInUse, servers } = await databasesOf(at);
+  const configured = configuredFilesOf(kind, app, (await session.container()).described);
+  // The load would pass, and a restore would not bring the database back.
+  if (!isOwnDump && !(configured ? volumes.some(({ source }) => source === configured.source) : servers.length > 0)) {
+    at.warnings.push(
+      'it lacks the database, whose data directory is in no volume that is backed up. Include that directory, or set backup.dump: []',
+    );
+    return {};
+  }
+  const files = configured ? [configured] : servers.filter((one) => areInUse && one.kind === kind);
+  if (files.length > 1)
+    throw new PhotonError('conflict', `the volumes have ${files.length} data directories, and a dump replaces only one`, {
+      next: 'Move the others out of the volumes, or set backup.stop: true',
+    });
+  return { shown, tags: [...own, tags.load, tags.database(kind)], excluded: files.flatMap(loadedFilesOf) };
+}
+
+/** Copies of changing files must not take the place of good dumps. */
+async function hadDump({ restic }: Session): Promise<boolean> {
+  return (await restic.snapshots()).find(isFinished)?.tags.includes(tags.load) === true;
+}
+
+/** Files, and no pipe: restic would save whatever it has read when a pipe ends. */
+function writeDump({ clock, run, session, warnings }: Attempt, spec: UnitSpec, work: Work, directory: string): Promise<void> {
+  const what = 'the dump';
+  return whileSpaceLasts({ clock, directories: [directory], what }, async (full) => {
+    const signal = AbortSignal.any([run.signal, full]);
+    if ('script' in work) {
+      // The image's user is unknown. Only root can reach the directory on the machine.
+      await chmod(directory, 0o777);
+      const lack = await session.runOnce(what, spec, { signal, tolerated: partialCode });
+      if (lack !== undefined) warnings.push(lack);
+      return;
+    }
+    const file = await open(`${directory}/${dumpMount.file}`, 'wx', 0o644);
+    try {
+      const output = (bytes: Buffer): Promise<void> =>
+        file.writeFile(bytes).catch((thrown: unknown) => Promise.reject(asFileError(thrown)));
+      await session.runOnce(what, spec, { signal, output });
+      if ((await file.stat()).size > 0) return;
+    } finally {
+      await file.close();
+    }
+    throw new PhotonError('process_failed', 'the dump is empty', { next: 'Let backup.dump write it to its standard output' });
+  });
+}
+
+/** The volumes of an order that exist. One may be missing only if no app has started with it, and no snapshot has it. */
+export async function volumesToSave(
+  { copies, marks, unitOf }: Pick<BackupContext, 'copies' | 'marks' | 'unitOf'>,
+  { app, node_id: node, volumes }: VolumeOrder,
+  snapshots: readonly Snapshot[],
+): Promise<OrderVolume[]> {
+  const existing: OrderVolume[] = [];
+  for (const volume of await directoriesAmong(volumes)) {
+    const { source } = volume;
+    const mark = marks.get(source);
+    if (mark) throw new PhotonError('conflict', `the copy of ${source} on ${node} is ${mark.state}`);
+    const found = await copies.withDirectory(volume, async ({ real }) => ({ point: await mountBelow(real) }));
+    if (found?.point !== undefined) throw unusable(source, `another file system is mounted at ${found.point}, and a backup would lack it`);
+    if (found) existing.push(volume);
+    else if ((app && unitOf(app)) || snapshots.some(({ paths }) => paths.includes(snapshotPathOf(source))))
+      throw new PhotonError('not_found', `${source} no longer exists on ${node}`, { next: 'Restore it, or remove it from the service' });
+  }
+  return existing;
+}
+
+async function save(at: Attempt, additions: Addition[]): Promise<number> {
+  const { run, session } = at;
+  const [own, excluded] = [additions.flatMap((one) => one.tags ?? []), additions.flatMap((one) => one.excluded ?? [])];
+  const snapshots = await session.restic.snapshots();
+  if (run.order.step === 'final') own.push(...sqliteTagsOf(snapshots));
+  const shown = (await volumesToSave(at, run.order, snapshots)).map((volume) => shownOf(at, volume));
+  if (shown.length === 0) throw new PhotonError('not_found', `${run.order.node_id} has no volume or directory of ${session.app.service}`);
+  // restic skips files with the times of the parent's. A write through mmap changes no time, so that one must be of a stopped app too.
+  const isParent = (its: string[]): boolean => !own.includes(tags.stopped) || its.includes(tags.stopped);
+  const parent = snapshots.find((snapshot) => isParent(snapshot.tags))?.id;
+  const all = [...shown, ...additions.flatMap((one) => one.shown ?? [])];
+  const paths = all.map(({ path }) => path);
+  const saved = await session.showing(all, 'repository', (options) =>
+    session.restic.backup(paths, { ...options, tags: own, parent, excluded }),
+  );
+  return saved.bytes;
+}
+
+async function resultOf({ run, session }: Attempt) {
+  const all = await session.restic.snapshots();
+  const own = all.find((snapshot) => snapshot.tags.includes(orderTag(run)));
+  if (!own) throw new PhotonError('process_failed', 'the repository does not list the new snapshot');
+  return { all, own, progress: { snapshot: savedOf(own), snapshots: all.filter(isFinished).slice(0, mostListed).map(savedOf) } };
+}
+
+/** The backup has succeeded, also if the target refuses to delete. */
+async function finish(at: Attempt): Promise<Progress> {
+  const { all, own, progress } = await resultOf(at);
+  const { forget = [], volumes } = at.run.order;
+  const old = (at.session.isAppendOnly ? [] : all)
+    .filter((one) => one !== own && (forget.includes(one.id) || !isFinished(one)))
+    .map(({ id }) => id);
+  const directories = await directoriesAmong(volumes);
+  const files = volumes.filter((one) => !directories.includes(one));
+  const problems = [
+    ...at.warnings,
+    ...files.map(({ source }) => `${source} is a single file, and was not saved: mount its directory, or exclude it`),
+  ];
+  await at.session.restic.forget(old).catch((error: PhotonError) => problems.push(error.explain()));
+  at.run.signal.throwIfAborted();
+  return { ...(old.length > 0 ? (await resultOf(at)).progress : progress), ...(problems.length > 0 && { problem: problems.join('. ') }) };
+}

@@ -1,0 +1,40 @@
+// The handlers of the tasks `backup`, `verify` and `restore`.
+// Guarantees: the containers, secrets and scratch directories of an order are removed after its step, or by the next agent. Only the
+// directories of a prepared restore stay, until its next step.
+import type { Copies } from '#agent/volumes/orders/copies.ts';
+import type { OrderHandler, OrderHandlers, OrderRun, OrderTools, Progress } from '#agent/volumes/orders/handler.ts';
+import { backUp } from './backup.ts';
+import { commitRestore, prepareRestore, verify } from './restore.ts';
+import { Scratch } from './scratch.ts';
+import { type BackupContext, type BackupParts, cleanUp } from './session.ts';
+
+export function backupHandlers(parts: BackupParts, tools: OrderTools, copies: Copies): OrderHandlers {
+  const context: BackupContext = { ...parts, ...tools, copies, scratch: new Scratch(copies, tools.marks, parts.named) };
+  const remove = async (isSelected: (orderId: string) => boolean): Promise<void> => {
+    await cleanUp(context, isSelected);
+    await context.scratch.remove(isSelected);
+  };
+  const removeOf = ({ order }: OrderRun): Promise<void> => remove((id) => id === order.order_id);
+  const tidy =
+    (work: (context: BackupContext, run: OrderRun) => Promise<Progress>): OrderHandler['run'] =>
+    async (run) => {
+      await removeOf(run);
+      try {
+        return await work(context, run);
+      } finally {
+        await removeOf(run);
+      }
+    };
+  const restore: OrderHandler['run'] = async (run) => {
+    const { order_id: own, step } = run.order;
+    if (step === 'commit') await commitRestore(context, run);
+    await removeOf(run);
+    if (step !== 'prepare') return undefined;
+    const result = await prepareRestore(context, run).catch((error: unknown) => removeOf(run).then(() => Promise.reject(error)));
+    await cleanUp(context, (id) => id === own);
+    return result;
+  };
+  // An order may have begun since the list was made.
+  const sweep = (ids: ReadonlySet<string>): Promise<void> => remove((id) => !ids.has(id) && !tools.orderOf(id));
+  return { backup: { run: tidy(backUp), sweep }, verify: { run: tidy(verify) }, restore: { run: restore } };
+}

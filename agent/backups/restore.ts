@@ -1,0 +1,354 @@
+// The tasks `verify` and `restore`: both fill scratch directories from a snapshot, load its dump, and put its copies of SQLite in place.
+// Guarantees: neither changes a volume before the step `commit`, which sets the existing copy aside and renames. A
+// directory inside another one of the same restore gets the data of its own backup.
+import { constants, createReadStream } from 'node:fs';
+import { chmod, copyFile, lstat, rename, rm, stat } from 'node:fs/promises';
+import { basename, dirname } from 'node:path';
+import { withRegularFile } from '#agent/grants/host-paths.ts';
+import { type OpenCopy, unusable } from '#agent/volumes/orders/copies.ts';
+import type { OrderRun, Progress } from '#agent/volumes/orders/handler.ts';
+import { mountBelow } from '#agent/volumes/orders/users.ts';
+import { asPhotonError, type ErrorCode, PhotonError } from '#model/core/errors.ts';
+import { imagesOfOrder, type OrderVolume } from '#model/volumes/orders.ts';
+import { normalizePath } from '#model/core/path.ts';
+import { parseTimestamp } from '#model/core/time.ts';
+import { databaseKinds, dumpMount, loadOf, partialCode } from '#plan/backups/dumps.ts';
+import { isUncheckable, sqlite, sqlitePath } from '#plan/backups/scripts/sqlite.ts';
+import { forLoad, snapshotPathOf, withDump } from '#plan/backups/one-shots.ts';
+import { isInside } from '#plan/volumes/holds.ts';
+import { runProgram } from '#platform/system/exec.ts';
+import { ResticUnfinished, type Snapshot } from '#platform/system/restic.ts';
+import { directoriesAmong } from './backup.ts';
+import { findDatabases, type SqliteFile, sqliteProblems } from './databases.ts';
+import { runOnEach, type Shown } from './sandbox.ts';
+import { requireSpace, scratchOf, whileSpaceLasts, withDirectory } from './scratch.ts';
+import { type BackupContext, dumpPath, isFinished, savedOf, Session, tags } from './session.ts';
+
+/** In the first volume: a dump that the service has no `load` for. */
+const unloadedDump = 'photoncloud.dump';
+
+const checkOuterEveryMs = 50;
+
+/** The directories of a snapshot that are no volumes. */
+const addedPaths = [sqlitePath, dumpPath];
+
+/** Returns where a snapshot has each volume. `db upgrade` gives a database a new volume, which the load of an earlier dump fills. */
+function pathsIn({ paths, tags: own }: Snapshot, volumes: readonly OrderVolume[]): (volume: OrderVolume) => string {
+  const saved = paths.filter((path) => !addedPaths.includes(path));
+  const only = own.includes(tags.load) && saved.length === 1 && volumes.length === 1 ? saved[0] : undefined;
+  return ({ from, source }) => only ?? snapshotPathOf(from ?? source);
+}
+
+/** Failures of the node, which any backup would meet. */
+const ofNode: readonly ErrorCode[] = ['api_denied', 'disk_full', 'engine_failed', 'image_missing', 'policy_refused', 'timeout'];
+
+/** Before it throws, it reports whether the backup may be the cause. */
+export async function verify(context: BackupContext, run: OrderRun): Promise<Progress> {
+  try {
+    return await checkBackup(context, run);
+  } catch (thrown) {
+    run.report({ inconclusive: thrown instanceof ResticUnfinished || ofNode.includes(asPhotonError(thrown).code) });
+    throw thrown;
+  }
+}
+
+async function checkBackup(context: BackupContext, run: OrderRun): Promise<Progress> {
+  const session = await Session.open(context, run, 'read');
+  if (!session.isAppendOnly) await session.restic.unlock();
+  await session.restic.check();
+  const { snapshot } = await chosen(session, run);
+  const pathOf = pathsIn(snapshot, run.order.volumes);
+  // Also the volumes that the app no longer has.
+  const known = run.order.volumes.filter((volume) => snapshot.paths.includes(pathOf(volume)));
+  const others = snapshot.paths.filter((path) => !addedPaths.includes(path) && !known.some((volume) => pathOf(volume) === path));
+  const gone = others.map((path, at) => ({ volume: { source: `.gone-${at}`, service: session.app.service }, path }));
+  const { copied, result, shown } = await fill(context, run, session, snapshot, [
+    ...known.map((volume) => ({ volume, path: pathOf(volume) })),
+    ...gone,
+  ]);
+  if (result.problem !== undefined) throw new PhotonError('process_failed', `the dump loads only in part: ${result.problem}`);
+  const isLoaded = snapshot.tags.includes(tags.load);
+  if (session.app.backup?.dump) return { ...result, opened: isLoaded };
+  const { broken, doubtful, files, servers } = await databasesIn(shown, run.signal, new Set(snapshot.tags));
+  if (broken.length > 0) throw sqliteProblems.broken(broken);
+  const failures = await runOnEach(sqlite.check, files, { shown, signal: run.signal });
+  const damaged = failures.find(({ error }) => !isUncheckable(error));
+  if (damaged)
+    throw new PhotonError('process_failed', `${damaged.path} fails SQLite's integrity_check: ${damaged.error}`, {
+      next: "Check the app's own database. If the app only stores this file, set backup.dump: []",
+    });
+  if (doubtful.length > 0) return { ...result, opened: false, problem: sqliteProblems.doubtful(doubtful) };
+  // A copy of changing files can pass the check, and yet lack transactions.
+  const isConsistent = snapshot.tags.includes(tags.stopped) || files.every((file) => copied.has(file));
+  const hasOnlySqlite = files.length > 0 && servers.length === 0;
+  return { ...result, opened: isConsistent && failures.length === 0 && (isLoaded || hasOnlySqlite) };
+}
+
+/** `files`: those of SQLite, by the paths at which they are shown. `known`: the tags of their snapshot. */
+async function databasesIn(shown: readonly Shown[], signal: AbortSignal, known = new Set<string>()) {
+  const pathOf = ({ below, source }: SqliteFile): string => source + below;
+  const found = await findDatabases(
+    { withDirectory: async ({ source }, use) => shown.find(({ path }) => path === source)?.open(use) },
+    shown.map(({ path }) => ({ source: path, service: '' })),
+    signal,
+    (file) => known.has(tags.sqliteFile(pathOf(file))),
+  );
+  return {
+    servers: found.servers,
+    files: found.sqlite.map(pathOf),
+    broken: found.broken.map(pathOf),
+    doubtful: found.doubtful.map(pathOf),
+  };
+}
+
+/** Returns the paths of the databases that have a copy. */
+async function restoreSqlite(shown: readonly Shown[], signal: AbortSignal): Promise<Set<string>> {
+  const { files } = await databasesIn(
+    shown.filter(({ path }) => path === sqlitePath),
+    signal,
+  );
+  const originals = files.map((file) => file.slice(sqlitePath.length));
+  const [failed] = await runOnEach(sqlite.restore, originals, { shown, signal });
+  if (failed) throw new PhotonError('process_failed', `could not restore ${failed.path}: ${failed.error}`);
+  return new Set(originals);
+}
+
+/** The step `prepare`. */
+export async function prepareRestore(context: BackupContext, run: OrderRun): Promise<Progress> {
+  const { copies, marks, pullImage } = context;
+  const session = await Session.open(context, run, 'read');
+  const { newer, snapshot } = await chosen(session, run);
+  const volumes = await directoriesAmong(run.order.volumes);
+  const pathOf = pathsIn(snapshot, volumes);
+  const absent = volumes.filter((volume) => !snapshot.paths.includes(pathOf(volume)));
+  const names = absent.flatMap(({ from, is_excluded: isExcluded, source }) => (isExcluded ? [] : (from ?? source))).join(', ');
+  if (absent.length === volumes.length) throw new PhotonError('not_found', `the backup ${snapshot.id} has none of the volumes ${names}`);
+  for (const image of run.order.images ?? imagesOfOrder(run.order)) await pullImage(run, image);
+  // A current copy stays if the backup does not have its volume.
+  const kept = absent.flatMap(({ source }) => (marks.get(source) ? [] : source));
+  const replaced = volumesOfMove(context, run).flatMap(({ volume }) => (kept.includes(volume.source) ? [] : volume));
+  const filled = [];
+  for (const volume of volumes.filter(({ source }) => !kept.includes(source))) {
+    await checkReplaceable(context, volume, run.order.node_id);
+    // The commit of an outer directory would take along a scratch directory inside it.
+    const beside = replaced.find((one) => isInside(volume.source, one.source));
+    if (beside) await copies.withDirectory(beside, (copy) => checkMovable(beside, copy));
+    filled.push({ volume, path: pathOf(volume), beside });
+  }
+  const { result } = await fill(context, run, session, snapshot, filled);
+  // The step `commit` must find a way to each inner directory.
+  for (const { volume } of filled) await withInner(context, run, volume, async () => undefined);
+  const problems = [result.problem ?? [], names !== '' ? `the backup ${snapshot.id} does not have ${names}` : []].flat();
+  return {
+    ...result,
+    ...(newer.length > 0 && { snapshots: newer.map(savedOf) }),
+    ...(problems.length > 0 && { problem: problems.join('; ') }),
+  };
+}
+
+/** Throws if a restore must not, or cannot, set aside what the node has under this name. Another program's volume needs a grant. */
+export async function checkReplaceable(
+  { copies, marks }: Pick<BackupContext, 'copies' | 'marks'>,
+  volume: OrderVolume,
+  node: string,
+): Promise<void> {
+  if (volume.must_be_empty && !marks.get(volume.source) && (await copies.hasData(volume)))
+    throw new PhotonError('conflict', `${volume.source} on ${node} is not empty`, { next: 'Move its files away, or choose another node' });
+  await copies.withDirectory(volume, (copy) => checkMovable(volume, copy));
+}
+
+/** The step `commit` has no way back. */
+async function checkMovable({ source }: OrderVolume, { held, real }: OpenCopy): Promise<void> {
+  if (!source.startsWith('/')) return;
+  const [own, parent, entry] = await Promise.all([stat(held), stat(dirname(real)), lstat(source)]);
+  if (own.dev !== parent.dev || !entry.isDirectory())
+    throw unusable(
+      source,
+      'a restore renames it, and it is a mount point or a link. Mount its disk at a directory above it, or use backup restore --as NAME and copy the files',
+    );
+  const point = await mountBelow(real);
+  if (point !== undefined) throw unusable(source, `a restore renames it, and another file system is mounted at ${point}. Unmount that`);
+}
+
+/** Returns the volumes of all orders of a restore, each before those inside it. */
+function volumesOfMove({ ordersOf }: BackupContext, run: OrderRun): { order: string; volume: OrderVolume }[] {
+  return ordersOf(run.order.owner)
+    .flatMap(({ order_id: order, task, volumes }) => (task === 'restore' ? volumes.map((volume) => ({ order, volume })) : []))
+    .sort((a, b) => outerFirst(a.volume, b.volume));
+}
+
+const outerFirst = (a: OrderVolume, b: OrderVolume): number => a.source.length - b.source.length;
+
+/** Calls `use` for each volume inside `outer`, with its path in the scratch directory of `outer`. Creates the parents of that path. */
+async function withInner(
+  context: BackupContext,
+  run: OrderRun,
+  outer: OrderVolume,
+  use: (path: string, hasScratch: boolean) => Promise<unknown>,
+): Promise<void> {
+  const name = scratchNameOf(context, run.order.order_id, outer);
+  for (const { order, volume } of volumesOfMove(context, run).reverse()) {
+    if (!isInside(volume.source, outer.source)) continue;
+    const path = name + normalizePath(volume.source).slice(normalizePath(outer.source).length);
+    const root = await withDirectory(name, async ({ real }) => real);
+    const visit = async ({ held, real }: OpenCopy): Promise<void> => {
+      if (real !== root + dirname(path).slice(name.length)) throw unusable(volume.source, 'a backup has a symlink on the way to it');
+      await use(`${held}/${basename(path)}`, await hasScratch(context, order, volume));
+    };
+    await withDirectory(dirname(path), visit, true);
+  }
+}
+
+/** A forged time must not make the report invalid. */
+const latestMs = Date.UTC(9999, 0);
+
+/** Returns the snapshot with the id, else the newest one until `at`, and some newer ones. An id without `at` has no substitute. */
+export function chooseSnapshot(all: readonly Snapshot[], id: string | undefined, at: string | undefined) {
+  // People see times in whole seconds.
+  const beforeMs = at === undefined ? Number.POSITIVE_INFINITY : (parseTimestamp(at) ?? 0) + 1000;
+  const byTime = id === undefined || at !== undefined ? all.find((one) => one.atMs < beforeMs) : undefined;
+  const snapshot = all.find((one) => one.id === id) ?? byTime;
+  if (!snapshot) return undefined;
+  const newer = all.filter(({ atMs }) => atMs > snapshot.atMs).slice(0, 3);
+  return { snapshot, newer: newer.map((one) => ({ ...one, atMs: Math.min(one.atMs, latestMs) })) };
+}
+
+async function chosen({ app, isAppendOnly, restic }: Session, { order: { at, node_id: node, snapshot: id } }: OrderRun) {
+  const found = chooseSnapshot((await restic.snapshots(id)).filter(isFinished), id, at);
+  if (found) return found;
+  const which = id ?? (at && `of ${at} or earlier`) ?? 'yet';
+  const elsewhere = isAppendOnly
+    ? ''
+    : `. This is the directory of ${node}: for a backup that another node has made, restore with --to NODE`;
+  throw new PhotonError('not_found', `${app.service}/${app.slot} has no backup ${which}`, {
+    next: `See: photoncloud-ctl backup list${elsewhere}`,
+  });
+}
+
+/** `path`: where the snapshot has the volume, if it does. `beside`: the outermost directory of the restore that contains it. */
+type Filled = { volume: OrderVolume; path: string; beside?: OrderVolume | undefined };
+
+/** `result.problem` names the databases that have not loaded, if others have. `shown`: the filled volumes. */
+async function fill({ clock, scratch }: BackupContext, run: OrderRun, session: Session, snapshot: Snapshot, volumes: Filled[]) {
+  const { app, restic } = session;
+  const hasDump = snapshot.paths.includes(dumpPath);
+  const added = addedPaths
+    .filter((path) => snapshot.paths.includes(path))
+    .map((path): Filled => ({ volume: { source: `.${basename(path)}`, service: app.service }, path }));
+  const places: (Filled & { name: string })[] = [];
+  for (const one of [...volumes, ...added]) {
+    if (!/^\/(dump|sqlite|volumes\/[\w%][\w%.-]*)$/.test(one.path))
+      throw new PhotonError('conflict', `no agent has written ${snapshot.id}`);
+    const beside = added.includes(one) ? volumes[0]?.volume : one.beside;
+    places.push({ ...one, name: await scratch.create(run.order.order_id, one.volume, beside) });
+  }
+  const bytes = await restic.sizeOf(snapshot.id);
+  const directories = await Promise.all(places.map(({ name }) => scratch.with(name, async ({ real }) => real)));
+  await requireSpace(directories, bytes, `the backup ${snapshot.id}`);
+  const shown = places.map(({ name, path }) => ({ path, open: <T>(use: (copy: OpenCopy) => Promise<T>) => scratch.with(name, use) }));
+  const paths = places.map(({ path }) => path);
+  // The room may be on another of these disks, and other orders may use it too.
+  const copied = await whileSpaceLasts({ clock, directories, what: `the restore of the backup ${snapshot.id}` }, async (signal) => {
+    await session.showing(shown, 'directories', (options) => restic.restore(snapshot.id, paths, '/', { ...options, signal }));
+    return restoreSqlite(shown, AbortSignal.any([run.signal, signal]));
+  });
+  const spool = places.find(({ path }) => path === dumpPath)?.name ?? '';
+  const withFile = async <T>(use: (file: string) => Promise<T>): Promise<T> => {
+    const used = await scratch.with(spool, ({ held }) =>
+      withRegularFile(`${held}/${dumpMount.file}`, async (file) => [await use(file.held)] as const),
+    );
+    if (!used) throw new PhotonError('process_failed', `the backup ${snapshot.id} has no dump`);
+    return used[0];
+  };
+  const what = 'the load of the dump';
+  const load = async (full: AbortSignal): Promise<string | undefined> => {
+    const kind = databaseKinds.find((one) => snapshot.tags.includes(tags.database(one)));
+    const isOwnDump = snapshot.tags.includes(tags.ownDump);
+    const work = loadOf(app, kind, isOwnDump);
+    if (!work) throw new PhotonError('unsupported', `${app.service} has no command that loads its dump`, { next: 'Set backup.load' });
+    const { described, spec: ofApp } = await session.container();
+    const spec = forLoad(ofApp, work, described, new Map(places.map(({ name, volume }) => [volume.from ?? volume.source, name])));
+    const signal = AbortSignal.any([run.signal, full]);
+    if ('command' in work) return withFile((file) => session.runOnce(what, spec, { signal, input: createReadStream(file) }));
+    return session.runOnce(what, withDump(spec, spool, true), { signal, ...(!isOwnDump && { tolerated: partialCode }) });
+  };
+  const needsLoad = hasDump && snapshot.tags.includes(tags.load);
+  const problem = needsLoad ? await whileSpaceLasts({ clock, directories, what }, load) : undefined;
+  if (hasDump && !needsLoad) await withFile((file) => scratch.with(places[0]?.name ?? '', (to) => keep(file, to)));
+  if (run.order.task === 'restore') await runProgram('sync', ['-f', ...directories]);
+  const result = { snapshot: savedOf(snapshot), total_bytes: bytes, ...(problem !== undefined && { problem }) };
+  return { copied, result, shown: shown.slice(0, volumes.length) };
+}
+
+async function keep(file: string, { held }: OpenCopy): Promise<void> {
+  await rm(`${held}/${unloadedDump}`, { force: true });
+  await copyFile(file, `${held}/${unloadedDump}`, constants.COPYFILE_EXCL);
+  await chmod(`${held}/${unloadedDump}`, 0o600);
+}
+
+/** The step `commit`. A scratch directory that is missing has taken its place already. */
+export async function commitRestore(context: BackupContext, run: OrderRun): Promise<undefined> {
+  const { clock, copies, marks } = context;
+  const { order_id: order, volumes } = run.order;
+  const due: OrderVolume[] = [];
+  for (const volume of volumes.toSorted(outerFirst)) if (await hasScratch(context, order, volume)) due.push(volume);
+  // The mark `outdated` says which order may delete the files later.
+  for (const { source } of due) if (marks.get(source)?.state !== 'outdated') await marks.set({ source, state: 'incoming', order });
+  await copies.unused(run, due);
+  for (const volume of due) {
+    const { source } = volume;
+    for (const outer of volumesOfMove(context, run).filter((one) => isInside(source, one.volume.source)))
+      while (await hasScratch(context, outer.order, outer.volume)) await clock.sleep(checkOuterEveryMs, run.signal);
+    // This backup has the inner directories only as changing files, which their own commits would set aside and keep.
+    await withInner(context, run, volume, async (path, isRestored) => isRestored && runProgram('rm', ['-rf', '--one-file-system', path]));
+    await copies.setAside(volume, order);
+    await marks.set({ source, state: 'incoming', order });
+    await withScratch(context, order, volume, async (from, withOwn) => {
+      await withOwn((to) => rename(from, to));
+      await runProgram('sync', ['-f', dirname(from)]);
+    });
+  }
+  for (const { source } of volumes) if (marks.has({ source, state: 'incoming', order })) await marks.remove(source);
+}
+
+const isDirectory = (path: string): Promise<boolean> =>
+  lstat(path).then(
+    (found) => found.isDirectory(),
+    (error: NodeJS.ErrnoException) => (error.code === 'ENOENT' ? false : Promise.reject(error)),
+  );
+
+async function hasScratch(context: BackupContext, order: string, volume: OrderVolume): Promise<boolean> {
+  return (await withScratch(context, order, volume, isDirectory)) === true;
+}
+
+/** Returns the name of a volume's scratch directory. Its mark says whether it is beside an outer directory. */
+function scratchNameOf({ marks }: BackupContext, order: string, { source }: OrderVolume): string {
+  const name = scratchOf(order, source);
+  return marks.list().find((mark) => basename(mark.source) === basename(name))?.source ?? name;
+}
+
+/** Calls `use` with the path of a volume's scratch directory, and a function that prepares the volume's own. Undefined if it has none. */
+async function withScratch<T>(
+  context: BackupContext,
+  order: string,
+  volume: OrderVolume,
+  use: (from: string, withOwn: (move: (to: string) => Promise<void>) => Promise<void>) => Promise<T>,
+): Promise<T | undefined> {
+  const [{ marks, named }, { source }] = [context, volume];
+  const name = scratchNameOf(context, order, volume);
+  if (!marks.get(name)) return undefined;
+  if (source.startsWith('/'))
+    return withDirectory(dirname(name), ({ held }) =>
+      use(`${held}/${basename(name)}`, (move) =>
+        withDirectory(dirname(source), (parent) => move(`${parent.held}/${basename(source)}`), true),
+      ),
+    );
+  const from = await named?.directoryOf(name);
+  if (from === undefined) return undefined;
+  return use(from, async (move) => {
+    await named?.create(source, (await named.list(new Set([name]))).find((volume) => volume.name === name)?.pool);
+    const to = await named?.directoryOf(source);
+    if (to === undefined) throw unusable(source, 'it is no directory on the machine of the agent');
+    await move(to);
+  });
+}

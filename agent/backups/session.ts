@@ -1,0 +1,251 @@
+// What the tasks `backup`, `verify` and `restore` share during one attempt: restic, and containers like the app's.
+// Guarantees: restic sees only its repository and the given directories. The app's secrets are only in memory, and in no error.
+import type { OneShots, OneShotStreams } from '#agent/core/driver.ts';
+import { withHostPath } from '#agent/grants/host-paths.ts';
+import type { AgentConfig } from '#agent/config/config.ts';
+import type { Copies } from '#agent/volumes/orders/copies.ts';
+import type { OrderRun, OrderTools } from '#agent/volumes/orders/handler.ts';
+import { refused } from '#agent/core/policy.ts';
+import { isVisible } from '#agent/processes/confinement.ts';
+import { InstanceFiles } from '#agent/secrets/instance-files.ts';
+import { ordersDirectory } from '#agent/secrets/memory.ts';
+import { openThroughController } from '#api/repository-client.ts';
+import { unfinishedTag } from '#model/backups/backups.ts';
+import { resolveRun } from '#model/apps/run.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { BackupRepository, SavedSnapshot } from '#model/core/generated.ts';
+import { imagesOfOrder } from '#model/volumes/orders.ts';
+import { scopeOf } from '#model/secrets/secrets.ts';
+import { timestamp } from '#model/core/time.ts';
+import { accessBeyond, hostAccessOf } from '#plan/grants/host-access.ts';
+import { policyRefusal } from '#plan/grants/node-policy.ts';
+import type { DatabaseKind, OrderApp } from '#plan/backups/dumps.ts';
+import { isRemote } from '#plan/backups/repository.ts';
+import { appSpecOf, type Described } from '#plan/backups/one-shots.ts';
+import { directoryOf, secretFilesOf, variablesOf } from '#plan/secrets/contents.ts';
+import type { RestServer } from '#platform/net/rest-relay.ts';
+import type { Clock, MemoryFiles, OpenVolume, UnitSpec, VolumeDirectories } from '#platform/ports.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { type FileOptions, Restic, type ResticKeys, type Snapshot } from '#platform/system/restic.ts';
+import { confined, type Shown, withOpen } from './sandbox.ts';
+import type { Scratch } from './scratch.ts';
+
+export interface BackupParts {
+  config: AgentConfig;
+  clock: Clock;
+  memory: MemoryFiles;
+  named: VolumeDirectories | undefined;
+  oneShots: OneShots | undefined;
+  /** The password of the order's repository, and the secrets of its app. */
+  askKeys: (orderId: string) => Promise<OrderKeys>;
+  /** Leads to the order's repository at an S3 or SFTP target. */
+  reachRepository: (orderId: string, signal: AbortSignal) => RestServer;
+}
+
+interface OrderKeys {
+  keys: ResticKeys;
+  secrets: { name: string; version: string; value: Buffer }[];
+}
+
+export interface BackupContext extends BackupParts, OrderTools {
+  copies: Copies;
+  scratch: Scratch;
+}
+
+/** In a snapshot: the directory of the dump. */
+export const dumpPath = '/dump';
+
+export const sqliteFilePrefix = 'sqlite-file=';
+
+export const tags = {
+  unfinished: unfinishedTag,
+  /** No app wrote meanwhile. */
+  stopped: 'stopped',
+  /** It has a copy of each database of SQLite, and no live files of a database server. */
+  sqlite: 'sqlite',
+  /** The file at this path of the snapshot is a database of SQLite, or was one in an earlier backup. */
+  sqliteFile: (path: string): string => sqliteFilePrefix + sha256Hex(path).slice(0, 16),
+  /** Its dump is from a command of the user. */
+  ownDump: 'own-dump',
+  /** It is complete only after the load of its dump. */
+  load: 'load',
+  /** The load needs a new server of this kind. */
+  database: (kind: DatabaseKind): string => `database=${kind}`,
+} as const;
+
+/** The content is that which a restore uses, so a dump without a load does not count. */
+export function savedOf({ atMs, id, tags: own }: Snapshot): SavedSnapshot {
+  const ofFiles = [tags.stopped, tags.sqlite].find((tag) => own.includes(tag)) ?? 'files';
+  return { id, at: timestamp(atMs), content: own.includes(tags.load) ? 'dump' : ofFiles };
+}
+
+export const isFinished = (snapshot: Snapshot): boolean => !snapshot.tags.includes(tags.unfinished);
+
+/** Removes what the selected orders have left, except their scratch directories. */
+export async function cleanUp({ memory, oneShots }: BackupParts, isSelected: (orderId: string) => boolean): Promise<void> {
+  await oneShots?.remove(isSelected);
+  const root = `${memory.root}/${ordersDirectory}`;
+  for (const name of await diskFiles.list(root)) if (isSelected(name.replace(/.*_/, ''))) await memory.remove(`${root}/${name}`);
+}
+
+const shortestSecret = 4;
+
+export class Session {
+  readonly restic: Restic;
+  readonly app: OrderApp;
+  /** The controller removes old backups and locks then. */
+  readonly isAppendOnly: boolean;
+  readonly #context: BackupContext;
+  readonly #run: OrderRun;
+  readonly #repository: BackupRepository;
+  readonly #keys: OrderKeys;
+  readonly #cache: string | undefined;
+  #hidden: string[] = [];
+  #container: Promise<{ spec: UnitSpec; described: Described }> | undefined;
+
+  /** Opens the repository. */
+  static async open(context: BackupContext, run: OrderRun, purpose: 'read' | 'write'): Promise<Session> {
+    const { app, order_id: id, repository, task } = run.order;
+    if (!app || !repository) throw new PhotonError('invalid_record', `an order of the task ${task} needs an app and a repository`);
+    // Only a backup has one: a verification must read the repository itself.
+    const cache = purpose === 'write' ? `${context.config.data_dir}/restic-cache` : undefined;
+    const server = isRemote(repository) ? context.reachRepository(id, run.signal) : undefined;
+    const session = new Session(context, run, { app, repository, keys: await context.askKeys(id), cache, server });
+    // The app is stopped, and the previous step has opened it.
+    if (run.order.step === 'final') return session;
+    if (server) await openThroughController(server);
+    else await session.#withTarget(async () => session.restic.open(purpose), purpose === 'read');
+    return session;
+  }
+
+  private constructor(context: BackupContext, run: OrderRun, { app, cache, keys, repository, server }: Opened) {
+    this.restic = new Restic(repository, keys.keys, { signal: run.signal, clock: context.clock, server, ...(cache && { cache }) });
+    this.app = app;
+    this.isAppendOnly = server !== undefined;
+    this.#context = context;
+    this.#run = run;
+    this.#repository = repository;
+    this.#keys = keys;
+    this.#cache = cache;
+  }
+
+  /** Calls `use` with the options that show these directories to restic. It writes either to them, or to its repository. */
+  async showing<T>(shown: readonly Shown[], writes: 'directories' | 'repository', use: (options: FileOptions) => Promise<T>): Promise<T> {
+    const program = await this.restic.program();
+    const isReadOnly = writes === 'repository';
+    const own = (path: string, kind: OpenVolume['kind']): OpenVolume => ({
+      path,
+      real: path,
+      held: path,
+      kind,
+      isReadOnly: kind === 'file',
+    });
+    const tools = [
+      ...(isVisible(program, { volumes: [] }) ? [] : [own(program, 'file')]),
+      ...(this.#cache === undefined ? [] : [own(this.#cache, 'directory')]),
+    ];
+    const withAll = (target: OpenVolume[]): Promise<T> =>
+      withOpen(shown, isReadOnly, (opened) =>
+        use({ confine: (command) => confined([...tools, ...target, ...opened], program, command), onProgress: this.#progress() }),
+      );
+    return this.#withTarget(withAll, !isReadOnly);
+  }
+
+  /** A directory as a target is within the node's policy and needs its mount, like the path of a service. */
+  async #withTarget<T>(use: (target: OpenVolume[]) => Promise<T>, isReadOnly: boolean): Promise<T> {
+    const { path: below, storage, target } = this.#repository;
+    if (storage.type !== 'directory') return use([]);
+    const asked = { kind: isReadOnly ? 'read' : 'write', path: storage.location, field: `the target ${target}` } as const;
+    return withHostPath(asked, this.#context.config.policy.host_access, ({ held, real }) =>
+      use([{ path: `${storage.location}/${below}`, real: `${real}/${below}`, held: `${held}/${below}`, kind: 'directory', isReadOnly }]),
+    );
+  }
+
+  #progress(): NonNullable<FileOptions['onProgress']> {
+    const { clock } = this.#context;
+    const sinceMs = clock.monotonic();
+    return (bytes, total) =>
+      this.#run.report({
+        bytes,
+        total_bytes: total,
+        bytes_per_s: Math.round((1000 * bytes) / Math.max(1000, clock.monotonic() - sinceMs)),
+      });
+  }
+
+  /** The app's container, after its image is pulled and its secrets are written. Throws `policy_refused`. */
+  container(): Promise<{ spec: UnitSpec; described: Described }> {
+    return (this.#container ??= this.#prepare());
+  }
+
+  async #prepare(): Promise<{ spec: UnitSpec; described: Described }> {
+    const { config, grantOf, memory, pullImage } = this.#context;
+    const { app } = this;
+    const { node_id: nodeId, order_id: orderId } = this.#run.order;
+    const refusal = policyRefusal(config.policy, app);
+    if (refusal) throw refused(refusal);
+    const grant = grantOf(app.service);
+    const granted = [grant, ...(grant?.previous ?? [])].flatMap((terms) => terms?.access ?? []);
+    const [lacking] = accessBeyond(granted, hostAccessOf(app.run));
+    if (lacking !== undefined) throw new PhotonError('policy_refused', `${app.service} has no grant for ${lacking}`);
+    for (const image of imagesOfOrder(this.#run.order)) await pullImage(this.#run, image);
+    const root = `${memory.root}/${ordersDirectory}`;
+    await this.#writeSecrets({ ...memory, root });
+    const secretsDirectory = directoryOf(root, `${app.service}/${orderId}`);
+    const spec = appSpecOf(app, { clusterId: config.cluster.cluster_id, nodeId, orderId, secretsDirectory });
+    return { spec, described: await this.#oneShots().describe(spec) };
+  }
+
+  async #writeSecrets(memory: MemoryFiles): Promise<void> {
+    const run = resolveRun(this.app.run);
+    const uses = (run.secrets ?? []).map((use) => ({ ...use, version: use.version ?? '' }));
+    if (uses.length === 0) return;
+    const get = ({ name, version }: { name: string; version: string }): Buffer => {
+      const found = this.#keys.secrets.find((one) => one.name === name && one.version === version);
+      if (!found) throw new PhotonError('not_found', `the secret ${name} no longer has the version that ${this.app.service} uses`);
+      return found.value;
+    };
+    const values = uses.map((use) => ({ use, value: get(use) }));
+    this.#hidden = [...values.map(({ value }) => value.toString()), ...Object.values(variablesOf(values))]
+      .flatMap((text) => text.split('\n').map((line) => line.trim()))
+      .filter((text) => text.length >= shortestSecret)
+      .sort((a, b) => b.length - a.length);
+    const state = { revision: '', versions: [] };
+    const about = { service: this.app.service, instance: this.#run.order.order_id, scope: scopeOf(this.app.stack) };
+    await memory.makeDirectory(memory.root, 0o700);
+    const write = { ...about, uses, files: secretFilesOf(run), isNew: true, isContainer: true, during: state, after: state };
+    await new InstanceFiles(memory, { get }).write(write);
+  }
+
+  /**
+   * Runs a container, and throws `process_failed` unless it succeeds. `what`: such as `the dump`. If it exits with the code `tolerated`,
+   * returns the last lines of its errors.
+   */
+  async runOnce(what: string, spec: UnitSpec, { signal, tolerated, ...streams }: RunOnce): Promise<string | undefined> {
+    const { code, errors } = await this.#oneShots().run(spec, streams, signal);
+    if (code === 0) return undefined;
+    const safe = this.#hidden.reduce((text, secret) => text.replaceAll(secret, '***'), errors);
+    const lines = safe.split('\n').map((line) => line.replaceAll(/[\s\p{Cc}]+/gu, ' ').trim());
+    const said = lines.filter(Boolean).slice(-3).join('; ').slice(-500);
+    if (code === tolerated) return said;
+    throw new PhotonError('process_failed', `${what} failed with exit code ${code}${said && `: ${said}`}`);
+  }
+
+  #oneShots(): OneShots {
+    if (this.#context.oneShots && this.app.run.image !== undefined) return this.#context.oneShots;
+    throw new PhotonError('unsupported', `dumps and hooks need a container, and ${this.app.service} has none on this node`);
+  }
+}
+
+interface RunOnce extends OneShotStreams {
+  signal: AbortSignal;
+  tolerated?: number;
+}
+
+interface Opened {
+  app: OrderApp;
+  repository: BackupRepository;
+  keys: OrderKeys;
+  cache: string | undefined;
+  server: RestServer | undefined;
+}

@@ -1,0 +1,91 @@
+// Backups of a directory with SQLite, and their verification, with this machine's restic and sqlite3.
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { Copies } from '#agent/volumes/orders/copies.ts';
+import type { Progress } from '#agent/volumes/orders/handler.ts';
+import { Marks } from '#agent/volumes/orders/marks.ts';
+import type { VolumeOrder } from '#model/core/generated.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { systemClock as clock } from '#platform/time/clock.ts';
+import { backUp } from './backup.ts';
+import { verify } from './restore.ts';
+import { Scratch } from './scratch.ts';
+import type { BackupContext } from './session.ts';
+
+/** Its directory has two databases, and a file of another format. */
+function appOn(t: TestContext) {
+  const root = realpathSync(mkdtempSync(join(tmpdir(), 'photoncloud-verify-')));
+  t.after(() => rmSync(root, { recursive: true }));
+  const [source, location] = [join(root, 'data'), join(root, 'target')];
+  for (const directory of [source, location, join(root, 'restic-cache')]) mkdirSync(directory);
+  const sh = (script: string): unknown => execFileSync('sh', ['-ec', script], { cwd: source });
+  sh("for name in app cache; do sqlite3 $name.db 'CREATE TABLE rows (n)'; done; head -c 4096 /dev/urandom >bolt.db");
+  const marks = new Marks(diskFiles, join(root, 'marks'), () => undefined);
+  const [usersOf, grantOf] = [() => [], () => ({ service: 'web', access: [`write:${source}`, `write:${source}/.sqlite`] })];
+  const copies = new Copies({ clock, named: undefined, ceiling: undefined, marks, usersOf, grantOf });
+  const scratch = new Scratch(copies, marks, undefined);
+  // Without Docker there is no named volume, so the copies of SQLite go beside the directory.
+  const create = scratch.create.bind(scratch);
+  scratch.create = (id, volume, beside) => create(id, { ...volume, source: resolve(source, volume.source) }, beside);
+  const config = { data_dir: root, policy: {} } as BackupContext['config'];
+  const askKeys = async () => ({ keys: { password: 'secret' }, secrets: [] });
+  const context: Partial<BackupContext> = { askKeys, clock, config, copies, marks, scratch, usersOf };
+  let count = 0;
+  const run = async (task: 'backup' | 'verify', more: Partial<VolumeOrder> = {}): Promise<Progress> => {
+    const order: VolumeOrder = {
+      node_id: 'n1',
+      order_id: `order-${(count += 1)}`,
+      owner: 'backup/web/0',
+      task,
+      volumes: [{ source, service: 'web' }],
+      app: { service: 'web', slot: 0, run: { image: 'built' } },
+      repository: { target: 'disk', path: 'web', storage: { type: 'directory', location } },
+      ...more,
+    };
+    try {
+      return await (task === 'backup' ? backUp : verify)(context as BackupContext, { order, signal: t.signal, report: () => undefined });
+    } finally {
+      await scratch.remove(() => true);
+    }
+  };
+  return { sh, run, backUp: () => run('backup', { content: 'dump' }) };
+}
+
+const namesApp = /SQLite can no longer open \/volumes\/\S+\/app\.db: /;
+
+test('a database without its header fails the verification of each later backup, until the app deletes it', async (t) => {
+  const app = appOn(t);
+  assert.equal((await app.backUp()).problem, undefined);
+  for (const damage of ['dd if=/dev/zero of=app.db bs=100 count=1 conv=notrunc status=none', ': >app.db']) {
+    app.sh(damage);
+    const { problem } = await app.backUp();
+    await assert.rejects(app.run('verify'), namesApp);
+    assert.match(problem ?? '', namesApp);
+  }
+  app.sh('rm app.db');
+  assert.equal((await app.backUp()).problem, undefined);
+  assert.equal((await app.run('verify')).opened, true);
+});
+
+test('a backup with a stop notices an emptied database, and one backup with dump: [] accepts the file', async (t) => {
+  const app = appOn(t);
+  await app.run('backup');
+  app.sh(': >app.db');
+  for (const step of ['prepare', 'final'] as const) await app.run('backup', { step });
+  await assert.rejects(app.run('verify'), namesApp);
+  await app.run('backup', { app: { service: 'web', slot: 0, run: { image: 'built' }, backup: { dump: [] } } });
+  assert.equal((await app.backUp()).problem, undefined);
+});
+
+test('a file with a WAL and no header makes even the first backup only readable', async (t) => {
+  const app = appOn(t);
+  app.sh(`sqlite3 app.db '.dbconfig no_ckpt_on_close on' 'PRAGMA journal_mode = WAL; INSERT INTO rows VALUES (1)'; : >app.db`);
+  await app.backUp();
+  const { opened, problem } = await app.run('verify');
+  assert.equal(opened, false);
+  assert.match(problem ?? '', /app\.db: damaged or encrypted/);
+});

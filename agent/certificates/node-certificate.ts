@@ -1,0 +1,125 @@
+// The node's own certificate on disk. The agent uses it to request all other certificates.
+// Guarantees: uses only a complete certificate of this node. Notices a new one from `join` without a restart. If controllers accept none,
+// the agent logs that once, with the fix, and saves it, so that `join` requests a new one.
+import { dirname } from 'node:path';
+import type { Clock, Files, Log, Signer } from '#platform/ports.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { nextStep } from '#model/explain/advice.ts';
+import type { Credentials } from '#api/signer-client.ts';
+import { identityProblem } from '#plan/certificates/node-certificate.ts';
+import type { CertificateView, IdentityView } from '#plan/core/node/snapshot.ts';
+import { Certificates } from './certificate-store.ts';
+import { type AgentConfig, defaultConfigFile, pathsOf } from '#agent/config/config.ts';
+import { readControllers } from './controller-addresses.ts';
+import { TrustBundle } from './trust-bundle.ts';
+
+/** The certificates of the configured node. `bundle`: for callers that share it. */
+export function nodeCertificates(
+  { data_dir, cluster, node }: AgentConfig,
+  files: Files,
+  clock: Clock,
+  bundle = new TrustBundle(files, pathsOf(data_dir).bundle),
+): Certificates {
+  const identity = { clusterId: cluster.cluster_id, kind: 'node', name: node.node_id } as const;
+  return new Certificates({ files, clock, directory: pathsOf(data_dir).identity, bundle, identity });
+}
+
+/** A file beside a certificate that has not expired, but that controllers refuse. */
+const markOf = ({ certFile }: CertificateView): string => `${dirname(certFile)}/refused`;
+
+/** Whether this machine has joined. `invalid`: it has, but its certificate has expired or is known to be refused. */
+export async function hasJoined(config: AgentConfig, files: Files, clock: Clock): Promise<boolean | 'invalid'> {
+  const certificates = nodeCertificates(config, files, clock);
+  await certificates.scan();
+  const certificate = certificates.current();
+  if (!certificate) return false;
+  return certificate.state === 'expired' || (await files.read(markOf(certificate))) !== undefined ? 'invalid' : true;
+}
+
+/** Saves that controllers refuse the certificate. If the disk is full, the next run of the agent does it. */
+export async function noteRefused(config: AgentConfig, files: Files, clock: Clock): Promise<void> {
+  const certificates = nodeCertificates(config, files, clock);
+  await certificates.scan();
+  const certificate = certificates.current();
+  if (certificate) await files.write(markOf(certificate), '', 0o600).catch(() => undefined);
+}
+
+/** Adds revocation and issuer facts to a certificate from disk. */
+export type CertificateCheck = (certificate: CertificateView) => CertificateView;
+
+/** The credentials for controllers. Throws `api_denied`, with the fix, if there are none that they accept. */
+export async function readCredentials(config: AgentConfig, files: Files, clock: Clock): Promise<Credentials> {
+  const { certificate, joinLine } = await look(nodeCertificates(config, files, clock), config, files);
+  const problem = identityProblem(config.node.node_id, { certificate, joinLine });
+  if (problem) throw new PhotonError('api_denied', problem.message, { next: problem.next });
+  const { bundle } = pathsOf(config.data_dir);
+  if ((await new TrustBundle(files, bundle).fingerprints(true)).length === 0)
+    throw new PhotonError('api_denied', 'contains no root CA, so the agent can trust no controller', {
+      where: bundle,
+      next: nextStep('identity_lost', { node: config.node.node_id }),
+    });
+  const read = async (path = ''): Promise<string> => (await files.read(path)) ?? '';
+  return {
+    certPem: await read(certificate?.certFile),
+    keyPem: await read(certificate?.keyFile),
+    bundlePem: await read(bundle),
+  };
+}
+
+async function look(certificates: Certificates, config: AgentConfig, files: Files): Promise<IdentityView> {
+  const { file, data_dir } = config;
+  await certificates.scan();
+  const [root = 'HEX'] = await new TrustBundle(files, pathsOf(data_dir).bundle).fingerprints(true);
+  const apis = (await readControllers(config, files)).join(' ') || 'https://HOST:PORT';
+  const flag = file === undefined || file === defaultConfigFile ? '' : ` --config ${file}`;
+  const joinLine = `photoncloud-agent join ${apis} --token TOKEN --ca-fingerprint sha256:${root}${flag}`;
+  return { certificate: certificates.current(), joinLine };
+}
+
+export interface NodeIdentityOptions {
+  config: AgentConfig;
+  files: Files;
+  clock: Clock;
+  log: Log;
+  /** The roots that all programs of the node trust. */
+  bundle: TrustBundle;
+}
+
+/** The node's certificate during a run of the agent. */
+export class NodeIdentity {
+  readonly #options: NodeIdentityOptions;
+  readonly #certificates: Certificates;
+  #joinLine = '';
+  #lastProblem: string | undefined;
+
+  constructor(options: NodeIdentityOptions) {
+    this.#options = options;
+    this.#certificates = nodeCertificates(options.config, options.files, options.clock, options.bundle);
+  }
+
+  /** The certificate as of the last read. */
+  current(): CertificateView | undefined {
+    return this.#certificates.current();
+  }
+
+  /** The certificate as of the last read. Reads the disk again if `fresh`, or if the node needs a new certificate. */
+  async view(fresh: boolean, check: CertificateCheck): Promise<IdentityView> {
+    const { config, files, clock, log } = this.#options;
+    if (fresh || this.#lastProblem !== undefined || this.current()?.state !== 'good')
+      this.#joinLine = (await look(this.#certificates, config, files)).joinLine;
+    const certificate = this.current();
+    const view = { certificate: certificate && check(certificate), joinLine: this.#joinLine };
+    const problem = identityProblem(config.node.node_id, view);
+    if (problem && this.#lastProblem !== problem.message) {
+      log.error({}, `${problem.message}. ${problem.next}`);
+      await noteRefused(config, files, clock);
+    } else if (!problem && this.#lastProblem !== undefined) log.info({}, 'the certificate of this node is valid again');
+    this.#lastProblem = problem?.message;
+    return view;
+  }
+
+  async renew(signer: Signer): Promise<void> {
+    await this.#certificates.issue(signer);
+    await this.#certificates.prune(this.#certificates.previous());
+  }
+}

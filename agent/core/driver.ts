@@ -1,0 +1,77 @@
+// The interface that each driver implements. `src/model/core/drivers.ts` says which of its optional parts a driver must have.
+import type { Readable } from 'node:stream';
+import type { AgentConfig } from '#agent/config/config.ts';
+import type { FindDebugTarget } from '#agent/apps/debug/sessions.ts';
+import type { LocalPolicy } from './policy.ts';
+import type { LogFiles } from '#agent/processes/log-file.ts';
+import type { LocalStarter } from '#agent/processes/supervisor.ts';
+import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
+import type { Usage } from '#plan/explain/usage/usage.ts';
+import type { DataQuery, ForeignData } from '#plan/volumes/foreign.ts';
+import type { Clock, Engine, Log, MayUseImage, Unit, UnitSpec, VolumeDirectories } from '#platform/ports.ts';
+import type { StateFiles } from '#platform/system/state-files.ts';
+
+/** The images that people have pushed for this cluster. */
+export interface PushStore {
+  /** Their ids. Throws engine_*. */
+  listPushed(): Promise<string[]>;
+  /** Loads an archive as `docker save` writes it, whose image has the given tag. Throws the error of the archive, and engine_*. */
+  load(id: string, archive: (tag: string) => AsyncIterable<Buffer>): Promise<void>;
+}
+
+/** Containers that run once for an order, with `UnitSpec.order`. Their image must be on the node. All methods throw engine_*. */
+export interface OneShots {
+  /** The app's volumes with those of its image, and its whole command. */
+  describe(app: UnitSpec): Promise<{ volumes: UnitSpec['volumes']; command: string[] }>;
+  /** Runs a container to its end, or until the signal, and removes it. Resolves with its exit code and the end of its error output. */
+  run(spec: UnitSpec, streams: OneShotStreams, signal: AbortSignal): Promise<{ code: number; errors: string }>;
+  /** Removes the containers of the selected orders. */
+  remove(isSelected: (orderId: string) => boolean): Promise<void>;
+}
+
+export interface OneShotStreams {
+  input?: Readable;
+  output?: (bytes: Buffer) => Promise<void>;
+}
+
+/** One way to run apps on this node. The agent's loop uses only `engine`; the other parts serve people and metrics. */
+export interface Driver {
+  /** Runs the units. Undefined if the driver is disabled, and only lets people inspect the units that it has left. */
+  readonly engine: Engine | undefined;
+  /**
+   * The output of an instance; undefined if the driver has no unit of it. It ends after the current output; with `follow`, when the unit is
+   * removed or the signal fires. Throws engine_*.
+   */
+  readLogs(instanceId: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined>;
+  /** The usage of running units of this driver, in their order. Never rejects: what can't be read is absent. */
+  measure(units: readonly Unit[]): Promise<Usage[]>;
+  /** Prepares commands beside apps, and removes those that a previous agent has left. Called once, if the agent serves its API. */
+  openDebug(policy: LocalPolicy, mayUse: MayUseImage): FindDebugTarget;
+  readonly pushes?: PushStore;
+  readonly directories?: VolumeDirectories;
+  /** The data of other programs. Both methods throw engine_*. */
+  readonly foreign?: { find(query: DataQuery): Promise<ForeignData[]>; hasProject(name: string): Promise<boolean> };
+  readonly oneShots?: OneShots;
+  storageDirectories?(): StorageDirectories;
+}
+
+/** Where a driver keeps its data. A directory is undefined if it is on another machine, or not known yet. */
+export interface StorageDirectories {
+  images?: string | undefined;
+  volumes?: string | undefined;
+}
+
+/** What the agent gives to each driver. */
+export interface DriverContext {
+  config: AgentConfig;
+  clock: Clock;
+  log: Log;
+  files: StateFiles;
+  /** Starts detached processes. */
+  starter: LocalStarter;
+  /** The output of those processes. */
+  logFiles: LogFiles;
+}
+
+/** Builds a driver without waiting for another program. Returns undefined if it is disabled. Throws `invalid_config`. */
+export type OpenDriver = (context: DriverContext) => Driver | undefined;

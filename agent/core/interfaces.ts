@@ -1,0 +1,137 @@
+// Everything that an agent uses outside itself, real or simulated.
+import type { LoginRequest } from '#api/protocol.ts';
+import type {
+  CaddyAdmin,
+  Clock,
+  ClusterLogin,
+  Files,
+  Log,
+  MemoryFiles,
+  PacketFilter,
+  Prober,
+  ProcessStarter,
+  Random,
+  SidecarAdmin,
+  Signer,
+  Store,
+} from '#platform/ports.ts';
+import type { UnusableDisk } from '#plan/core/node/snapshot.ts';
+import type { DiskSpace } from '#plan/explain/usage/usage.ts';
+import type { UserIds } from '#agent/processes/users.ts';
+import type { Engines } from './engines.ts';
+import type { LocalPolicy } from './policy.ts';
+import type { StateFiles } from '#platform/system/state-files.ts';
+import type { PushedImages } from '#agent/images/pushed-images.ts';
+import type { HostChecks } from '#agent/ingress/host-checks.ts';
+import type { Platform } from '#plan/apps/instances/report.ts';
+import type { OrderHandlers, OrderTools } from '#agent/volumes/orders/handler.ts';
+import type { LocalNetwork } from '#agent/ingress/local-names/responder.ts';
+import type { Part } from './part.ts';
+import type { ConditionView } from '#plan/core/conditions.ts';
+import type { FindCopy } from '#agent/volumes/copy-ids.ts';
+
+/** Facts about the machine. */
+export interface MachineFacts {
+  machineId: string;
+  bootId: string;
+  hostname: string;
+  cpuMillicores: number;
+  memoryBytes: number;
+  /** As it is now: devices come and go. Never rejects. */
+  platform(): Promise<Platform>;
+}
+
+/** Current addresses of the machine. They may change while an agent runs. */
+export interface MachineAddresses {
+  /** Whether the machine has this address. */
+  has(address: string): Promise<boolean>;
+  /**
+   * The machine's own address on the route to the first of these hosts that is another machine, or on the default route; undefined if there
+   * is none.
+   */
+  towards(hosts: readonly string[]): Promise<string | undefined>;
+}
+
+/** The user of the sidecars, who is not root. */
+export interface SidecarUser extends UserIds {
+  /** The same files, but the user can read those that are written from now on. */
+  shared(files: Files): Files;
+  /** Call before each start of a sidecar. Repairs the permissions of existing files, also those of a sidecar that ran as root. */
+  prepare(): Promise<void>;
+}
+
+export interface AgentInterfaces {
+  /** Called after each successful pass. */
+  watchdog?: () => void;
+  store: Store;
+  /** Current endpoints of the store. Default: the configured ones. */
+  storeEndpoints?: () => readonly string[];
+  /** Absent if the node has no controller to ask. */
+  controllers?: { apis(): string[] };
+  clock: Clock;
+  random: Random;
+  log: Log;
+  files: StateFiles;
+  /** For the secrets of instances. */
+  memory: MemoryFiles;
+  facts: MachineFacts;
+  addresses: MachineAddresses;
+  /** User of the agent. */
+  uid: number;
+  /** Version of the program. */
+  version: string;
+  policy: LocalPolicy;
+  engines: Engines;
+  /** Starts the sidecar and a managed Caddy. */
+  processes: ProcessStarter;
+  prober: Prober;
+  /** Reboots the machine, or rejects with the reason. Absent if the agent has no machine of its own. */
+  reboot?: () => Promise<void>;
+  /** Absent unless the agent runs as the unit of an installation. */
+  ufw?: (Part & { conditions(): ConditionView[] }) | undefined;
+  /** Absent if the node is in no WireGuard mesh. */
+  wireguard?: (Part & { conditions(): ConditionView[] }) | undefined;
+  /** Absent if no controller is configured. */
+  signer?: Signer;
+  /** The same. Never rejects. */
+  askLogin?: (request: LoginRequest) => Promise<ClusterLogin>;
+  /** Absent if caddy.mode is off. */
+  caddy?: CaddyAdmin;
+  /** Absent if caddy.mode is off. */
+  hosts?: HostChecks;
+  /** For the `.local` names of routes. */
+  localNetwork?: LocalNetwork;
+  /** The uid of `caddy.user`; undefined if the machine has no such user. Absent if caddy.mode is off. */
+  findCaddyUid?: () => Promise<number | undefined>;
+  /** Prepares the next start of a managed Caddy as another user than the agent's; absent if the agent can't change users. */
+  prepareCaddyUser?: () => Promise<UserIds | undefined>;
+  /** Absent if the agent must leave the packet filter alone. */
+  packetFilter?: PacketFilter;
+  sidecar: (socketPath: string) => SidecarAdmin;
+  /** Absent if the sidecar runs as the agent's user. */
+  sidecarUser?: SidecarUser;
+  /** Identifies the sidecar's build that was installed when this agent started. */
+  sidecarProgram?: string;
+  /** Keeps the output of an instance before its unit is removed. Never rejects. */
+  keepLogs?: (service: string, instanceId: string) => Promise<void>;
+  /** Learns in each pass which instances people can reach through this agent. */
+  tunnels?: Part;
+  /** Learns which instances run here. */
+  usage?: Part;
+  /** The disk with the engines' images, or their volumes; undefined if it is on another machine, or not known yet. */
+  engineDisk?: (content: 'images' | 'volumes') => Promise<DiskSpace | undefined>;
+  /** Of the disks with `data_dir` and with the engines' storage. Never rejects. */
+  unusableDisks?: () => Promise<UnusableDisk[]>;
+  /** Learns which volumes are in use. */
+  volumes?: Part;
+  /** Without it, the agent neither identifies nor checks copies of volumes. */
+  findCopy?: FindCopy;
+  /** The handlers of orders; without them, each order fails. */
+  openHandlers?: (tools: OrderTools) => OrderHandlers;
+  /** Absent without a controller, which writes each push to the audit. */
+  pushed?: Pick<PushedImages, 'ids' | 'part'>;
+  /** Port of this agent's API; absent if it serves none. */
+  apiPort?: number;
+  /** Environment of the sidecar and Caddy. */
+  environment: Record<string, string>;
+}

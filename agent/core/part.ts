@@ -1,0 +1,42 @@
+// The interface of the agent's parts. agent.ts has the list of them.
+// Guarantees: parts start, follow and close one after another, in the order of the list. No pass runs before the last part has started, or
+// after the first has begun to close. A part that fails to close keeps no other part open.
+import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { NodePlan, NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import type { StoreReading } from '#agent/store/desired.ts';
+
+/** What one pass has observed and planned. */
+export interface PassResult {
+  /** The desired state. It counts as `trusted` only while the agent has a session. */
+  reading: StoreReading;
+  snapshot: NodeSnapshot;
+  /** The instances of this node, desired or found. */
+  work: readonly LocalInstance[];
+  plan: NodePlan;
+}
+
+/** Work or state that lives as long as the agent. A part implements the steps that it needs. Its constructor starts nothing. */
+export interface Part {
+  /** Loads saved state, and opens watches and timers. Must not wait for the store. If it throws, the agent does not start. */
+  start?(): void | Promise<void>;
+  /**
+   * Called in each pass, also while the store is not trusted. The later parts and the next pass wait for it, so slow work must run in the
+   * background. If it throws, the later parts miss this pass, and the pass is retried.
+   */
+  follow?(pass: PassResult): void | Promise<void>;
+  /** Ends watches and timers, but no app. Running work gets `graceMs`. Also called if the part has not started. */
+  close?(graceMs: number): void | Promise<void>;
+}
+
+/** Closes every part. If some fail, rejects at the end with the first error. */
+export async function closeParts(parts: readonly Part[], graceMs: number): Promise<void> {
+  const errors: unknown[] = [];
+  for (const part of parts) {
+    try {
+      await part.close?.(graceMs);
+    } catch (thrown) {
+      errors.push(thrown);
+    }
+  }
+  if (errors.length > 0) throw errors[0];
+}

@@ -1,0 +1,95 @@
+// Measures the usage of the machine, and asks the drivers for that of their units.
+// Guarantees: never rejects; what can't be read is absent.
+import { constants } from 'node:fs';
+import { access, stat, statfs } from 'node:fs/promises';
+import type { DriverName } from '#model/core/generated.ts';
+import type { Driver, StorageDirectories } from '#agent/core/driver.ts';
+import { isFull } from '#plan/volumes/disks.ts';
+import type { UnusableDisk } from '#plan/core/node/snapshot.ts';
+import type { Unit } from '#plan/core/unit.ts';
+import { usageOfMachine } from '#plan/explain/usage/files.ts';
+import type { DiskSpace, Usage } from '#plan/explain/usage/usage.ts';
+import { listKernelDirectory as list, readKernelFile as read } from '#agent/processes/kernel-files.ts';
+
+/** A unit, and the driver that measures it. */
+export interface RunningUnit {
+  driver: DriverName;
+  unit: Unit;
+}
+
+/** Reads counters once. `UsageMeter` computes rates from them. */
+export interface Measure {
+  /** In the order of the units. */
+  units(units: readonly RunningUnit[]): Promise<Usage[]>;
+  machine(): Promise<{ usage: Usage; disks: DiskSpace[] }>;
+}
+
+/** Reports the disks with `dataDir`, and with the drivers' storage. */
+export function createMeasure(dataDir: string, drivers: readonly Driver[]): Measure {
+  return {
+    units: async (units) => {
+      const measured = drivers.map(async (driver) => {
+        const own = units.filter((one) => one.driver === driver.engine?.driver);
+        const usages = await driver.measure(own.map(({ unit }) => unit));
+        return own.map((one, at) => [one, usages[at]] as const);
+      });
+      const usages = new Map((await Promise.all(measured)).flat());
+      return units.map((one) => usages.get(one) ?? {});
+    },
+    machine: async () => {
+      const [usage, disks] = await Promise.all([ofMachine(), spaceOf([dataDir, ...storageOf(drivers)])]);
+      return { usage, disks };
+    },
+  };
+}
+
+/** The disk with the node's images, or with its volumes; undefined if it is on another machine, or not known yet. */
+export async function engineDiskOf(drivers: readonly Driver[], content: keyof StorageDirectories): Promise<DiskSpace | undefined> {
+  return (await spaceOf(drivers.flatMap((driver) => driver.storageDirectories?.()[content] ?? [])))[0];
+}
+
+/** Those of `dataDir` and the drivers' storage that are full or read-only. */
+export async function unusableDisksOf(dataDir: string, drivers: readonly Driver[]): Promise<UnusableDisk[]> {
+  const found: UnusableDisk[] = [];
+  for (const path of [dataDir, ...storageOf(drivers)]) {
+    // The agent's unit may make a directory read-only for the agent alone.
+    if ((await writeError(path)) === 'EROFS' && (await writeError(`/proc/1/root${path}`))) found.push({ path, problem: 'read_only' });
+    else if (await statfs(path).then(isFull, () => false)) found.push({ path, problem: 'full' });
+  }
+  return found;
+}
+
+function writeError(path: string): Promise<string | undefined> {
+  return access(path, constants.W_OK).then(
+    () => undefined,
+    ({ code }: NodeJS.ErrnoException) => code,
+  );
+}
+
+function storageOf(drivers: readonly Driver[]): string[] {
+  const all = drivers.map((driver) => driver.storageDirectories?.() ?? {});
+  return [...new Set(all.flatMap(({ images, volumes }) => [volumes, images]))].filter((path) => path !== undefined);
+}
+
+async function ofMachine(): Promise<Usage> {
+  const [stat, meminfo, net, diskstats] = await Promise.all(
+    ['stat', 'meminfo', 'net/dev', 'diskstats'].map((name) => read(`/proc/${name}`)),
+  );
+  const disks = await list('/sys/block');
+  const virtual = [...(await list('/sys/devices/virtual/block')), ...(await list('/sys/devices/virtual/net'))];
+  return usageOfMachine({ stat, meminfo, net, diskstats, disks, virtual });
+}
+
+/** Of the file systems with these directories. */
+async function spaceOf(paths: readonly string[]): Promise<DiskSpace[]> {
+  const found = new Map<number, DiskSpace>();
+  for (const path of paths) {
+    try {
+      const [{ dev }, { bavail, bfree, blocks, bsize }] = await Promise.all([stat(path), statfs(path)]);
+      if (!found.has(dev)) found.set(dev, { path, used_bytes: (blocks - bfree) * bsize, free_bytes: bavail * bsize });
+    } catch {
+      // Its usage stays unknown.
+    }
+  }
+  return [...found.values()];
+}

@@ -1,0 +1,111 @@
+// The usage of this node and its instances.
+// Guarantees: measures once a minute while an instance runs, and for readers at most every two seconds. The number of instances and the
+// history are limited.
+import type { Resources } from '#model/core/generated.ts';
+import { driverOf } from '#model/core/drivers.ts';
+import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import { continueReading, type InstanceReading, type NodeLoad, nodeLoadBetween, type Sample } from '#plan/explain/usage/usage.ts';
+import { type History, historyStepMs, historySteps, usageByService } from '#plan/explain/usage/history.ts';
+import type { Clock, Timer } from '#platform/ports.ts';
+import { repeat } from '#platform/time/periodic.ts';
+import type { Measure, RunningUnit } from './measure.ts';
+import type { Part, PassResult } from '#agent/core/part.ts';
+
+export interface UsageMeterOptions {
+  clock: Clock;
+  measure: Measure;
+  /** The capacity of the machine. */
+  resources: Resources;
+}
+
+interface Running extends RunningUnit, Pick<InstanceReading, 'service' | 'instanceId' | 'resources'> {}
+
+const everyMs = 2000;
+/** A rate is the average of at most this time. */
+const longestMs = 10_000;
+const mostInstances = 1000;
+
+export class UsageMeter implements Part {
+  readonly #options: UsageMeterOptions;
+  #running: ReadonlyMap<string, Running> = new Map();
+  #open: Promise<Sample> | undefined;
+  #last: Sample | undefined;
+  #previous: Sample | undefined;
+  /** By service; the newest last. */
+  readonly #steps: ReadonlyMap<string, Resources>[] = [];
+  #lastStep: Sample | undefined;
+  #timer: Timer | undefined;
+
+  constructor(options: UsageMeterOptions) {
+    this.#options = options;
+  }
+
+  start(): void {
+    this.#timer = repeat(this.#options.clock, historyStepMs, 'the history of usage', () => this.#addStep());
+  }
+
+  close(): void {
+    this.#timer?.cancel();
+  }
+
+  /** Measures these instances from now on. */
+  follow({ work }: Pick<PassResult, 'work'>): void {
+    const known = this.#running;
+    // If the engine does not answer, its containers still run.
+    const running = work.flatMap((one) => (one.unit.known ? (runningOf(one) ?? []) : (known.get(one.name) ?? [])));
+    this.#running = new Map(running.slice(0, mostInstances).map((one) => [`${one.service}/${one.instanceId}`, one]));
+  }
+
+  /** The latest measurement. */
+  async sample(): Promise<Sample> {
+    if (this.#last && this.#options.clock.monotonic() - this.#last.atMs < everyMs) return this.#last;
+    this.#open ??= this.#measure().finally(() => (this.#open = undefined));
+    return this.#open;
+  }
+
+  /** The current usage. Takes two seconds if there is no other measurement of the last seconds. */
+  async load(): Promise<NodeLoad> {
+    for (;;) {
+      const last = await this.sample();
+      const previous = this.#previous;
+      if (previous && last.atMs - previous.atMs <= longestMs) return nodeLoadBetween(previous, last, this.#options.resources);
+      await this.#options.clock.sleep(everyMs);
+    }
+  }
+
+  /** Takes as long as `load` if the service runs here. */
+  async history(service: string): Promise<History> {
+    const runs = [...this.#running.values()].some((one) => one.service === service);
+    const now = runs ? usageByService(await this.load()) : undefined;
+    return [...this.#steps, now].map((step) => step?.get(service) ?? null);
+  }
+
+  async #addStep(): Promise<void> {
+    const sample = this.#running.size > 0 ? await this.sample() : undefined;
+    this.#steps.push(sample ? usageByService(nodeLoadBetween(this.#lastStep ?? sample, sample, {})) : new Map());
+    if (this.#steps.length > historySteps) this.#steps.shift();
+    this.#lastStep = sample;
+  }
+
+  async #measure(): Promise<Sample> {
+    const { clock, measure } = this.#options;
+    const running = [...this.#running];
+    const atMs = clock.monotonic();
+    const [usages, machine] = await Promise.all([measure.units(running.map(([, one]) => one)), measure.machine()]);
+    const last = this.#last;
+    const instances = running.map(([name, { instanceId, resources, service, unit }], at) => {
+      const reading = continueReading(last?.instances.get(name), `${unit.id} ${unit.startedAt}`, usages[at] ?? {});
+      return [name, { service, instanceId, resources, ...reading }] as const;
+    });
+    this.#previous = last;
+    this.#last = { atMs, node: continueReading(last?.node, 'node', machine.usage), disks: machine.disks, instances: new Map(instances) };
+    return this.#last;
+  }
+}
+
+function runningOf({ assignment, unit }: LocalInstance): Running | undefined {
+  const driver = driverOf(assignment);
+  if (!driver || !unit.known || unit.value?.state !== 'running') return undefined;
+  const { instance_id: instanceId, resources = {}, service } = assignment;
+  return { service, instanceId, resources, driver, unit: unit.value };
+}

@@ -1,0 +1,107 @@
+// The volumes of this node: those that its agent has created, and those that its instances use.
+// Guarantees: reads and deletes nothing else. Each deletion is in the audit before it happens.
+import { lstat } from 'node:fs/promises';
+import { mountedVolumes, runOfSlot, shareableVolumes } from '#model/volumes/mounts.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { timestamp } from '#model/core/time.ts';
+import type { VolumeReport } from '#api/protocol.ts';
+import type { NodeVolume } from '#plan/volumes/report.ts';
+import type { Clock, EngineVolume, VolumeStore } from '#platform/ports.ts';
+import { isInTransit, type OrderTools } from '#agent/volumes/orders/handler.ts';
+import { checkMounted } from '#agent/grants/host-paths.ts';
+import type { DirectorySizes } from './directory-sizes.ts';
+import type { Part, PassResult } from '#agent/core/part.ts';
+
+export interface NodeVolumesOptions {
+  clock: Clock;
+  /** Undefined if no enabled driver has named volumes. */
+  named: VolumeStore | undefined;
+  sizes: DirectorySizes;
+  /** Writes to the audit, or throws. */
+  report: (report: VolumeReport) => Promise<void>;
+}
+
+/** How long a person waits for new sizes. */
+const patienceMs = 3000;
+const mostVolumes = 10_000;
+
+export class NodeVolumes implements Part {
+  readonly #options: NodeVolumesOptions;
+  #used: ReadonlySet<string> = new Set();
+  /** Instances that should run, by volume. Their containers may not exist yet. */
+  #expected: ReadonlyMap<string, string> = new Map();
+
+  #orders: Pick<OrderTools, 'marks' | 'orderOf'> | undefined;
+
+  constructor(options: NodeVolumesOptions) {
+    this.#options = options;
+  }
+
+  useOrders(orders: Pick<OrderTools, 'marks' | 'orderOf'>): void {
+    this.#orders = orders;
+  }
+
+  /** Instances without a container or process do not count: the policy of the node may refuse their paths. */
+  follow({ work }: Pick<PassResult, 'work'>): void {
+    const running = work.filter(({ unit }) => !unit.known || unit.value !== undefined);
+    this.#used = new Set(running.flatMap(({ assignment }) => shareableVolumes(assignment.run)).slice(0, mostVolumes));
+    const expected = work.map(({ assignment }) => assignment).filter(({ desired }) => desired === 'running');
+    this.#expected = new Map(
+      expected.flatMap(({ instance_id: id, run, slot }) => mountedVolumes(runOfSlot(run, slot)).map((source) => [source, id] as const)),
+    );
+  }
+
+  async list(): Promise<NodeVolume[]> {
+    const { clock, named, sizes } = this.#options;
+    const marks = this.#orders?.marks;
+    const marked = marks?.list().map(({ source }) => source) ?? [];
+    const sources = new Set([...this.#used, ...marked]);
+    const directories = [...sources].filter((source) => source.startsWith('/')).map((path) => ({ name: path, isOwn: false, path }));
+    const present: EngineVolume[] = [...((await named?.list(sources)) ?? []), ...directories];
+    // The mark of a missing copy holds too, until a person deletes it.
+    const missing = marked.filter((name) => !present.some((one) => one.name === name)).map((name) => ({ name, isOwn: true }));
+    const found: EngineVolume[] = [...present, ...missing].slice(0, mostVolumes);
+    const known = await sizes.read(
+      found.flatMap(({ path }) => path ?? []),
+      patienceMs,
+    );
+    return found.map(({ isOwn, name, path = '', pool }) => {
+      const { atMs, bytes } = known.get(path) ?? { atMs: 0, bytes: undefined };
+      const size = bytes !== undefined && { size_bytes: bytes, measured_at: timestamp(clock.now() + atMs - clock.monotonic()) };
+      const mark = marks?.get(name)?.is_diverged ? 'diverged' : marks?.get(name)?.state;
+      return { source: name, is_own: isOwn, ...(mark && { mark }), ...(pool && { pool }), ...size };
+    });
+  }
+
+  async has(name: string): Promise<boolean> {
+    return ((await this.#options.named?.list(new Set([name]))) ?? []).some((volume) => volume.name === name);
+  }
+
+  /** As `VolumeStore.remove`, and removes its mark. Of a directory it removes only the mark, once the directory is gone. */
+  async remove(user: string, name: string): Promise<boolean> {
+    const { named, report } = this.#options;
+    const instance = this.#expected.get(name);
+    if (instance !== undefined) throw new PhotonError('conflict', `instance ${instance} uses the volume ${name}`);
+    const orders = this.#orders;
+    if (orders && isInTransit(orders, name)) throw new PhotonError('conflict', `a move or a restore uses the volume ${name}`);
+    const isMarked = orders?.marks.get(name) !== undefined;
+    if (name.startsWith('/') && isMarked) await checkGone(name);
+    const store = name.startsWith('/') ? undefined : named;
+    const found = (await store?.list(new Set([name])))?.find((volume) => volume.name === name);
+    if (found?.isOwn) await report({ user, volume: name });
+    const isDeleted = await store?.remove(name);
+    await orders?.marks.remove(name);
+    return isDeleted === true || isMarked;
+  }
+}
+
+async function checkGone(path: string): Promise<void> {
+  await checkMounted({ field: 'volumes', path });
+  if (
+    await lstat(path).then(
+      () => true,
+      ({ code }: NodeJS.ErrnoException) => code !== 'ENOENT',
+    )
+  )
+    throw new PhotonError('conflict', `PhotonCloud never deletes a directory of the machine: delete ${path} there, and repeat the command`);
+}

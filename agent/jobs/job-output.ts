@@ -1,0 +1,193 @@
+// Saves the last output of tasks in the store, so that operators can read it without access to the node.
+// Guarantees: while a task runs, at most one write in five seconds, fewer with much output, and only for new output. After the task has
+// ended, its last lines are saved before it is reported as gone. An earlier attempt never overwrites a later one. If the output can't be
+// saved within 30 s, the agent logs a warning and the task ends without it.
+import { contain } from '#platform/exceptions.ts';
+import type { Clock, Guard, Log, Output, Store, Timer } from '#platform/ports.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
+import { driverOf } from '#model/core/drivers.ts';
+import type { Assignment, JobOutput } from '#model/core/generated.ts';
+import { reportedKeyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
+import type { Engines } from '#agent/core/engines.ts';
+import { commit } from '#store/commit.ts';
+import type { Part, PassResult } from '#agent/core/part.ts';
+
+export interface TaskOutputsOptions {
+  store: Store;
+  clock: Clock;
+  log: Log;
+  clusterId: string;
+  nodeId: string;
+  engines: Engines;
+  /** The own session, while the store is trusted. */
+  guard: () => Guard | undefined;
+  /** Called when the last output of a task is saved, or can't be saved. */
+  onKept: (name: string) => void;
+}
+
+const everyMs = 5000;
+/** For running tasks, all together: the rest of the node's share is for the last output of ended ones. */
+const runningBytesPerMs = 4;
+const retryMs = 2000;
+const giveUpMs = 30_000;
+
+interface Followed {
+  name: string;
+  assignment: Assignment;
+  unit: string;
+  ended: boolean;
+  kept: boolean;
+  /** The text in the store, if this run of the agent wrote it. */
+  text: string | undefined;
+  modRevision: number | undefined;
+  triedSinceMs: number | undefined;
+  timer: Timer | undefined;
+  busy: boolean;
+}
+
+/** Reads the output of each task on its own timer. */
+export class TaskOutputs implements Part {
+  readonly #options: TaskOutputsOptions;
+  readonly #followed = new Map<string, Followed>();
+
+  constructor(options: TaskOutputsOptions) {
+    this.#options = options;
+  }
+
+  /** Ended tasks whose output is saved, or can't be saved. */
+  kept(): ReadonlySet<string> {
+    return new Set([...this.#followed.values()].filter(({ kept }) => kept).map(({ name }) => name));
+  }
+
+  /** Follows exactly the tasks in `work` that have a unit. */
+  follow({ work }: Pick<PassResult, 'work'>): void {
+    const desired = new Set<string>();
+    for (const one of work) {
+      const { name, assignment, unit, origin } = one;
+      if (!assignment.job || origin !== 'assigned') continue;
+      // While the engine is unreachable, nothing changes.
+      if (!unit.known) desired.add(name);
+      else if (unit.value && unit.value.state !== 'created') {
+        desired.add(name);
+        this.#see(name, assignment, unit.value.id, unit.value.state === 'exited');
+      }
+    }
+    for (const [name, followed] of this.#followed) if (!desired.has(name)) this.#drop(name, followed);
+  }
+
+  close(): void {
+    for (const [name, followed] of this.#followed) this.#drop(name, followed);
+  }
+
+  #drop(name: string, followed: Followed): void {
+    followed.timer?.cancel();
+    this.#followed.delete(name);
+  }
+
+  #see(name: string, assignment: Assignment, unit: string, ended: boolean): void {
+    const known = this.#followed.get(name);
+    if (known) {
+      const justEnded = ended && !known.ended;
+      Object.assign(known, { assignment, ended });
+      if (justEnded) this.#again(known, 0);
+      return;
+    }
+    const common = { kept: false, text: undefined, modRevision: undefined, triedSinceMs: undefined, timer: undefined, busy: false };
+    const followed: Followed = { ...common, name, assignment, unit, ended };
+    this.#followed.set(name, followed);
+    this.#again(followed, ended ? 0 : everyMs);
+  }
+
+  #again(followed: Followed, delayMs: number): void {
+    followed.timer?.cancel();
+    const later = (): void => {
+      followed.busy = false;
+      this.#again(followed, retryMs);
+    };
+    followed.timer = this.#options.clock.after(
+      delayMs,
+      contain('job_output', { destroy: later }, () => this.#turn(followed)),
+    );
+  }
+
+  async #turn(followed: Followed): Promise<void> {
+    if (followed.busy || followed.kept) return;
+    followed.busy = true;
+    const last = followed.ended;
+    const problem = await this.#keep(followed);
+    followed.busy = false;
+    if (this.#followed.get(followed.name) !== followed) return;
+    const { clock, log, onKept } = this.#options;
+    if (!last) {
+      const pauseMs = (this.#followed.size * Buffer.byteLength(followed.text ?? '')) / runningBytesPerMs;
+      this.#again(followed, followed.ended ? 0 : Math.max(everyMs, pauseMs));
+      return;
+    }
+    followed.triedSinceMs ??= clock.monotonic();
+    const over = problem === undefined || clock.monotonic() - followed.triedSinceMs >= giveUpMs;
+    if (!over) {
+      this.#again(followed, retryMs);
+      return;
+    }
+    if (problem !== undefined)
+      log.warn({ instance: followed.name, problem }, 'could not save the output of a task; the task ends without it');
+    followed.kept = true;
+    onKept(followed.name);
+  }
+
+  /** Writes new output. Returns why that failed, or undefined. */
+  async #keep(followed: Followed): Promise<string | undefined> {
+    const driver = driverOf(followed.assignment);
+    const engine = driver && this.#options.engines[driver];
+    if (!engine) return 'its driver is disabled on this node';
+    try {
+      const output = await engine.output(followed.unit);
+      if (output.text === '' || output.text === followed.text) return undefined;
+      return await this.#write(followed, output);
+    } catch (thrown) {
+      return thrown instanceof Error ? thrown.message : String(thrown);
+    }
+  }
+
+  async #write(followed: Followed, { text, cut }: Output): Promise<string | undefined> {
+    const { store, clock, clusterId, nodeId } = this.#options;
+    const { service, instance_id, job } = followed.assignment;
+    const fence = this.#options.guard();
+    if (!job) return undefined;
+    if (!fence) return 'the agent does not follow the store';
+    const key = reportedKeyOf(clusterId, nodeId, 'job-output', service, job.run_id, String(job.index));
+    if (followed.modRevision === undefined) {
+      const { kv } = await store.get(key);
+      const existing = kv && parseEntry(clusterId, kv);
+      const before = existing?.ok ? (existing.entry.record as JobOutput) : undefined;
+      if ((before?.attempt ?? 0) > job.attempt) return undefined;
+      followed.modRevision = kv?.modRevision ?? 0;
+      if (before?.instance_id === instance_id && before.text === text) {
+        followed.text = text;
+        return undefined;
+      }
+    }
+    const record: JobOutput = {
+      service,
+      run_id: job.run_id,
+      task: String(job.index),
+      node_id: nodeId,
+      instance_id,
+      attempt: job.attempt,
+      text,
+      ...(cut && { cut }),
+      written_at: timestamp(clock.now()),
+    };
+    const [outcome] = await commit(store, [{ writes: [{ key, value: encodeRecord(record), expect: followed.modRevision }] }], {
+      fence: [fence],
+    });
+    if (outcome?.status === 'done') {
+      Object.assign(followed, { modRevision: outcome.revision, text });
+      return undefined;
+    }
+    followed.modRevision = undefined;
+    return outcome?.status === 'failed' ? outcome.error.explain() : 'another program changed the record at the same time';
+  }
+}

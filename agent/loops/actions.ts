@@ -1,0 +1,54 @@
+// Runs the actions of each plan with the handlers of apply.ts.
+import { createExecutor, type Executor } from '#loop/executor.ts';
+import { failureOf } from '#model/explain/of-error.ts';
+import { eventsOfOutcome } from '#plan/loops/node/events.ts';
+import { type NodeAction, waitName } from '#plan/core/node/snapshot.ts';
+import { backoffFor } from '#plan/core/backoff.ts';
+import type { EventRecorder } from '#store/events.ts';
+import { type ApplyContext, createHandlers } from './apply.ts';
+import type { AgentMetrics } from '#agent/core/metrics.ts';
+import type { Part, PassResult } from '#agent/core/part.ts';
+
+interface ActionsOptions {
+  context: ApplyContext;
+  events: EventRecorder;
+  metrics: AgentMetrics | undefined;
+  /** Called when a key has no more actions running. */
+  onFree: (key: string) => void;
+}
+
+const concurrency = 16;
+
+/** The part that changes the machine. Each outcome goes to the events and the metrics. */
+export class Actions implements Part {
+  readonly executor: Executor<NodeAction>;
+
+  constructor({ context, events, metrics, onFree }: ActionsOptions) {
+    const { clock, random, log } = context.interfaces;
+    this.executor = createExecutor<NodeAction>({
+      handlers: createHandlers(context),
+      clock,
+      random,
+      log,
+      concurrency,
+      ruleFor: (_action, error) => backoffFor(error.code),
+      waitName,
+      onOutcome: (outcome) => {
+        const { action, ok, durationMs } = outcome;
+        metrics?.action(action, ok, durationMs);
+        const failures = this.executor.backoffs().get(waitName(action))?.failures ?? 1;
+        const ended = ok ? outcome : { ok, failures, ...failureOf(outcome.error) };
+        events.note(eventsOfOutcome(context.config.node.node_id, action, ended));
+      },
+      onFree,
+    });
+  }
+
+  follow({ plan }: PassResult): void {
+    this.executor.submit(plan.actions);
+  }
+
+  close(graceMs: number): Promise<void> {
+    return this.executor.stop(graceMs);
+  }
+}

@@ -1,0 +1,206 @@
+// The agent: observes, plans, applies and reports in passes. The simulation and the benchmarks run the same code.
+// Guarantees: the agent does nothing on the node before it has a session, unless it starts with a saved state during an outage of the
+// store. If another living agent has this node id, this one exits. `stop` changes neither its lease nor containers, sidecar and Caddy.
+import type { Registry } from 'prom-client';
+import { createRunner, type Pass, type Runner } from '#loop/runner.ts';
+import type { PhotonError } from '#model/core/errors.ts';
+import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
+import { planAgainInMs, planNode } from '#plan/loops/node/node.ts';
+import { isShutDown } from '#plan/apps/instances/shutdown.ts';
+import type { NodePlan } from '#plan/core/node/snapshot.ts';
+import { refusalText } from '#plan/store/store-trust.ts';
+import { TlsReports } from '#agent/ingress/tls-reports.ts';
+import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
+import type { AgentInterfaces } from '#agent/core/interfaces.ts';
+import { type AgentMetrics, createAgentMetrics } from '#agent/core/metrics.ts';
+import { closeParts, type Part, type PassResult } from '#agent/core/part.ts';
+import { CallReports } from '#agent/network/sidecars/call-reports.ts';
+import { RefusalReports } from '#agent/network/sidecars/handshake-refusals.ts';
+import { adminSocket } from '#agent/network/sidecars/sidecar.ts';
+import { deletionKnownAfterMs, type StoreReading } from '#agent/store/desired.ts';
+import { MachineWatch } from './machine-watch.ts';
+import { PassEvents } from './pass-events.ts';
+import { createNamedParts, type NamedParts, type Wiring } from './wiring.ts';
+
+/** The agent of one node. */
+export interface Agent {
+  /** Resolves when the agent runs. The store may still be unreachable then. */
+  start(): Promise<void>;
+  /** Resolves with the reason if the agent ends by itself: another agent has this node id. */
+  readonly ended: Promise<PhotonError>;
+  /** For a shutdown of the machine: drains and stops all apps, Caddy and the sidecars. Call `stop` afterwards. */
+  shutDown(): Promise<void>;
+  /** Starts no new work. Running work gets graceMs, then is aborted. */
+  stop(graceMs: number): Promise<void>;
+  /** Why the agent needs a restart, or undefined. */
+  unhealthy(): string | undefined;
+  /** Why the agent is not ready, or undefined. */
+  unready(): string | undefined;
+  /** The last plan, for tests and `why`. */
+  lastPlan(): NodePlan | undefined;
+}
+
+const noPassForMs = 180_000;
+
+/** `registry` receives the agent's metrics. */
+export function createAgent(interfaces: AgentInterfaces, config: AgentConfig, registry?: Registry): Agent {
+  return new NodeAgent(interfaces, config, registry);
+}
+
+class NodeAgent implements Agent {
+  readonly #interfaces: AgentInterfaces;
+  readonly #end = Promise.withResolvers<PhotonError>();
+  readonly ended = this.#end.promise;
+  readonly #metrics: AgentMetrics | undefined;
+  readonly #parts: NamedParts;
+  readonly #list: readonly Part[];
+  #runner: Runner | undefined;
+  #lastPass: PassResult | undefined;
+  #startedAtMs = 0;
+  #shutdown: PromiseWithResolvers<void> | undefined;
+
+  constructor(interfaces: AgentInterfaces, config: AgentConfig, registry: Registry | undefined) {
+    this.#interfaces = interfaces;
+    this.#metrics = registry && createAgentMetrics(registry, { cluster: config.cluster.cluster_id, node: config.node.node_id });
+    const wiring: Wiring = {
+      interfaces,
+      config,
+      metrics: this.#metrics,
+      common: {
+        ...interfaces,
+        clusterId: config.cluster.cluster_id,
+        nodeId: config.node.node_id,
+        paths: pathsOf(config.data_dir),
+        storeEndpoints: () => interfaces.storeEndpoints?.() ?? config.cluster.endpoints,
+        guard: () => (this.#lastPass?.reading.trustLevel === 'trusted' ? this.#parts.session.current?.guard() : undefined),
+      },
+      mark: (key) => this.#runner?.mark(key),
+      lastPass: () => this.#lastPass,
+      end: (error) => {
+        void this.#runner?.stop();
+        this.#end.resolve(error);
+      },
+    };
+    this.#parts = createNamedParts(wiring);
+    this.#list = listParts(wiring, this.#parts);
+  }
+
+  async start(): Promise<void> {
+    const { clock, random, log } = this.#interfaces;
+    this.#startedAtMs = clock.monotonic();
+    for (const part of this.#list) await part.start?.();
+    this.#runner = createRunner({ clock, random, log, pass: (pass) => this.#pass(pass), onPass: (done) => this.#metrics?.pass(done) });
+  }
+
+  shutDown(): Promise<void> {
+    this.#shutdown ??= Promise.withResolvers();
+    this.#runner?.mark();
+    return this.#shutdown.promise;
+  }
+
+  async stop(graceMs: number): Promise<void> {
+    await this.#runner?.stop();
+    await closeParts(this.#list, graceMs);
+  }
+
+  unhealthy(): string | undefined {
+    const sinceMs = this.#interfaces.clock.monotonic() - (this.#runner?.lastPassAt() ?? this.#startedAtMs);
+    return sinceMs > noPassForMs ? `the agent has completed no pass for ${Math.round(sinceMs / 1000)} s` : undefined;
+  }
+
+  unready(): string | undefined {
+    return this.unhealthy() ?? whyNotTrusted(this.#lastPass?.reading);
+  }
+
+  lastPlan(): NodePlan | undefined {
+    return this.#lastPass?.plan;
+  }
+
+  async #pass({ full }: Pass): Promise<{ againInMs?: number }> {
+    const { actions, dependencies, orders, probes, records, saved, session, snapshots } = this.#parts;
+    const { executor } = actions;
+    const reading = session.confirm(saved.desired.read(records.mirror));
+    const storeOutage = saved.outage.measure(reading.trustLevel === 'trusted', records.mirror);
+    const reboot = { dependencies: dependencies.views, isShuttingDown: this.#shutdown !== undefined };
+    const { snapshot } = await snapshots.make({
+      reading,
+      storeOutage,
+      full,
+      executor,
+      probes: probes.states(),
+      marks: orders.marks(),
+      ...reboot,
+    });
+    const work = localInstancesOf(snapshot);
+    const pass = { reading, snapshot, work, plan: planNode(snapshot, work) };
+    this.#lastPass = pass;
+    for (const part of this.#list) await part.follow?.(pass);
+    this.#interfaces.watchdog?.();
+    if (isShutDown(snapshot, work)) this.#shutdown?.resolve();
+    const due = [planAgainInMs(snapshot, work), executor.nextRetryInMs()].filter((ms) => ms !== undefined);
+    if (reading.nodeDeleted === undefined) due.push(deletionKnownAfterMs);
+    return due.length === 0 ? {} : { againInMs: Math.max(10, Math.min(...due)) };
+  }
+}
+
+function whyNotTrusted(reading: StoreReading | undefined): string | undefined {
+  if (!reading) return 'the agent has not read the store yet';
+  const { trustLevel, reason, refusal } = reading;
+  if (trustLevel === 'trusted') return undefined;
+  return refusal ? refusalText(refusal) : `the agent does not follow the store: ${reason ?? 'it has not read it yet'}`;
+}
+
+/** The parts, in the order in which they start, follow a pass, and close. */
+function listParts({ interfaces, config, common, metrics, mark }: Wiring, named: NamedParts): Part[] {
+  const { hooks, cleaner, disks, outputs, filter, localCalls, localPath, localTargets, mesh, paths, secretCache } = named.context;
+  const { signer } = interfaces;
+  const sidecars = async () => {
+    const sockets = new Set([...(await mesh.view(false)).files.keys()].map((service) => adminSocket(config, paths, service)));
+    return [...sockets].map((socket) => interfaces.sidecar(socket));
+  };
+  const parts: (Part | undefined)[] = [
+    // First, as it refuses the data_dir of another node before other parts read it.
+    named.identity,
+    // Before the parts that need the store, which is in the mesh.
+    interfaces.wireguard,
+    interfaces.ufw,
+    // Before `actions`: they follow without a wait, and their timers end before the grace time begins.
+    new PassEvents(interfaces, named.events),
+    named.probes,
+    named.listening,
+    named.dependencies,
+    interfaces.tunnels,
+    interfaces.usage,
+    interfaces.volumes,
+    outputs,
+    named.actions,
+    named.orders,
+    named.reboots,
+    named.localNames,
+    metrics,
+    // After `actions`, so that no action waits for the engines' warnings or for the disk.
+    named.reports,
+    secretCache,
+    named.saved,
+    hooks,
+    cleaner,
+    // After `cleaner`, which loads its state first.
+    interfaces.pushed?.part({ cleaner, onChange: () => mark('images') }),
+    // Running actions and the last report still note events, and writing those needs the session.
+    named.events,
+    named.session,
+    // Watches and timers: they start once the saved state is loaded, and running actions can use them until their end.
+    named.records,
+    named.revocations,
+    disks,
+    filter,
+    localTargets,
+    localCalls,
+    localPath,
+    signer && new RefusalReports({ ...common, signer, sidecars }),
+    new CallReports({ ...common, sidecars, localCalls: () => localCalls.seenCalls() }),
+    interfaces.hosts && new TlsReports({ ...common, hosts: interfaces.hosts }),
+    new MachineWatch(interfaces, mark),
+  ];
+  return parts.filter((part) => part !== undefined);
+}

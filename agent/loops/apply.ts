@@ -1,0 +1,299 @@
+// The handlers of all actions, one per kind.
+// Guarantees: each handler may run again after a crash at any point. Handlers decide nothing; the planner does.
+import type { Handlers } from '#loop/executor.ts';
+import type { AskLogin, ClusterLogin, MayUseImage, CaddyAdmin, Engine, ImageStore, Signer } from '#platform/ports.ts';
+import { drainOf } from '#model/network/defaults.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { LoginUser } from '#api/protocol.ts';
+import type { DriverName, VolumeOrder } from '#model/core/generated.ts';
+import type { OrderImage } from '#model/volumes/orders.ts';
+import { policyRefusal } from '#plan/grants/node-policy.ts';
+import { caddyServerPath } from '#plan/ingress/node/caddy.ts';
+import type { NodeAction } from '#plan/core/node/snapshot.ts';
+import { imageKey } from '#plan/core/node/images-view.ts';
+import { fullReference } from '#plan/images/reference.ts';
+import { caddyProcess, managedCaddy } from '#agent/ingress/caddy.ts';
+import type { AgentConfig, AgentPaths } from '#agent/config/config.ts';
+import { storeOf } from '#agent/core/engines.ts';
+import type { Marks } from '#agent/volumes/orders/marks.ts';
+import type { LocalCalls } from '#agent/network/firewall/local-calls.ts';
+import type { LocalPath } from '#agent/network/firewall/local-path.ts';
+import type { LocalTargets } from '#agent/network/firewall/local-targets.ts';
+import type { FilterObserver } from '#agent/network/firewall/observe.ts';
+import type { ImageCleaner } from '#agent/images/image-cleaner.ts';
+import type { Hooks } from '#agent/apps/health/pre-stop-hooks.ts';
+import type { NodeIdentity } from '#agent/certificates/node-certificate.ts';
+import type { DiskWatch } from '#agent/volumes/disk-watch.ts';
+import type { TaskOutputs } from '#agent/jobs/job-output.ts';
+import type { AgentInterfaces } from '#agent/core/interfaces.ts';
+import { refused } from '#agent/core/policy.ts';
+import type { ServiceUsers } from '#agent/processes/service-users.ts';
+import type { SecretCache } from '#agent/secrets/cache.ts';
+import type { InstanceFiles } from '#agent/secrets/instance-files.ts';
+import { adminSocket, type MeshStore, sidecarProcess } from '#agent/network/sidecars/sidecar.ts';
+import type { TrustBundle } from '#agent/certificates/trust-bundle.ts';
+import { internalVersion } from '#plan/ingress/node/route-secrets.ts';
+import { checkedCertificate, issueRouteCertificate } from '#agent/ingress/route-certificates.ts';
+import { requireCopies } from '#agent/volumes/copy-ids.ts';
+
+export interface ApplyContext {
+  interfaces: AgentInterfaces;
+  config: AgentConfig;
+  paths: AgentPaths;
+  identity: NodeIdentity;
+  bundle: TrustBundle;
+  mesh: MeshStore;
+  /** `imageKey` → repository digest or id, for pulled and found images. */
+  images: Map<string, string>;
+  /** `service/instance` → id of the unit created last. */
+  created: Map<string, string>;
+  /** `service/instance` → restarts by this run of the agent. */
+  restarts: Map<string, number>;
+  cleaner: ImageCleaner;
+  disks: DiskWatch;
+  hooks: Hooks;
+  marks: Marks;
+  outputs: TaskOutputs;
+  /** Flags of the sidecars that depend on the packet filter. */
+  sidecarNames: Map<string, { port: number; range: string }>;
+  filter: FilterObserver;
+  localTargets: LocalTargets;
+  localCalls: LocalCalls;
+  localPath: LocalPath;
+  users: ServiceUsers;
+  secretCache: SecretCache;
+  secretFiles: InstanceFiles;
+}
+
+const processStopS = 10;
+
+type UnitActions =
+  | 'ensure_network'
+  | 'remove_network'
+  | 'ensure_image'
+  | 'fetch_secrets'
+  | 'write_secrets'
+  | 'signal_unit'
+  | 'remove_secrets'
+  | 'create_unit'
+  | 'start_unit'
+  | 'pre_stop'
+  | 'stop_unit'
+  | 'remove_unit'
+  | 'remove_image';
+
+export function createHandlers(context: ApplyContext): Handlers<NodeAction> {
+  return { ...unitHandlers(context), ...otherHandlers(context) };
+}
+
+/** Returns the digest of the image. */
+async function ensureImage(
+  { cleaner, interfaces }: ApplyContext,
+  store: ImageStore,
+  { image, ...user }: { image: string } & LoginUser,
+  signal: AbortSignal,
+  mayUse: MayUseImage,
+): Promise<string> {
+  let used: ClusterLogin = {};
+  const askLogin: AskLogin = async (registry) => (used = (await interfaces.askLogin?.({ ...user, registry })) ?? {});
+  const { digest, pulled } = await store.ensure(image, signal, askLogin, mayUse);
+  if (pulled !== undefined) await cleaner.notePulled(image, pulled, used.login && used.stack);
+  await interfaces.policy.admitImage(digest, askLogin);
+  return digest;
+}
+
+/** The next start looks for these images again. */
+function forgetImages({ images }: ApplyContext, names: readonly string[]): void {
+  const gone = new Set(names.map(fullReference));
+  for (const key of images.keys()) if (gone.has(fullReference(key.split(' ')[0] ?? ''))) images.delete(key);
+}
+
+/** As `OrderTools.pullImage`. */
+export async function pullForOrder(context: ApplyContext, order: VolumeOrder, named: OrderImage, signal: AbortSignal): Promise<void> {
+  const { engines, policy } = context.interfaces;
+  const { image, image_digest: digest, service } = named;
+  const refusal = policyRefusal({ ...policy.rules(), strict: false }, { run: { image }, ...(digest && { image_digest: digest }) });
+  if (refusal) throw refused(refusal);
+  const asked = { image: digest ?? image, service, order_id: order.order_id };
+  // An order without an app only fetches images for later instances.
+  const mayUse: MayUseImage = (id) => !order.app || context.cleaner.isOpenTo(order.app.stack, id);
+  await ensureImage(context, provided(storeOf(engines, 'images'), 'images'), asked, signal, mayUse);
+}
+
+function unitHandlers(context: ApplyContext): Pick<Handlers<NodeAction>, UnitActions> {
+  const { interfaces, images, created, restarts, hooks, cleaner, secretCache, secretFiles } = context;
+  const engine = (driver: DriverName): Engine => {
+    const found = interfaces.engines[driver];
+    if (found) return found;
+    throw new PhotonError('engine_failed', `the driver ${driver} is not enabled on this node`, {
+      next: `Set ${driver}.enabled = true in the agent's configuration, and restart the agent`,
+    });
+  };
+  /** Units whose output is kept. */
+  const kept = new Set<string>();
+  return {
+    ensure_network: async ({ hasIpv6, service }) => {
+      await provided(storeOf(interfaces.engines, 'networks'), 'networks').ensure(service, hasIpv6);
+    },
+    remove_network: ({ network }) => provided(storeOf(interfaces.engines, 'networks'), 'networks').remove(network),
+    ensure_image: async ({ driver, image, instance, service, stack }, signal) => {
+      const [store, asked] = [provided(engine(driver).images, 'images'), { image, service, instance_id: instance }];
+      images.set(imageKey(image, stack), await ensureImage(context, store, asked, signal, (id) => cleaner.isOpenTo(stack, id)));
+    },
+    fetch_secrets: async ({ instance, secrets, service }) => {
+      const given = await signerOf(interfaces).secrets(service, instance);
+      const values = secrets.map((id) => {
+        const found = given.find(({ name, version }) => name === id.name && version === id.version);
+        if (!found) throw new PhotonError('conflict', `the assignment of ${instance} has changed since the agent read it`);
+        return { id, value: found.value };
+      });
+      for (const { id, value } of values) secretCache.add(id, value);
+    },
+    write_secrets: (action) => secretFiles.write(action),
+    // After a crash between the two, the app gets its signal again.
+    signal_unit: async ({ driver, instance, service, signals, unit }) => {
+      for (const signal of signals) await engine(driver).signal(unit, signal);
+      await secretFiles.signalled(`${service}/${instance}`);
+    },
+    remove_secrets: ({ name }) => secretFiles.remove(name),
+    create_unit: async ({ copies, driver, spec, service, instance }) => {
+      await requireCopies(interfaces.findCopy, context.config.node.node_id, copies);
+      try {
+        created.set(`${service}/${instance}`, await engine(driver).create(spec));
+      } catch (thrown) {
+        // The image was removed by another program: the next attempt pulls it again.
+        if (thrown instanceof PhotonError && thrown.code === 'image_missing' && spec.image !== undefined)
+          forgetImages(context, [spec.image]);
+        throw thrown;
+      }
+    },
+    start_unit: async ({ copies, driver, unit, service, instance, restart }) => {
+      const name = `${service}/${instance}`;
+      const id = unit ?? created.get(name);
+      if (id === undefined) throw new PhotonError('internal', `could not start ${name}: no container or process was created for it`);
+      await requireCopies(interfaces.findCopy, context.config.node.node_id, copies);
+      await engine(driver).start(id, Object.keys(copies ?? {}));
+      if (restart) restarts.set(name, (restarts.get(name) ?? 0) + 1);
+    },
+    pre_stop: ({ service, instance, unit, target }) => Promise.resolve(hooks.begin(`${service}/${instance}`, unit, target)),
+    stop_unit: ({ driver, unit, signal, timeoutS }) => engine(driver).stop(unit, signal, timeoutS),
+    remove_unit: async ({ driver, unit, service, instance }) => {
+      // Only once, also if the removal is repeated.
+      if (!kept.has(unit)) await interfaces.keepLogs?.(service, instance);
+      kept.add(unit);
+      await engine(driver).remove(unit);
+      kept.delete(unit);
+      created.delete(`${service}/${instance}`);
+    },
+    remove_image: async ({ image, names }) => {
+      cleaner.take();
+      forgetImages(context, [image, ...names]);
+      await provided(storeOf(interfaces.engines, 'images'), 'images').remove(names);
+    },
+  };
+}
+
+type CaddyActions = 'fetch_route_secret' | 'issue_route_certificate' | 'start_caddy' | 'stop_caddy' | 'put_routes' | 'remove_routes';
+
+function caddyHandlers({ config, interfaces, paths, secretCache }: ApplyContext): Pick<Handlers<NodeAction>, CaddyActions> {
+  return {
+    fetch_route_secret: async ({ id, rootsPem, secret }) => {
+      const value = await signerOf(interfaces).routeSecret(secret);
+      const checked = rootsPem === undefined ? value : await checkedCertificate(config.caddy.command, value, rootsPem);
+      secretCache.add({ ...id, version: secret.version }, checked);
+    },
+    issue_route_certificate: async ({ ca, host, id, validUntilMs }) => {
+      const { notAfterMs, value } = await issueRouteCertificate(signerOf(interfaces), host, validUntilMs);
+      secretCache.add({ ...id, version: internalVersion(notAfterMs, ca) }, value);
+    },
+    start_caddy: async () => {
+      const user = await interfaces.prepareCaddyUser?.();
+      await interfaces.processes.start(await managedCaddy(config, paths, interfaces.files, interfaces.environment, user));
+    },
+    stop_caddy: ({ isForShutdown }) => endProcess(interfaces, caddyProcess, 'SIGTERM', isForShutdown),
+    put_routes: async ({ acmeRoots, path, value }) => {
+      if (acmeRoots !== undefined) await interfaces.files.write(paths.acmeRoots, acmeRoots, 0o644);
+      await caddyOf(interfaces).put(path, value);
+    },
+    remove_routes: () => caddyOf(interfaces).remove(caddyServerPath),
+  };
+}
+
+function otherHandlers(context: ApplyContext): Omit<Handlers<NodeAction>, UnitActions> {
+  const { interfaces, config, filter, localCalls, paths, identity, bundle, mesh, sidecarNames } = context;
+  const sidecarOf = (service: string) => interfaces.sidecar(adminSocket(config, paths, service));
+  // Asks for a reload without waiting for it: a stopped sidecar reads its files when it starts. If the request is lost, the planner
+  // notices, because the sidecar reports what it serves.
+  const tell = (service: string): void =>
+    void sidecarOf(service)
+      .reload()
+      .catch(() => undefined);
+  return {
+    write_packet_filter: async ({ range, rules }) => {
+      await localCalls.collect();
+      await filter.write(rules, range);
+    },
+    restore_docker_chains: () => filter.restoreDockerChains(),
+    allow_local_calls: () => filter.allowLocalCalls(),
+    remove_packet_filter: ({ range }) => filter.remove(range),
+    write_hosts: ({ content }) => filter.writeHosts(content),
+    write_resolv_conf: ({ content }) => filter.writeResolvConf(content),
+    trust_roots: async ({ roots }) => {
+      await bundle.trust(roots, signerOf(interfaces));
+      const services = [...(await mesh.view(false)).files.keys()];
+      for (const service of config.mesh.isolation === 'node' ? services.slice(0, 1) : services) tell(service);
+    },
+    renew_identity: () => identity.renew(signerOf(interfaces)),
+    issue_certificate: ({ service }) => mesh.issue(service, signerOf(interfaces)),
+    write_mesh_config: async ({ service, content }) => {
+      await mesh.writeConfig(service, content);
+      tell(service);
+    },
+    remove_mesh_config: async ({ service, keeps }) => {
+      await mesh.removeService(service, keeps);
+      if (config.mesh.isolation === 'node') tell(service);
+    },
+    reload_sidecar: ({ service }) => {
+      mesh.expectReload();
+      return sidecarOf(service).reload();
+    },
+    prune_certificates: ({ service, directories }) => mesh.prune(service, directories),
+    start_sidecar: async ({ service, replaces }) => {
+      await interfaces.sidecarUser?.prepare();
+      await mesh.prepare();
+      const spec = sidecarProcess(config, paths, service, interfaces, sidecarNames);
+      await (replaces
+        ? interfaces.processes.replace(spec, (launch) => sidecarOf(service ?? '').handOver(launch))
+        : interfaces.processes.start(spec));
+    },
+    // After SIGTERM the sidecar would wait for a replacement.
+    stop_sidecar: ({ isForShutdown, process }) => endProcess(interfaces, process, 'SIGINT', isForShutdown),
+    ...caddyHandlers(context),
+  };
+}
+
+/** The planner asks only for what the row of an enabled driver claims. */
+function provided<Store>(store: Store | undefined, what: string): Store {
+  if (store) return store;
+  throw new PhotonError('internal', `no enabled driver has ${what}`);
+}
+
+function signerOf(interfaces: AgentInterfaces): Signer {
+  if (interfaces.signer) return interfaces.signer;
+  throw new PhotonError('api_unreachable', 'no controller is configured', {
+    next: "Set controller.api in the agent's configuration, and restart the agent",
+  });
+}
+
+function caddyOf(interfaces: AgentInterfaces): CaddyAdmin {
+  if (interfaces.caddy) return interfaces.caddy;
+  throw new PhotonError('caddy_unreachable', 'caddy.mode is off on this node', {
+    next: "Set caddy.mode in the agent's configuration, and restart the agent",
+  });
+}
+
+/** In a shutdown its log stays, and open requests get the time of a drain. */
+async function endProcess(interfaces: AgentInterfaces, name: string, signal: string, isForShutdown = false): Promise<void> {
+  await interfaces.processes.stop(name, signal, isForShutdown ? drainOf({}) : processStopS);
+  if (!isForShutdown) await interfaces.processes.remove(name);
+}

@@ -1,0 +1,364 @@
+// Creates the planner's snapshot from the desired state, the observations and the agent's memory.
+// Guarantees: if an action was running when the observation began, its key counts as busy.
+import { isEnding, localInstancesOf } from '#plan/apps/instances/local-instances.ts';
+import type { Executor } from '#loop/executor.ts';
+import type { Assignment } from '#model/core/generated.ts';
+import { failureOf } from '#model/explain/of-error.ts';
+import type { ObservedProcess } from '#platform/ports.ts';
+import { afterFailure, type Backoff, processBackoff } from '#plan/core/backoff.ts';
+import { sameJson } from '#model/core/json.ts';
+import { appliedRevision } from '#plan/ingress/node/caddy.ts';
+import { newPortsOf } from '#plan/network/sidecars/new-ports.ts';
+import { needsMesh, portOf } from '#plan/network/addresses/service-addresses.ts';
+import { mayHaveNames, namesOf, tableOf } from '#plan/network/firewall/packet-filter.ts';
+import { cgroupNameOf } from '#plan/network/firewall/host-network.ts';
+import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import { userOf } from '#plan/grants/process-users.ts';
+import { remember } from '#plan/apps/instances/memory.ts';
+import { isMeshPending } from '#plan/network/sidecars/sidecars.ts';
+import {
+  type CaddySnapshot,
+  type InstanceMemory,
+  type KeyWait,
+  meshProcessOf,
+  type MeshSnapshot,
+  type NewPort,
+  type NodeAction,
+  type NodeSnapshot,
+  type Observed,
+  type ProbeState,
+  type ProcessView,
+} from '#plan/core/node/snapshot.ts';
+import { unrecordedView } from '#plan/certificates/replacement.ts';
+import { supersededView } from '#plan/certificates/trust-bundle.ts';
+import type { ApplyContext } from './apply.ts';
+import { caddyFiles, caddyProcess } from '#agent/ingress/caddy.ts';
+import type { ListeningPorts } from '#agent/apps/health/listening-ports.ts';
+import type { StoreReading } from '#agent/store/desired.ts';
+import type { CertificateCheck } from '#agent/certificates/node-certificate.ts';
+import type { Machine, Observer } from './observe.ts';
+import { ownPortsOf } from '#agent/network/own-ports.ts';
+import type { Revocations } from '#agent/certificates/revocations.ts';
+import { adminSocket, namesFlagsOf, sidecarLabels, sidecarProcess } from '#agent/network/sidecars/sidecar.ts';
+import { secretKey } from '#model/secrets/secrets.ts';
+import { usedRouteSecrets } from '#plan/ingress/node/route-secrets.ts';
+
+const takenAfterMs = 10_000;
+
+export interface SnapshotRequest {
+  reading: StoreReading;
+  storeOutage: NodeSnapshot['storeOutage'];
+  isShuttingDown: boolean;
+  dependencies: NonNullable<NodeSnapshot['dependencies']>;
+  marks: NonNullable<NodeSnapshot['marks']>;
+  full: boolean;
+  executor: Executor<NodeAction>;
+  probes: ReadonlyMap<string, ProbeState>;
+}
+
+export class SnapshotMaker {
+  readonly #context: ApplyContext;
+  readonly #listening: ListeningPorts;
+  readonly #observer: Observer;
+  readonly #revocations: Revocations;
+  #memory = new Map<string, InstanceMemory>();
+  /** Exits of the sidecars and Caddy, each counted once. */
+  readonly #ended = new Map<string, Backoff & { seen: string }>();
+  #meshPendingSinceMs: number | undefined;
+  /** Ports of sidecars that other processes use. */
+  #taken: readonly number[] = [];
+  /** Results of the last `#portsInUse`, by key and address. */
+  #freePorts: ReadonlyMap<string, boolean> = new Map();
+  #isShuttingDown = false;
+  #caddyPendingSinceMs: number | undefined;
+  #caddyBehindSinceMs: number | undefined;
+
+  constructor(options: { context: ApplyContext; listening: ListeningPorts; observer: Observer; revocations: Revocations }) {
+    this.#context = options.context;
+    this.#listening = options.listening;
+    this.#observer = options.observer;
+    this.#revocations = options.revocations;
+  }
+
+  async make(request: SnapshotRequest): Promise<{ snapshot: NodeSnapshot }> {
+    const { reading, storeOutage, executor, probes, full, dependencies, isShuttingDown } = request;
+    this.#isShuttingDown = isShuttingDown;
+    const { interfaces, config, secretCache, secretFiles, users } = this.#context;
+    const { clock } = interfaces;
+    const busy = new Set(executor.busy());
+    const machine = await this.#observer.observe({ caddy: reading.desired.table !== undefined || config.caddy.mode === 'external' });
+    const trust = { record: this.#revocations.authorities(), bundle: await this.#context.bundle.fingerprints(full) };
+    const check: CertificateCheck = (certificate) => {
+      const superseded =
+        supersededView(trust.record, certificate.issuer, { nowMs: clock.now(), monotonicMs: clock.monotonic() }) ??
+        unrecordedView(reading.restore, certificate.issuer);
+      return { ...this.#revocations.check(certificate), ...(superseded && { superseded }) };
+    };
+    const waits = waitsOf(executor);
+    const [processUsers, confinedUids] = [await users.choose(reading.desired.assignments), users.ownRange()];
+    const observed = await this.#packetFilter(machine, reading, busy, processUsers);
+    const packetFilter = observed && (await this.#withLocalCalls(observed, reading));
+    const names = packetFilter && namesOf({ packetFilter, waits });
+    this.#nameSidecars(machine, packetFilter, names);
+    const rootsPem = reading.desired.table?.dashboard && (await this.#context.bundle.read());
+    const mesh = await this.#mesh(machine, reading.desired.assignments, full, trust.bundle, check);
+    this.#taken = [...mesh.served.values()].flatMap(({ taken }) => taken).map(portOf);
+    const base: NodeSnapshot = {
+      nowMs: clock.now(),
+      monotonicMs: clock.monotonic(),
+      clusterId: config.cluster.cluster_id,
+      nodeId: config.node.node_id,
+      environment: reading.desired.environment,
+      appAddr: reading.desired.appAddr,
+      trustLevel: reading.trustLevel,
+      distrustReason: reading.reason,
+      storeOutage,
+      isFromLastBoot: reading.desired.isFromLastBoot ?? false,
+      isShuttingDown,
+      dependencies,
+      policy: interfaces.policy.rules(),
+      ownPorts: ownPortsOf(config, interfaces, reading.desired.table),
+      assignments: reading.desired.assignments,
+      broken: new Set(reading.desired.broken),
+      leaving: reading.desired.leaving,
+      marks: request.marks,
+      grants: reading.desired.grants ?? [],
+      untouched: new Set(reading.desired.untouched),
+      engines: machine.engines,
+      alive: machine.alive,
+      unusableDisks: this.#context.disks.unusable(),
+      networks: machine.networks,
+      ...(processUsers && { processUsers }),
+      ...(confinedUids && { confinedUids }),
+      ...(packetFilter && { packetFilter }),
+      ...(names && { names }),
+      images: new Set(this.#context.images.keys()),
+      ...this.#context.cleaner.view(reading.trustLevel === 'trusted'),
+      memory: this.#memory,
+      ...runsOf(reading.desired),
+      outputs: this.#context.outputs.kept(),
+      hooks: this.#context.hooks.calls(),
+      ...(config.controller && { identity: await this.#context.identity.view(full, check), trust }),
+      secrets: { root: interfaces.memory.root, written: await secretFiles.view(full), cached: secretCache.list() },
+      mesh,
+      caddy: this.#caddy(reading, machine, mesh, rootsPem),
+      busy,
+      waits,
+    };
+    const work = this.#listening.observe(await this.#withConnections(base), probes);
+    this.#memory = remember(base, work, probes, () => interfaces.random.next());
+    return { snapshot: { ...base, memory: this.#memory, portsInUse: await this.#portsInUse(base) } };
+  }
+
+  async #withLocalCalls(observed: PacketFilterSnapshot, reading: StoreReading): Promise<PacketFilterSnapshot> {
+    const { localCalls, localPath, localTargets } = this.#context;
+    localCalls.note(observed);
+    return { ...observed, local: await localTargets.observe(reading, observed), localPath: localPath.observe(observed) };
+  }
+
+  async #portsInUse(snapshot: NodeSnapshot): Promise<NewPort[]> {
+    const { packetFilter } = this.#context.interfaces;
+    if (!packetFilter) return [];
+    const [free, inUse] = [new Map<string, boolean>(), [] as NewPort[]];
+    for (const one of newPortsOf(snapshot)) {
+      const name = `${one.key} ${one.address} ${one.port}`;
+      // A running action may have taken the port since the snapshot was made, or need it now.
+      const previous = snapshot.busy.has(one.key) ? this.#freePorts.get(name) : undefined;
+      free.set(name, previous ?? (await packetFilter.isFree(one.port, one.address)));
+      if (!free.get(name)) inUse.push(one);
+    }
+    this.#freePorts = free;
+    return inUse;
+  }
+
+  async #packetFilter(
+    { networks, processes }: Machine,
+    { desired, nodeDeleted, serviceRange, trustLevel }: StoreReading,
+    busy: ReadonlySet<string>,
+    processUsers: NodeSnapshot['processUsers'],
+  ): Promise<PacketFilterSnapshot | undefined> {
+    const { config, filter, interfaces, mesh } = this.#context;
+    const { clock } = interfaces;
+    const { isolation } = config.mesh;
+    const services = isolation === 'node' ? [''] : [...(await mesh.view(false)).files.keys()];
+    // A previous sidecar may keep its port for a moment.
+    const lasts = clock.monotonic() - (this.#meshPendingSinceMs ?? clock.monotonic()) >= takenAfterMs;
+    const sidecars = services.map((service) => {
+      const process = meshProcessOf(isolation, service);
+      const found = processes.known ? processes.value.find(({ name, state }) => name === process && state === 'running') : undefined;
+      const running = found && namesFlagsOf(found.spec)?.port;
+      const isActive = !processes.known || found !== undefined || busy.has(`process/${process}`);
+      return { process, running, isTaken: lasts && running !== undefined && this.#taken.includes(running), isActive };
+    });
+    const assignments = [...desired.assignments, ...desired.leaving];
+    const users = assignments.flatMap((one) => userOf(processUsers, one) ?? []);
+    const table = tableOf(config.cluster.cluster_id, config.node.node_id);
+    const cgroups = assignments.filter(({ run }) => run?.network === 'host').map(({ service }) => cgroupNameOf(table, service));
+    return filter.observe({
+      cgroups,
+      users,
+      networks: networks.known ? networks.value : undefined,
+      hasNftablesBackend: Object.values(interfaces.engines).some((engine) => engine?.hasNftablesBackend?.()),
+      range: serviceRange,
+      sidecars,
+      isNodeDeleted: nodeDeleted === true,
+      isTrusted: trustLevel === 'trusted',
+    });
+  }
+
+  #nameSidecars({ processes }: Machine, packetFilter: PacketFilterSnapshot | undefined, names: NodeSnapshot['names']): void {
+    const { sidecarNames } = this.#context;
+    sidecarNames.clear();
+    if (names) for (const [process, port] of packetFilter?.namesPorts ?? []) sidecarNames.set(process, { port, range: names.range });
+    else if (mayHaveNames(packetFilter) && processes.known)
+      for (const { name, spec, state } of processes.value) {
+        const flags = state === 'running' ? namesFlagsOf(spec) : undefined;
+        if (flags) sidecarNames.set(name, flags);
+      }
+  }
+
+  /** Asks the sidecars and the kernel for the open connections of draining instances. */
+  async #withConnections(snapshot: NodeSnapshot): Promise<ReturnType<typeof localInstancesOf>> {
+    const { config, localCalls, paths } = this.#context;
+    const countLocal = localCalls.counter(snapshot);
+    return Promise.all(
+      localInstancesOf(snapshot).map(async (work) => {
+        const { inbound: _previous, ...memory } = work.memory;
+        if (!isEnding(work) || !needsMesh(snapshot, work.assignment)) return { ...work, memory };
+        const { service, instance_id } = work.assignment;
+        const inbound = await this.#observer.inbound(adminSocket(config, paths, service), service, instance_id);
+        const local = await countLocal(work);
+        return { ...work, memory: inbound === undefined || local === undefined ? memory : { ...memory, inbound: inbound + local } };
+      }),
+    );
+  }
+
+  async #mesh(
+    machine: Machine,
+    assignments: readonly Assignment[],
+    full: boolean,
+    bundle: readonly string[],
+    check: CertificateCheck,
+  ): Promise<MeshSnapshot> {
+    const { interfaces, config, paths, mesh, sidecarNames } = this.#context;
+    const { files, certificates, previous, kept } = await mesh.view(full);
+    const sidecars = (all: readonly ObservedProcess[]): ObservedProcess[] =>
+      all.filter((one) => one.spec.labels?.['role'] === sidecarLabels['role']);
+    const services = config.mesh.isolation === 'node' ? [undefined] : [...files.keys()];
+    const specs = new Map(
+      services.map((service) => sidecarProcess(config, paths, service, interfaces, sidecarNames)).map((spec) => [spec.name, spec]),
+    );
+    const sidecarView = (one: ObservedProcess): ProcessView => {
+      const spec = specs.get(one.name);
+      return {
+        ...this.#processView(one),
+        isLeaving: one.isLeaving ?? false,
+        isOutdated: spec !== undefined && !sameJson(spec, one.spec),
+        // Without a user of its own, it runs as root, or as the agent.
+        hasOtherUser: one.spec.uid !== undefined && one.spec.uid !== spec?.uid,
+      };
+    };
+    const processes: Observed<ReadonlyMap<string, ProcessView>> = machine.processes.known
+      ? { known: true, value: new Map(sidecars(machine.processes.value).map((one) => [one.name, sidecarView(one)])) }
+      : machine.processes;
+    const socketOf = new Map([...files.keys()].map((service) => [service, adminSocket(config, paths, service)]));
+    const running = processes.known && [...processes.value.values()].some((view) => view.state === 'running');
+    const { served, asked } = await this.#observer.served(new Set(running ? socketOf.values() : []));
+    const pending = running && isMeshPending({ files, served }, assignments, bundle);
+    // After a new request to reload, the sidecar gets its full time again.
+    const sinceMs = Math.max(this.#meshPendingSinceMs ?? interfaces.clock.monotonic(), mesh.reloadExpectedAtMs ?? 0);
+    this.#meshPendingSinceMs = pending ? sinceMs : undefined;
+    const { endpoints, ca_file, cert_file, key_file, username, password_file } = config.cluster;
+    return {
+      enabled: config.mesh.enabled,
+      isolation: config.mesh.isolation,
+      files,
+      certificates: new Map([...certificates].map(([service, certificate]) => [service, check(certificate)])),
+      previousCertificates: previous,
+      keptCertificates: kept,
+      barred: this.#revocations.barred(),
+      bundleFile: paths.bundle,
+      processes,
+      served,
+      asked: new Set([...socketOf].filter(([, socket]) => asked.has(socket)).map(([service]) => service)),
+      ...(this.#meshPendingSinceMs !== undefined && { pendingSinceMs: this.#meshPendingSinceMs }),
+      store: {
+        chainfire_endpoint: [...(interfaces.storeEndpoints?.() ?? endpoints)],
+        ...(ca_file !== undefined && { ca_file }),
+        ...(cert_file !== undefined && { cert_file }),
+        ...(key_file !== undefined && { key_file }),
+        ...(username !== undefined && { username }),
+        ...(password_file !== undefined && { password_file }),
+      },
+    };
+  }
+
+  #caddy(reading: StoreReading, machine: Machine, mesh: MeshSnapshot, rootsPem: string | undefined): CaddySnapshot {
+    const { interfaces, config, paths } = this.#context;
+    const process: Observed<ProcessView> = machine.processes.known
+      ? { known: true, value: this.#namedProcess(machine.processes.value, caddyProcess) }
+      : machine.processes;
+    const pending = reading.desired.table !== undefined && config.caddy.mode !== 'off' && !machine.caddy.known;
+    this.#caddyPendingSinceMs = pending ? (this.#caddyPendingSinceMs ?? interfaces.clock.monotonic()) : undefined;
+    const pendingSince = this.#caddyPendingSinceMs === undefined ? {} : { pendingSinceMs: this.#caddyPendingSinceMs };
+    const { secretCache } = this.#context;
+    const needs = { mode: config.caddy.mode, table: reading.desired.table };
+    const used = usedRouteSecrets({ caddy: needs, nowMs: interfaces.clock.now(), secrets: { cached: secretCache.list() } });
+    const caddy: CaddySnapshot = {
+      secrets: new Map(used.map((id) => [secretKey(id), secretCache.get(id).toString()])),
+      ...pendingSince,
+      mode: config.caddy.mode,
+      listen: config.caddy.listen,
+      ...(config.caddy.mode === 'managed' && { files: caddyFiles(paths) }),
+      rootsPem,
+      table: reading.desired.table,
+      tableUnknown: reading.desired.tableUnknown ?? false,
+      running: machine.caddy,
+      features: machine.caddyFeatures,
+      process,
+    };
+    const behind = caddy.running.known && caddy.table !== undefined && appliedRevision({ caddy, mesh }) === undefined;
+    this.#caddyBehindSinceMs = behind ? (this.#caddyBehindSinceMs ?? interfaces.clock.monotonic()) : undefined;
+    return { ...caddy, ...(this.#caddyBehindSinceMs !== undefined && { behindSinceMs: this.#caddyBehindSinceMs }) };
+  }
+
+  #namedProcess(all: readonly ObservedProcess[], name: string): ProcessView {
+    const found = all.find((one) => one.name === name);
+    return found ? this.#processView(found) : { state: 'absent' };
+  }
+
+  #processView(process: ObservedProcess): ProcessView {
+    const { clock, random, log } = this.#context.interfaces;
+    const now = clock.monotonic();
+    let ended = this.#ended.get(process.name);
+    if (process.state === 'running') {
+      if (ended && now - ended.failedAt >= processBackoff.forgetAfterMs) this.#ended.delete(process.name);
+      return { state: 'running', failures: this.#ended.get(process.name)?.failures ?? 0 };
+    }
+    // It has not crashed.
+    if (process.isOfLastBoot || this.#isShuttingDown) return { state: 'absent' };
+    const seen = `${process.pid}:${process.startTime}`;
+    if (ended?.seen !== seen) {
+      ended = { ...afterFailure(processBackoff, ended, now, random.next()), seen };
+      this.#ended.set(process.name, ended);
+      log.warn(
+        { process: process.name, exit_code: process.exitCode, failures: ended.failures },
+        'a process of the agent exited; its log file shows why',
+      );
+    }
+    return { state: 'exited', retryAtMs: ended.retryAt, failures: ended.failures };
+  }
+}
+
+function waitsOf(executor: Executor<NodeAction>): Map<string, KeyWait> {
+  const waits = new Map<string, KeyWait>();
+  for (const [key, { remainingMs, error, failures }] of executor.backoffs()) {
+    waits.set(key, { remainingMs, failures, ...failureOf(error) });
+  }
+  return waits;
+}
+
+/** What the saved state knows about earlier runs of the apps. */
+function runsOf({ begun, ended = {}, interrupted = [], resting = {} }: StoreReading['desired']) {
+  return { begun: new Set(begun), ended, interrupted, resting };
+}

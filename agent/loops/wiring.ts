@@ -1,0 +1,193 @@
+// Connects the parts of the agent that call each other. A part that only needs the `Wiring` is created in the list of agent.ts.
+import type { PhotonError } from '#model/core/errors.ts';
+import type { Guard } from '#platform/ports.ts';
+import { createEventRecorder } from '#store/events.ts';
+import { Actions } from './actions.ts';
+import { type ApplyContext, pullForOrder } from './apply.ts';
+import type { AgentConfig, AgentPaths } from '#agent/config/config.ts';
+import { listEngines } from '#agent/core/engines.ts';
+import { ListeningPorts } from '#agent/apps/health/listening-ports.ts';
+import { Hooks } from '#agent/apps/health/pre-stop-hooks.ts';
+import { Probes } from '#agent/apps/health/probe-scheduler.ts';
+import { hasJoined, NodeIdentity } from '#agent/certificates/node-certificate.ts';
+import { Revocations } from '#agent/certificates/revocations.ts';
+import { TrustBundle } from '#agent/certificates/trust-bundle.ts';
+import { ImageCleaner } from '#agent/images/image-cleaner.ts';
+import type { AgentInterfaces } from '#agent/core/interfaces.ts';
+import { LocalNames } from '#agent/ingress/local-names/local-names.ts';
+import { Reboots } from '#agent/reboots/reboots.ts';
+import type { AgentMetrics } from '#agent/core/metrics.ts';
+import { Marks } from '#agent/volumes/orders/marks.ts';
+import { Orders } from '#agent/volumes/orders/orders.ts';
+import { LocalCalls } from '#agent/network/firewall/local-calls.ts';
+import { LocalPath } from '#agent/network/firewall/local-path.ts';
+import { LocalTargets } from '#agent/network/firewall/local-targets.ts';
+import { FilterObserver } from '#agent/network/firewall/observe.ts';
+import type { PassResult } from '#agent/core/part.ts';
+import { SecretCache } from '#agent/secrets/cache.ts';
+import { InstanceFiles } from '#agent/secrets/instance-files.ts';
+import { MeshStore } from '#agent/network/sidecars/sidecar.ts';
+import { ServiceUsers } from '#agent/processes/service-users.ts';
+import { AgentIdentity } from '#agent/nodes/agent-identity.ts';
+import { Dependencies } from '#agent/apps/dependencies.ts';
+import { DesiredStateReader } from '#agent/store/desired.ts';
+import { DiskWatch } from '#agent/volumes/disk-watch.ts';
+import { TaskOutputs } from '#agent/jobs/job-output.ts';
+import { NodeRecords } from '#agent/store/node-records.ts';
+import { NodeReports } from './node-reports.ts';
+import { NodeSession } from '#agent/store/node-session.ts';
+import { Observer } from './observe.ts';
+import { SavedState } from '#agent/store/saved-state.ts';
+import { SnapshotMaker } from './snapshot.ts';
+import { OutageTimer } from '#agent/store/store-outage.ts';
+
+/** What parts are built from. */
+export interface Wiring {
+  interfaces: AgentInterfaces;
+  config: AgentConfig;
+  metrics: AgentMetrics | undefined;
+  /** The options that many parts take. */
+  common: AgentInterfaces & {
+    clusterId: string;
+    nodeId: string;
+    paths: AgentPaths;
+    storeEndpoints: () => readonly string[];
+    /** For writes beside the reports: the own session, while the store is trusted. */
+    guard: () => Guard | undefined;
+  };
+  /** Asks for a pass; without a key, for a full one. */
+  mark: (key?: string) => void;
+  lastPass: () => PassResult | undefined;
+  /** Ends the loop, and gives the reason to `Agent.ended`. */
+  end: (error: PhotonError) => void;
+}
+
+/** See `createNamedParts`. */
+export type NamedParts = ReturnType<typeof createNamedParts>;
+
+/** Creates the parts that the loop or another part calls, and starts none. */
+export function createNamedParts(wiring: Wiring) {
+  const { common, metrics, mark, lastPass } = wiring;
+  const context = createApplyContext(wiring);
+  const events = createEventRecorder({
+    ...common,
+    by: `agent/${common.nodeId}`,
+    fence: common.guard,
+    ttlS: () => lastPass()?.reading.eventsTtlS ?? 0,
+    kept: { files: common.files, path: common.paths.eventsLease },
+    onOutcome: (outcome, count) => metrics?.events(outcome, count),
+  });
+  const identity = new AgentIdentity(common);
+  const observer = new Observer({ ...common, onLate: () => mark('late') });
+  const revocations = new Revocations({ ...common, onChange: () => mark('revoked') });
+  const saved = createSavedState(wiring, context.identity, revocations);
+  const reboots = new Reboots({ ...common, onRefused: () => mark('report') });
+  const localNames = new LocalNames({ ...common, onChange: () => mark('report') });
+  const reports: NodeReports = new NodeReports({
+    context,
+    observer,
+    events,
+    storeEndpoints: common.storeEndpoints,
+    session: () => session.current,
+    localNames: (before) => localNames.report(before),
+    conditions: () => [saved, reboots, common.wireguard, common.ufw].flatMap((part) => part?.conditions() ?? []),
+    onDue: () => mark('report'),
+  });
+  const session = new NodeSession({
+    ...common,
+    identity,
+    events,
+    onChange: () => {
+      // The controller may have marked instances as lost while there was no session.
+      reports.reporter.forget();
+      mark();
+    },
+    onRefused: wiring.end,
+  });
+  const records = new NodeRecords({
+    ...common,
+    onLiveness: (kv, revision) => session.current?.seen(kv, revision),
+    onChange: (key) => {
+      if (key !== undefined) reports.reporter.noteChange(key);
+      mark(key);
+    },
+  });
+  const probes = new Probes({ ...common, onChange: mark });
+  const actions = new Actions({ context, events, metrics, onFree: mark });
+  const listening = new ListeningPorts({ ...common, onChange: mark });
+  const snapshots = new SnapshotMaker({ context, listening, observer, revocations });
+  const dependencies = new Dependencies({ ...common, onRead: () => mark('dependencies') });
+  const orders = createOrders(wiring, context, records);
+  return {
+    actions,
+    context,
+    dependencies,
+    events,
+    identity,
+    listening,
+    localNames,
+    orders,
+    probes,
+    reboots,
+    records,
+    reports,
+    revocations,
+    saved,
+    session,
+    snapshots,
+  };
+}
+
+function createOrders({ common, mark }: Wiring, context: ApplyContext, records: NodeRecords): Orders {
+  return new Orders({
+    ...common,
+    marks: context.marks,
+    mirror: () => records.mirror,
+    pullImage: ({ order, signal }, image) => pullForOrder(context, order, image, signal),
+    onChange: () => mark('orders'),
+  });
+}
+
+/** What the handlers of actions and the snapshot share. */
+function createApplyContext({ interfaces, config, common, mark }: Wiring): ApplyContext {
+  const { clock, clusterId, files, log, paths, prober, uid } = common;
+  const bundle = new TrustBundle(files, paths.bundle);
+  const secretCache = new SecretCache(common);
+  return {
+    interfaces,
+    config,
+    paths,
+    secretCache,
+    secretFiles: new InstanceFiles(interfaces.memory, secretCache),
+    bundle,
+    identity: new NodeIdentity({ config, files, clock, log, bundle }),
+    mesh: new MeshStore({ files: interfaces.sidecarUser?.shared(files) ?? files, paths, bundle, clock, clusterId }),
+    hooks: new Hooks({ prober, files, log, path: paths.hooks, onChange: mark }),
+    outputs: new TaskOutputs({ ...common, onKept: mark }),
+    cleaner: new ImageCleaner({ interfaces, settings: config.images, path: paths.images, onFound: () => mark('images') }),
+    disks: new DiskWatch({ ...interfaces, onChange: () => mark('disks') }),
+    filter: new FilterObserver({ interfaces, config, paths, onChange: () => mark('packet-filter') }),
+    localTargets: new LocalTargets({ ...common, onChange: () => mark('packet-filter') }),
+    localCalls: new LocalCalls(interfaces),
+    localPath: new LocalPath({ ...interfaces, onChange: () => mark('packet-filter') }),
+    users: new ServiceUsers({ config, files, path: paths.users, uid }),
+    marks: new Marks(files, paths.marks, () => mark('orders')),
+    images: new Map(),
+    created: new Map(),
+    restarts: new Map(),
+    sidecarNames: new Map(),
+  };
+}
+
+function createSavedState({ config, common }: Wiring, identity: NodeIdentity, revocations: Revocations): SavedState {
+  const { clock, facts, files, log, paths } = common;
+  const { bootId } = facts;
+  const drivers = new Set(listEngines(common.engines).map(({ driver }) => driver));
+  const isBarred = (): boolean => {
+    const own = identity.current();
+    return own !== undefined && revocations.check(own).revoked?.reissue === false;
+  };
+  const isRefused = async (): Promise<boolean> => (await hasJoined(config, files, clock)) === 'invalid';
+  const desired = new DesiredStateReader({ ...common, environment: config.cluster.environment, drivers, bootId, isBarred, isRefused });
+  return new SavedState(desired, new OutageTimer({ clock, files, path: paths.outage, bootId }), log);
+}

@@ -1,0 +1,30 @@
+// The task `outdate`: marks copies that are no longer the current ones, and deletes them at the time that a person has set.
+// Guarantees: deletes only named volumes that still have the mark `outdated` of the order that the controller names.
+import type { OrderHandler } from '#agent/volumes/orders/handler.ts';
+import type { Copies } from '#agent/volumes/orders/copies.ts';
+import type { Marks } from '#agent/volumes/orders/marks.ts';
+import type { FindCopy } from '#agent/volumes/copy-ids.ts';
+import { isSameCopy } from '#plan/volumes/copy-ids.ts';
+
+export function outdateHandler(copies: Copies, marks: Marks, findCopy: FindCopy): OrderHandler {
+  return {
+    run: async ({ order: { marked_by: markedBy, order_id: id, step, volumes } }) => {
+      if (step === 'mark') {
+        for (const { copy, source } of volumes) {
+          // A machine that returns with a new disk has nothing to lose. A disk that is not mounted may have the copy.
+          const isDiverged =
+            copy !== undefined &&
+            (await findCopy(source, false).then(
+              (found) => found && isSameCopy(copy, found),
+              () => true,
+            ));
+          await marks.set({ source, state: 'outdated', order: id, ...(isDiverged && { is_diverged: true }) });
+        }
+        return undefined;
+      }
+      for (const { order, source, state } of marks.list())
+        if (state === 'outdated' && order === (markedBy ?? id) && !source.startsWith('/')) await copies.remove(source);
+      return undefined;
+    },
+  };
+}

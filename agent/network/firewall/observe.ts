@@ -1,0 +1,216 @@
+// Observes what the rules of the packet filter depend on: the table itself, the users of processes, and the ports for names.
+// Guarantees: once the packet filter has answered, a later failure to read it changes nothing, and no pass waits for it again.
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { withoutDockerChains } from '#plan/network/firewall/local-path.ts';
+import type { FilterView, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import type { ServiceAddress } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import type { PacketFilter, UnitNetwork } from '#platform/ports.ts';
+import type { AgentConfig, AgentPaths } from '#agent/config/config.ts';
+import type { AgentInterfaces } from '#agent/core/interfaces.ts';
+import { resolveUser } from '#agent/processes/users.ts';
+import { LastKnown } from './last-known.ts';
+import { NamesPorts, type SidecarState } from './names-ports.ts';
+import { addressesByName, ServiceAddresses } from './service-addresses.ts';
+import type { Part } from '#agent/core/part.ts';
+
+/** Each look starts processes, and many changes in a row start many passes. */
+const freshMs = 10_000;
+
+export interface FilterQuestion {
+  /** Users of processes, as in `run.user`. */
+  users: readonly string[];
+  /** Names of the cgroups of services on the machine's network. */
+  cgroups: readonly string[];
+  range: string;
+  /** Undefined if the engine does not answer. */
+  networks: readonly UnitNetwork[] | undefined;
+  hasNftablesBackend: boolean;
+  sidecars: readonly SidecarState[];
+  isNodeDeleted: boolean;
+  /** Whether the store is trusted. */
+  isTrusted: boolean;
+}
+
+export interface FilterObserverOptions {
+  interfaces: Pick<
+    AgentInterfaces,
+    'clock' | 'files' | 'findCaddyUid' | 'log' | 'packetFilter' | 'random' | 'sidecarUser' | 'store' | 'uid'
+  >;
+  config: AgentConfig;
+  paths: AgentPaths;
+  /** Called if the address of a service has changed, or if a program has removed rules. */
+  onChange: () => void;
+}
+
+/** Does nothing if the agent must leave the packet filter alone. */
+export class FilterObserver implements Part {
+  readonly #interfaces: FilterObserverOptions['interfaces'];
+  readonly #hasNames: boolean;
+  readonly #resolvConf: string;
+  readonly #addresses: ServiceAddresses;
+  readonly #ports: NamesPorts;
+  readonly #networks: LastKnown<UnitNetwork>;
+  readonly #lastAddresses: LastKnown<ServiceAddress>;
+  readonly #caddy: AgentConfig['caddy'];
+  readonly #onChange: () => void;
+  /** Counts possible changes, so that a look from before a change does not count as fresh. */
+  #changes = 0;
+  #subscription: { cancel(): void } | undefined;
+  #view: PacketFilterSnapshot['view'] = { known: false, reason: '' };
+  #seen: { atMs: number; range: string; changes: number } | undefined;
+  #open: Promise<void> | undefined;
+
+  constructor({ config, interfaces, onChange, paths }: FilterObserverOptions) {
+    this.#interfaces = interfaces;
+    this.#onChange = onChange;
+    this.#hasNames = config.mesh.hosts_file;
+    this.#resolvConf = paths.resolvConf;
+    this.#addresses = new ServiceAddresses({ ...interfaces, clusterId: config.cluster.cluster_id, onChange });
+    this.#ports = new NamesPorts(interfaces.files, paths.namesPorts, interfaces.random);
+    this.#networks = new LastKnown(interfaces.files, paths.networks, ['service', 'subnet', 'gateway']);
+    this.#lastAddresses = new LastKnown(interfaces.files, paths.addresses, ['service', 'address']);
+    this.#caddy = config.caddy;
+  }
+
+  start(): void {
+    const { packetFilter } = this.#interfaces;
+    if (!packetFilter) return;
+    this.#addresses.open();
+    this.#subscription = packetFilter.subscribe(() => {
+      this.#changes++;
+      this.#onChange();
+    });
+  }
+
+  close(): void {
+    this.#subscription?.cancel();
+    this.#addresses.close();
+  }
+
+  /** Undefined if the agent must leave the packet filter alone. */
+  async observe(question: FilterQuestion): Promise<PacketFilterSnapshot | undefined> {
+    const { cgroups, hasNftablesBackend, isNodeDeleted, isTrusted, networks, range, sidecars, users } = question;
+    const { packetFilter, sidecarUser, uid } = this.#interfaces;
+    if (!packetFilter) return undefined;
+    await this.#look(packetFilter, range);
+    const { admin, mode } = this.#caddy;
+    const caddyUid = await this.#interfaces.findCaddyUid?.();
+    // A table that this agent creates while the engine does not answer has no bridges.
+    const isBlank = this.#view.known && this.#view.value.table === 'absent';
+    const lastNetworks = (await this.#networks.after(networks)) ?? (isBlank ? await this.#networks.after([]) : undefined);
+    const addresses = (await this.#lastAddresses.after(isTrusted ? this.#addresses.records : undefined)) ?? [];
+    return {
+      view: hasNftablesBackend && this.#view.known ? { known: true, value: withoutDockerChains(this.#view.value) } : this.#view,
+      hasNftablesBackend,
+      range,
+      agentUid: uid,
+      ...(sidecarUser && { sidecarUid: sidecarUser.uid }),
+      caddy: { ...(caddyUid !== undefined && { uid: caddyUid }), ...(mode === 'external' && { admin }) },
+      ...(lastNetworks && { lastNetworks }),
+      users: await uidsOf(users),
+      ...(this.#view.known && { cgroups: await cgroupsOf(packetFilter, cgroups) }),
+      addresses: addressesByName(addresses),
+      exactAddresses: addresses.flatMap(({ address, every_port: isExact }) => (isExact ? [address] : [])),
+      namesPorts: this.#view.known ? await this.#ports.choose(sidecars, packetFilter) : new Map(),
+      isNodeDeleted,
+      hosts: { text: await packetFilter.readHosts(), hasNames: this.#hasNames },
+      resolvConf: {
+        path: this.#resolvConf,
+        text: await packetFilter.readResolvConf(this.#resolvConf),
+        machine: await packetFilter.readResolvConf('/etc/resolv.conf'),
+      },
+    };
+  }
+
+  write(rules: string, range: string | undefined): Promise<void> {
+    const written = { rules, ...(range !== undefined && { range }) };
+    const after = { table: 'current', written, ...(range !== undefined && { isLocal: true }) } as const;
+    return this.#change((filter) => filter.write(rules, range), after);
+  }
+
+  allowLocalCalls(): Promise<void> {
+    return this.#changeDocker((filter) => filter.allowLocalCalls(), { forwarding: 'open' });
+  }
+
+  restoreDockerChains(): Promise<void> {
+    return this.#changeDocker((filter) => filter.restoreDockerChains(), { isDockerFlushed: false });
+  }
+
+  /** Looks again afterwards: a restart of nftables.service flushes twice, and the second flush may come during this change. */
+  async #changeDocker(change: (filter: PacketFilter) => Promise<void>, after: Partial<FilterView>): Promise<void> {
+    await this.#change(change, after);
+    this.#changes++;
+  }
+
+  remove(range: string): Promise<void> {
+    return this.#change((filter) => filter.remove(range), { table: 'absent', isLocal: false });
+  }
+
+  /** `after`: what is known after the change, without another look. */
+  async #change(change: (filter: PacketFilter) => Promise<void>, after: Partial<FilterView>): Promise<void> {
+    try {
+      await change(this.#filter());
+    } catch (thrown) {
+      this.#changes++;
+      throw thrown;
+    }
+    if (this.#view.known) this.#view = { known: true, value: { ...this.#view.value, ...after } };
+    if (this.#seen) this.#seen = { ...this.#seen, atMs: this.#interfaces.clock.monotonic(), changes: ++this.#changes };
+  }
+
+  writeHosts(text: string): Promise<void> {
+    return this.#filter().writeHosts(text);
+  }
+
+  writeResolvConf(text: string): Promise<void> {
+    return this.#filter().writeResolvConf(this.#resolvConf, text);
+  }
+
+  async #look(packetFilter: PacketFilter, range: string): Promise<void> {
+    const { atMs = 0, changes, range: previous } = this.#seen ?? {};
+    if (previous === range && changes === this.#changes && this.#interfaces.clock.monotonic() - atMs < freshMs) return;
+    const isFirst = !this.#view.known || previous !== range;
+    // A look that has begun may be for the previous range.
+    if (isFirst) await this.#open;
+    this.#open ??= this.#ask(packetFilter, range).finally(() => (this.#open = undefined));
+    if (isFirst) await this.#open;
+  }
+
+  async #ask(packetFilter: PacketFilter, range: string): Promise<void> {
+    const seen = { atMs: this.#interfaces.clock.monotonic(), range, changes: this.#changes };
+    const before = this.#view;
+    try {
+      const value = await packetFilter.view(range);
+      // After a change, the answer may be older than the change.
+      if (seen.changes === this.#changes) [this.#view, this.#seen] = [{ known: true, value }, seen];
+    } catch (thrown) {
+      if (!this.#view.known) this.#view = { known: false, reason: asPhotonError(thrown).describe() };
+    }
+    if (seen.changes !== this.#changes || (before.known && !sameJson(before, this.#view))) this.#onChange();
+  }
+
+  #filter(): PacketFilter {
+    const { packetFilter } = this.#interfaces;
+    if (packetFilter) return packetFilter;
+    throw new PhotonError('filter_failed', 'mesh.packet_filter is false on this node');
+  }
+}
+
+async function cgroupsOf(filter: PacketFilter, names: readonly string[]): Promise<NonNullable<PacketFilterSnapshot['cgroups']>> {
+  try {
+    return { known: true, value: await filter.ensureCgroups(names) };
+  } catch (thrown) {
+    return { known: false, reason: asPhotonError(thrown).describe() };
+  }
+}
+
+async function uidsOf(users: readonly string[]): Promise<Map<string, number>> {
+  const uids = new Map<string, number>();
+  for (const user of new Set(users)) {
+    // The start of the process reports an unknown user.
+    const found = await resolveUser(user).catch(() => undefined);
+    if (found) uids.set(user, found.uid);
+  }
+  return uids;
+}

@@ -1,0 +1,134 @@
+// node peer.ts TABLE [UID]: does what a test asks, in the network namespace where it was started. One JSON request and answer a line.
+import { createSocket } from 'node:dgram';
+import { connect, createServer, type Socket } from 'node:net';
+import { createInterface } from 'node:readline';
+import { createPacketFilter } from '#agent/network/firewall/nft.ts';
+
+export interface Dial {
+  host: string;
+  port: number;
+  /** Own address. */
+  from?: string;
+  /** Own port, for UDP. */
+  fromPort?: number;
+  udp?: boolean;
+  /** Time after which the connection counts as silent. */
+  silentMs: number;
+}
+
+export type Request =
+  | { do: 'listen'; host: string; port: number; udp?: boolean }
+  | { do: 'dial'; to: Dial }
+  /** Opens a connection that later requests use. */
+  | { do: 'open'; to: Dial }
+  | { do: 'say'; text: string }
+  /** Returns the senders of all packets that UDP listeners received. */
+  | { do: 'heard' }
+  | { do: 'view'; range: string }
+  | { do: 'subscribe' }
+  /** Returns how often the packet filter reported a removal since the last request. */
+  | { do: 'removals' }
+  | { do: 'write'; rules: string; range?: string }
+  | { do: 'remove'; range: string };
+
+const [table = '', uid] = process.argv.slice(2);
+const filter = createPacketFilter(table);
+let open: Socket | undefined;
+const heard = new Set<string>();
+let removals = 0;
+
+/** Listeners greet with the address that was called and the caller's, then repeat what they get. */
+function listen({ host, port, udp }: Extract<Request, { do: 'listen' }>): Promise<string> {
+  return new Promise((resolve, reject) => {
+    if (udp) {
+      const socket = createSocket(host.includes(':') ? 'udp6' : 'udp4');
+      socket.on('message', (_, from) => {
+        heard.add(from.address);
+        socket.send(`${host} < ${from.address}`, from.port, from.address);
+      });
+      socket.once('error', reject).bind(port, host, () => resolve('listening'));
+      return;
+    }
+    const server = createServer((socket) => {
+      socket.on('error', () => undefined);
+      socket.write(`${socket.localAddress} < ${socket.remoteAddress}`);
+      socket.on('data', (data) => socket.write(data));
+    });
+    server.once('error', reject).listen(port, host, () => resolve('listening'));
+  });
+}
+
+/** The greeting; `refused`, or `silent` if there is no answer. */
+function dial({ host, port, from, fromPort = 0, udp, silentMs }: Dial, keep = false): Promise<string> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(() => finish('silent'), silentMs);
+    const finish = (text: string): void => {
+      clearTimeout(timer);
+      resolve(text);
+      if (!keep) end();
+    };
+    const failed = ({ code }: NodeJS.ErrnoException): void => finish(code === 'ECONNREFUSED' ? 'refused' : String(code));
+    let end = (): void => undefined;
+    if (udp) {
+      const socket = createSocket('udp4');
+      end = () => void socket.close();
+      socket.on('error', failed).once('message', (text) => finish(text.toString()));
+      const send = (): void => socket.connect(port, host, () => socket.send('?'));
+      socket.bind(fromPort, from, send);
+      return;
+    }
+    const socket = connect({ host, port, ...(from !== undefined && { localAddress: from }) });
+    end = () => void socket.destroy();
+    socket.on('error', failed).once('data', (text) => finish(text.toString()));
+    if (keep) open = socket;
+  });
+}
+
+function say(text: string): Promise<string> {
+  return new Promise((resolve) => {
+    open?.once('data', (answer) => resolve(answer.toString())).once('close', () => resolve('closed'));
+    open?.write(text);
+  });
+}
+
+async function answer(request: Request): Promise<unknown> {
+  switch (request.do) {
+    case 'listen':
+      return listen(request);
+    case 'dial':
+      return dial(request.to);
+    case 'open':
+      return dial(request.to, true);
+    case 'heard':
+      return [...heard];
+    case 'say':
+      return say(request.text);
+    case 'view':
+      return filter.view(request.range);
+    case 'subscribe':
+      filter.subscribe(() => removals++);
+      return undefined;
+    case 'removals': {
+      const count = removals;
+      removals = 0;
+      return count;
+    }
+    case 'write':
+      return filter.write(request.rules, request.range);
+    case 'remove':
+      return filter.remove(request.range);
+  }
+}
+
+if (uid !== undefined) {
+  process.setgroups?.([]);
+  process.setuid?.(Number(uid));
+}
+for await (const line of createInterface({ input: process.stdin })) {
+  const result = await answer(JSON.parse(line) as Request).then(
+    (value) => ({ value }),
+    (error: Error) => ({ error: error.message }),
+  );
+  process.stdout.write(`${JSON.stringify(result)}\n`);
+}
+process.exit();

@@ -1,0 +1,42 @@
+// Lists the ports of the cluster's programs on this machine, from the agent's settings: these programs may be stopped at the moment.
+import { isIP } from 'node:net';
+import { networkInterfaces } from 'node:os';
+import type { IngressTable } from '#model/core/generated.ts';
+import { installPorts } from '#model/install/installation.ts';
+import { addressesOf } from '#plan/ingress/node/caddy.ts';
+import type { AgentConfig } from '#agent/config/config.ts';
+import type { AgentInterfaces } from '#agent/core/interfaces.ts';
+import { namesPortRange } from '#agent/network/firewall/names-ports.ts';
+import { wireguardPort } from '#model/network/wireguard.ts';
+
+/** The default: the agent does not know the settings of a controller. */
+const controllerHealth = `:${installPorts.controllerHealth}`;
+const namesPorts = Array.from({ length: namesPortRange.count }, (_, at) => [namesPortRange.first + at, 'the sidecar'] as const);
+
+/** `table`: the routes of this node, if it serves any. */
+export function ownPortsOf(
+  { agent_api: api, caddy, cluster, health, mesh }: AgentConfig,
+  { controllers, storeEndpoints, wireguard }: Pick<AgentInterfaces, 'controllers' | 'storeEndpoints' | 'wireguard'>,
+  table: IngressTable | undefined,
+): Map<number, string> {
+  const apis = (controllers?.apis() ?? []).filter(isHere);
+  const members = storeEndpoints?.() ?? cluster.endpoints;
+  const addresses = {
+    'the store': members.filter(isHere).flatMap((one) => (members.length > 1 ? [one, `:${installPorts.storePeers}`] : [one])),
+    'the controller': apis.flatMap((one) => [one, controllerHealth]),
+    'the agent': [...(api.enabled ? [api.listen] : []), health.listen],
+    'the sidecar': [mesh.health_listen],
+    WireGuard: wireguard ? [`:${wireguardPort}`] : [],
+    Caddy: table && caddy.mode !== 'off' ? [caddy.admin, ...addressesOf(table, caddy)] : [],
+  };
+  const portsIn = (address: string): number[] => /:(\d+)\/?$/.exec(address)?.slice(1).map(Number) ?? [];
+  const named = Object.entries(addresses).flatMap(([name, all]) => all.flatMap(portsIn).map((port) => [port, name] as const));
+  return new Map([...namesPorts, ...named]);
+}
+
+/** A host name may lead to any machine. */
+function isHere(url: string): boolean {
+  const host = URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? '';
+  if (isIP(host) === 0 || host.startsWith('127.')) return true;
+  return Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === host));
+}

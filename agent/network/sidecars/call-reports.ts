@@ -1,0 +1,55 @@
+// Reports which services call those of this node, for suggested policies.
+// Guarantees: writes only what nextReport decides, which is rarely anything, and only with the own session. While a sidecar does not
+// answer, nothing is reported, as its callers are unknown; sidecars remember them for a day.
+import type { Clock, Log, Random, SidecarAdmin, Timer } from '#platform/ports.ts';
+import { repeatSpread } from '#platform/time/periodic.ts';
+import type { CallView } from '#model/network/sidecar-view.ts';
+import { nextReport } from '#plan/network/policies/seen-calls.ts';
+import type { Part } from '#agent/core/part.ts';
+import { OwnReport, type OwnReportOptions } from '#agent/core/own-report.ts';
+
+/** A sidecar that crashes forgets the callers of this time. */
+const everyMs = 60_000;
+
+export interface CallReportsOptions extends OwnReportOptions {
+  clock: Clock;
+  random: Random;
+  log: Log;
+  /** The sidecars that are running now. */
+  sidecars: () => Promise<SidecarAdmin[]>;
+  /** The callers whose calls stay in the kernel. */
+  localCalls: () => Promise<CallView[]>;
+}
+
+/** Asks the sidecars about once a minute. */
+export class CallReports implements Part {
+  readonly #options: CallReportsOptions;
+  readonly #record: OwnReport<'calls'>;
+  #timer: Timer | undefined;
+
+  constructor(options: CallReportsOptions) {
+    this.#options = options;
+    this.#record = new OwnReport(options, 'calls');
+  }
+
+  start(): void {
+    const onFailure = (thrown: unknown): void =>
+      this.#options.log.info({ err: thrown }, 'could not report the callers of this node; the agent retries');
+    this.#timer = repeatSpread(this.#options, everyMs, () => this.#report(), onFailure);
+  }
+
+  close(): void {
+    this.#timer?.cancel();
+  }
+
+  async #report(): Promise<void> {
+    const { clock, nodeId, sidecars, localCalls, guard } = this.#options;
+    // Also without the store, as the kernel notes a call only for minutes.
+    const local = await localCalls();
+    if (!guard()) return;
+    const answers = await Promise.all((await sidecars()).map((sidecar) => sidecar.seenCalls()));
+    const seen = answers.filter((answer) => answer !== undefined);
+    if (seen.length < answers.length) return;
+    await this.#record.update((before) => Promise.resolve(nextReport(nodeId, before, [...seen.flat(), ...local], clock.now())));
+  }
+}

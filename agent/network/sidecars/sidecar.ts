@@ -1,0 +1,341 @@
+// The sidecar's configuration files, certificates, process and admin socket.
+// The caller must: run one action at a time per service.
+import type { Clock, Files, ProcessSpec, SidecarAdmin, Signer } from '#platform/ports.ts';
+import { parseCallCount } from '#plan/explain/usage/calls.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { CallView } from '#model/network/sidecar-view.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { type CertificateView, meshProcessOf } from '#plan/core/node/snapshot.ts';
+import { Certificates } from '#agent/certificates/certificate-store.ts';
+import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
+import type { AgentConfig, AgentPaths } from '#agent/config/config.ts';
+import type { AgentInterfaces } from '#agent/core/interfaces.ts';
+import { exchange } from '#platform/net/http-request.ts';
+import type { TrustBundle } from '#agent/certificates/trust-bundle.ts';
+
+export interface MeshFiles {
+  /** Configuration text by service. */
+  files: Map<string, string>;
+  certificates: Map<string, CertificateView>;
+  previous: Map<string, string[]>;
+  /** Jobs whose certificate is kept for their next run. */
+  kept: Set<string>;
+}
+
+export interface MeshStoreOptions {
+  files: Files;
+  paths: AgentPaths;
+  /** The roots that all programs of the node trust. */
+  bundle: TrustBundle;
+  clock: Clock;
+  clusterId: string;
+}
+
+const suffix = '.toml';
+/** A file beside the certificates of a job that are kept without a configuration. */
+const keptMark = 'kept';
+
+/** Configurations and certificates below data_dir. Incomplete certificates are ignored. */
+export class MeshStore {
+  readonly #options: MeshStoreOptions;
+  #configs: Map<string, string> | undefined;
+  #reloadExpectedAtMs: number | undefined;
+  #certificates = new Map<string, Certificates>();
+  #kept = new Set<string>();
+
+  constructor(options: MeshStoreOptions) {
+    this.#options = options;
+  }
+
+  /** The files on disk. Reads them again if `fresh`. */
+  async view(fresh: boolean): Promise<MeshFiles> {
+    if (fresh || !this.#configs) await this.#scan();
+    const view: MeshFiles = { files: new Map(this.#configs), certificates: new Map(), previous: new Map(), kept: new Set(this.#kept) };
+    for (const [service, certificates] of this.#certificates) {
+      const [current, previous] = [certificates.current(), certificates.previous()];
+      if (current) view.certificates.set(service, current);
+      if (previous.length > 0) view.previous.set(service, previous);
+    }
+    return view;
+  }
+
+  /** Called if a sidecar does not serve the expected files: `view` then reads the disk again. */
+  expectReload(): void {
+    this.#configs = undefined;
+    this.#reloadExpectedAtMs = this.#options.clock.monotonic();
+  }
+
+  /** Time of the last `expectReload`, monotonic ms. */
+  get reloadExpectedAtMs(): number | undefined {
+    return this.#reloadExpectedAtMs;
+  }
+
+  /** Creates the directories that a sidecar needs. */
+  async prepare(): Promise<void> {
+    const { files, paths } = this.#options;
+    const note = 'Written by photoncloud-agent, which overwrites manual changes.\n';
+    for (const directory of [paths.mesh, paths.meshConfig]) await files.write(`${directory}/README`, note, 0o644);
+  }
+
+  async writeConfig(service: string, content: string): Promise<void> {
+    await this.#options.files.write(this.#configFile(service), content, 0o600);
+    this.#configs?.set(service, content);
+  }
+
+  /** Removes a service's configuration, then its certificates. `keeps`: the current certificate stays. */
+  async removeService(service: string, keeps: boolean): Promise<void> {
+    const { files } = this.#options;
+    if (keeps) {
+      await files.write(`${this.#directory(service)}/${keptMark}`, '', 0o600);
+      this.#kept.add(service);
+    }
+    await files.remove(this.#configFile(service));
+    this.#configs?.delete(service);
+    if (keeps) return this.prune(service, this.#certificatesOf(service).previous());
+    await files.remove(this.#directory(service));
+    this.#certificates.delete(service);
+    this.#kept.delete(service);
+  }
+
+  prune(service: string, directories: readonly string[]): Promise<void> {
+    return this.#certificatesOf(service).prune(directories);
+  }
+
+  /** Creates a key, requests a certificate for it, and stores both beside the previous one. */
+  issue(service: string, signer: Signer): Promise<void> {
+    return this.#certificatesOf(service).issue(signer, service);
+  }
+
+  #configFile(service: string): string {
+    return `${this.#options.paths.meshConfig}/${service}${suffix}`;
+  }
+
+  #directory(service: string): string {
+    return `${this.#options.paths.certificates}/${service}`;
+  }
+
+  #certificatesOf(service: string): Certificates {
+    const known = this.#certificates.get(service);
+    if (known) return known;
+    const { files, bundle, clock, clusterId } = this.#options;
+    const identity = { clusterId, kind: 'service', name: service } as const;
+    const made = new Certificates({ files, clock, directory: this.#directory(service), bundle, identity });
+    this.#certificates.set(service, made);
+    return made;
+  }
+
+  async #scan(): Promise<void> {
+    const { files, paths } = this.#options;
+    const configs = new Map<string, string>();
+    for (const name of await files.list(paths.meshConfig)) {
+      if (!name.endsWith(suffix)) continue;
+      const text = await files.read(`${paths.meshConfig}/${name}`);
+      if (text !== undefined) configs.set(name.slice(0, -suffix.length), text);
+    }
+    // A service whose first certificate is being requested has no directory yet.
+    const services = new Set([...this.#certificates.keys(), ...(await files.list(paths.certificates))]);
+    for (const service of services) {
+      await this.#certificatesOf(service).scan();
+      if ((await files.list(this.#directory(service))).includes(keptMark)) this.#kept.add(service);
+    }
+    this.#configs = configs;
+  }
+}
+
+/** Path of the admin socket of a service's sidecar. */
+export function adminSocket(config: AgentConfig, paths: AgentPaths, service: string): string {
+  if (config.mesh.isolation === 'node') return `${paths.mesh}/admin.sock`;
+  // A service name can be too long for a socket's path.
+  return `${paths.mesh}/admin-${sha256Hex(service).slice(0, 16)}.sock`;
+}
+
+/** Labels that identify the processes of sidecars. */
+export const sidecarLabels: Record<string, string> = { role: 'sidecar' };
+
+/** Where each sidecar process accepts calls to virtual addresses, by its name; empty while names are off. */
+export type SidecarNames = ReadonlyMap<string, { port: number; range: string }>;
+
+const [portFlag, rangeFlag] = ['--names-port', '--service-range'];
+
+/** Where a process accepts calls to virtual addresses, by its arguments. */
+export function namesFlagsOf({ args }: Pick<ProcessSpec, 'args'>): { port: number; range: string } | undefined {
+  const [port, range] = [portFlag, rangeFlag].map((flag) => (args.includes(flag) ? args[args.indexOf(flag) + 1] : undefined));
+  return port === undefined || range === undefined ? undefined : { port: Number(port), range };
+}
+
+/** The sidecar process for the whole directory, or for one service's file. */
+export function sidecarProcess(
+  config: AgentConfig,
+  paths: AgentPaths,
+  service: string | undefined,
+  { environment: env, sidecarProgram, sidecarUser }: Pick<AgentInterfaces, 'environment' | 'sidecarProgram' | 'sidecarUser'>,
+  names: SidecarNames = new Map(),
+): ProcessSpec {
+  const { access_log, command, default_mode, health_listen, isolation, workers } = config.mesh;
+  const [program = '', ...first] = command;
+  const alone = isolation === 'service' && service !== undefined;
+  const host = health_listen.slice(0, health_listen.lastIndexOf(':'));
+  const name = meshProcessOf(isolation, service ?? '');
+  const named = names.get(name);
+  return {
+    name,
+    command: program,
+    args: [
+      ...first,
+      '--config',
+      alone ? `${paths.meshConfig}/${service}${suffix}` : paths.meshConfig,
+      '--default-mode',
+      default_mode,
+      '--access-log',
+      access_log,
+      '--workers',
+      String(workers),
+      '--state-dir',
+      alone ? `${paths.mesh}/state/${service}` : `${paths.mesh}/state`,
+      // The agent's own directory: for both programs, an operator deletes only one file.
+      '--pin-dir',
+      config.data_dir,
+      '--admin',
+      `unix:${adminSocket(config, paths, service ?? '')}`,
+      '--health-listen',
+      alone ? `${host}:0` : health_listen,
+      ...(named ? [portFlag, String(named.port), rangeFlag, named.range] : []),
+    ],
+    env,
+    cwd: paths.meshConfig,
+    ...(sidecarUser && { uid: sidecarUser.uid, gid: sidecarUser.gid }),
+    labels: { ...sidecarLabels, ...(sidecarProgram !== undefined && { program: sidecarProgram }) },
+  };
+}
+
+const timeoutMs = 3000;
+/** The sidecar answers after the new configuration has taken effect. */
+const reloadTimeoutMs = 15_000;
+const largestAnswer = 16 * 1024 * 1024;
+
+/** The sidecar answers when its replacement serves, or has failed. */
+const handOverTimeoutMs = 90_000;
+
+async function ask(socketPath: string, method: 'GET' | 'POST', path: string, deadlineMs = timeoutMs, body?: string): Promise<unknown> {
+  const { status, text } = await exchange(
+    { socketPath, method, path, headers: { host: 'sidecar' } },
+    { timeoutMs: deadlineMs, largestAnswer },
+    body,
+  );
+  if (status !== 200 && status !== 204) throw new Error(`it answered ${status}: ${text.slice(0, 200)}`);
+  try {
+    return text === '' ? undefined : JSON.parse(text);
+  } catch (cause) {
+    throw new Error('its answer is not JSON', { cause });
+  }
+}
+
+interface AdminService {
+  service: unknown;
+  config_digest: unknown;
+  fingerprint_sha256: unknown;
+  instances: unknown;
+  trusts: unknown;
+  problems: (string | { message?: string })[];
+  taken: unknown;
+  closed_streams?: object;
+}
+
+// These throw for a value of another type: a sidecar that was taken over must not stop the agent.
+
+function text(value: unknown): string {
+  if (typeof value === 'string') return value;
+  throw new TypeError('it sent another value than text');
+}
+
+function texts(value: unknown): string[] {
+  if (Array.isArray(value)) return value.map(text);
+  throw new TypeError('it sent another value than a list');
+}
+
+/** A count, or a time that can be formatted. */
+function number(value: unknown): number {
+  if (typeof value === 'number' && value >= 0 && value <= 8.64e15) return value;
+  throw new TypeError('it sent another value than a number');
+}
+
+const servedBy = ({ service, config_digest, instances, fingerprint_sha256, trusts, taken, problems, closed_streams }: AdminService) => ({
+  service: text(service),
+  configDigest: text(config_digest),
+  instances: texts(instances),
+  fingerprintSha256: text(fingerprint_sha256),
+  trusts: texts(trusts),
+  taken: texts(taken),
+  ...(closed_streams && { closedStreams: Object.fromEntries(Object.entries(closed_streams).map(([name, code]) => [name, text(code)])) }),
+  problems: problems.map((problem) => text(typeof problem === 'string' ? problem : (problem.message ?? JSON.stringify(problem)))),
+});
+
+/** The admin API of a sidecar over its Unix socket. */
+export function createSidecarAdmin(socketPath: string): SidecarAdmin {
+  const countsOf = async (service: string, instance: string): Promise<Record<string, unknown>> => {
+    const query = new URLSearchParams({ service, instance });
+    return ((await ask(socketPath, 'GET', `/connections?${query.toString()}`).catch(() => undefined)) ?? {}) as Record<string, unknown>;
+  };
+  return {
+    async inboundConnections(service, instanceId) {
+      const { accepting, inbound } = await countsOf(service, instanceId);
+      if (typeof inbound !== 'number') return undefined;
+      return accepting === true ? Math.max(1, inbound) : inbound;
+    },
+    countedCalls: async (service, instanceId) => parseCallCount(await countsOf(service, instanceId)),
+    async services() {
+      try {
+        const answer = (await ask(socketPath, 'GET', '/services')) as AdminService[];
+        return answer.map(servedBy);
+      } catch {
+        return undefined;
+      }
+    },
+    async takeRefusals() {
+      try {
+        const answer = (await ask(socketPath, 'POST', '/refusals')) as Refusal[];
+        return answer.map(({ service, peer, reason, count }) => ({
+          service: text(service),
+          ...(peer !== undefined && { peer: text(peer) }),
+          reason: text(reason),
+          count: number(count),
+        }));
+      } catch {
+        return [];
+      }
+    },
+    async seenCalls() {
+      try {
+        const answer = (await ask(socketPath, 'GET', '/calls')) as CallView[];
+        return answer.map((one) => ({
+          source: text(one.source),
+          target: text(one.target),
+          last_seen: number(one.last_seen),
+          ...(one.denied === true && { denied: true }),
+        }));
+      } catch {
+        return undefined;
+      }
+    },
+    async handOver(launch) {
+      try {
+        await ask(socketPath, 'POST', '/successor', handOverTimeoutMs, JSON.stringify(launch));
+      } catch (cause) {
+        const message = cause instanceof Error ? cause.message : String(cause);
+        throw new PhotonError('process_failed', `could not replace the sidecar, which continues: ${message}`, {
+          where: socketPath,
+          next: 'Read its log. If it keeps failing, stop it: calls fail until the agent has started the new one',
+          cause,
+        });
+      }
+    },
+    async reload() {
+      try {
+        await ask(socketPath, 'POST', '/reload', reloadTimeoutMs);
+      } catch (cause) {
+        const message = cause instanceof Error ? cause.message : String(cause);
+        throw new PhotonError('process_failed', `could not reload the sidecar: ${message}`, { where: socketPath, cause });
+      }
+    },
+  };
+}

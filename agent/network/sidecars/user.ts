@@ -1,0 +1,101 @@
+// Gives the sidecars a user of their own, if the agent runs as root: they read requests from the network.
+// Guarantees: this user can read the configuration and the certificates of sidecars, and change only their state and sockets. If it can't run
+// the program, the sidecars run as the agent's user.
+import { chmod, chown, lchown, lstat, readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { asPhotonError } from '#model/core/errors.ts';
+import { tableOf } from '#plan/network/firewall/packet-filter.ts';
+import type { Files, Log, ObservedProcess } from '#platform/ports.ts';
+import { runTool } from '#platform/system/exec.ts';
+import { makeDirectory } from '#platform/system/files.ts';
+import { trustUser } from '#platform/system/packet-filter.ts';
+import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
+import { asUser, letOthersEnter, resolveUser, runChecked, type UserIds } from '#agent/processes/users.ts';
+import type { SidecarUser } from '#agent/core/interfaces.ts';
+import { sidecarLabels } from './sidecar.ts';
+
+/** Enters the directory, reads the files before `--`, and runs the program after it. */
+const check = `cd "$1" || exit; shift
+while [ "$1" != -- ]; do [ -r "$1" ] || { echo "it can't read $1" >&2; exit 1; }; shift; done
+shift; exec "$@" --version`;
+
+/** Undefined: the sidecars run as the agent's user. `processes`: those that the previous agent has left. */
+export async function findSidecarUser(
+  config: AgentConfig,
+  processes: readonly ObservedProcess[],
+  log: Log,
+): Promise<SidecarUser | undefined> {
+  const { cluster, data_dir: dataDir, mesh } = config;
+  const { ca_file, cert_file, key_file, password_file } = cluster;
+  try {
+    const user = await resolveUser(mesh.user);
+    if (user.uid === 0) return undefined;
+    await letOthersEnter(dataDir);
+    const isProven = processes.some(
+      ({ spec, state }) => state === 'running' && spec.uid === user.uid && spec.labels?.['role'] === sidecarLabels['role'],
+    );
+    const files = [ca_file, cert_file, key_file, password_file].filter((file) => file !== undefined);
+    if (!isProven) {
+      await runChecked('setpriv', [...asUser(user), '/bin/sh', '-c', check, 'sh', dataDir, ...files, '--', ...mesh.command]);
+      await prepare(config, user);
+    }
+    return { ...user, shared: (files) => sharedWith(files, user.gid), prepare: () => prepare(config, user) };
+  } catch (thrown) {
+    log.warn(
+      { err: asPhotonError(thrown), user: mesh.user },
+      'the sidecar runs as root, because its user cannot run the program or use its files. Check mesh.user and their permissions',
+    );
+    return undefined;
+  }
+}
+
+function sharedWith(files: Files, gid: number): Files {
+  return {
+    read: (path) => files.read(path),
+    write: (path, content, mode) => files.write(path, content, mode | modes.file, gid),
+    remove: (path) => files.remove(path),
+    rename: (from, to) => files.rename(from, to),
+    list: (path) => files.list(path),
+  };
+}
+
+/** What the group of the user may do. Among the sockets, the sticky bit protects entries of other users. */
+const modes = { file: 0o040, directory: 0o050, enter: 0o010, sockets: 0o1070 };
+
+async function prepare({ cluster, data_dir: dataDir, mesh, node }: AgentConfig, { uid, gid }: UserIds): Promise<void> {
+  const paths = pathsOf(dataDir);
+  const state = join(paths.mesh, 'state');
+  for (const path of [paths.meshConfig, paths.certificates, state]) {
+    makeDirectory(path, gid);
+    if (path !== state) await shareAll(path, gid);
+  }
+  await share(paths.identity, gid, modes.enter);
+  await share(paths.mesh, gid, modes.sockets);
+  // A running sidecar may replace files meanwhile. It treats unreadable ones as missing.
+  await runTool('chown', ['-R', '-h', `${uid}:${gid}`, state]);
+  for (const name of await readdir(paths.mesh)) {
+    const path = join(paths.mesh, name);
+    // Other sidecars may open and close theirs meanwhile.
+    const found = await lstat(path).catch(() => undefined);
+    if (found?.isSocket() && found.uid !== uid) await lchown(path, uid, gid);
+  }
+  if (mesh.packet_filter) await trustUser(tableOf(cluster.cluster_id, node.node_id), uid);
+}
+
+async function shareAll(directory: string, gid: number): Promise<void> {
+  await share(directory, gid, modes.directory);
+  for (const entry of await readdir(directory, { recursive: true, withFileTypes: true }))
+    await share(join(entry.parentPath, entry.name), gid, entry.isDirectory() ? modes.directory : modes.file);
+}
+
+/** Files may disappear meanwhile. */
+async function share(path: string, gid: number, mode: number): Promise<void> {
+  try {
+    const found = await lstat(path);
+    if (found.isSymbolicLink() || (found.gid === gid && (found.mode & mode) === mode)) return;
+    await chown(path, found.uid, gid);
+    await chmod(path, (found.mode & 0o7777) | mode);
+  } catch (thrown) {
+    if ((thrown as NodeJS.ErrnoException).code !== 'ENOENT') throw thrown;
+  }
+}

@@ -1,0 +1,170 @@
+// Keeps this node in the WireGuard mesh.
+// Guarantees: the mesh needs no store, and its paths stay while the agent is stopped. Only a trusted store that lists this node changes its peers.
+import type { AgentConfig } from '#agent/config/config.ts';
+import type { AgentInterfaces } from '#agent/core/interfaces.ts';
+import type { Part, PassResult } from '#agent/core/part.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { sameJson } from '#model/core/json.ts';
+import { prefixOf } from '#model/core/keys.ts';
+import { type AgentPaths, pathsOf } from '#model/nodes/node-files.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { listeningStreams } from '#plan/ingress/node/streams.ts';
+import type { ConditionView } from '#plan/core/conditions.ts';
+import { hostsOf, type Peers, peersIn } from '#plan/network/wireguard/addresses.ts';
+import { seenEndpoints, type WireguardState, withPeers } from '#plan/network/wireguard/interface.ts';
+import { openPorts, wireguardTable } from '#plan/network/wireguard/rules.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { watchTable } from '#platform/system/packet-filter.ts';
+import {
+  findCutOff,
+  publicKeyOf,
+  readOwnKey,
+  readWireguardState,
+  repairMesh,
+  WireguardInterface,
+  writeWireguardState,
+} from '#platform/system/wireguard.ts';
+import { repeat } from '#platform/time/periodic.ts';
+import { type Mirror, openMirror } from '#store/mirror.ts';
+
+/** A path that changes between direct and relayed is broken until both ends have noticed it. */
+const everyMs = 2000;
+const fullEveryMs = 30_000;
+
+interface Saved {
+  state: WireguardState;
+  publicKey: string;
+  link: WireguardInterface;
+}
+
+/** Undefined if this machine is in no mesh. Throws `invalid_config`. */
+async function readSaved(paths: AgentPaths): Promise<Saved | undefined> {
+  const state = await readWireguardState(diskFiles, paths);
+  if (!state) return undefined;
+  const key = await readOwnKey(diskFiles, paths);
+  if (key === undefined)
+    throw new PhotonError('invalid_config', 'the key is missing or damaged', { where: paths.wireguardKey, next: repairMesh });
+  const publicKey = publicKeyOf(key);
+  return { state, publicKey, link: new WireguardInterface(paths, publicKey) };
+}
+
+/** photoncloud-agent wireguard: restores the mesh at a boot, before the store listens there. */
+export async function restoreWireguard(dataDir: string, nowMs: number): Promise<void> {
+  const saved = await readSaved(pathsOf(dataDir));
+  await saved?.link.apply(saved.state, nowMs, false);
+}
+
+type Options = Pick<AgentInterfaces, 'clock' | 'log' | 'random' | 'store'> & {
+  config: AgentConfig;
+  controllers: AgentInterfaces['controllers'];
+  storeEndpoints: () => readonly string[];
+};
+
+export class Wireguard implements Part {
+  readonly #options: Options;
+  readonly #paths: AgentPaths;
+  readonly #timers: { cancel(): void }[] = [];
+  #saved: Saved | undefined;
+  /** The text of the file when this agent last read or wrote it. */
+  #text: string | undefined;
+  #mirror: Mirror | undefined;
+  /** Of the mirror, until it changes. */
+  #peers: Peers | undefined;
+  #pass: PassResult | undefined;
+  #fullAtMs = 0;
+  #problem: string | undefined;
+  #running: Promise<void> | undefined;
+
+  constructor(options: Options) {
+    this.#options = options;
+    this.#paths = pathsOf(options.config.data_dir);
+  }
+
+  async start(): Promise<void> {
+    const { clock, config, store } = this.#options;
+    const mirror = openMirror(store, [prefixOf(config.cluster.cluster_id, 'peer')], this.#options);
+    this.#mirror = mirror;
+    mirror.onChange(() => (this.#peers = undefined));
+    await this.#turn();
+    this.#timers.push(
+      repeat(clock, everyMs, 'wireguard', () => this.#turn()),
+      repeat(clock, fullEveryMs, 'wireguard path', () => this.#explainSilence()),
+      watchTable(clock, wireguardTable, () => {
+        this.#fullAtMs = 0;
+        void this.#turn();
+      }),
+    );
+  }
+
+  follow(pass: PassResult): void {
+    this.#pass = pass;
+  }
+
+  conditions(): ConditionView[] {
+    return this.#problem === undefined ? [] : [{ type: 'wireguard_failed', ...explain('wireguard_failed', { problem: this.#problem }) }];
+  }
+
+  async close(): Promise<void> {
+    for (const timer of this.#timers) timer.cancel();
+    this.#mirror?.close();
+    await this.#running;
+  }
+
+  /** The errors of the store's client know nothing of the mesh. */
+  async #explainSilence(): Promise<void> {
+    const cut = this.#mirror?.state() === 'live' ? undefined : await findCutOff(this.#saved?.state);
+    if (cut) this.#options.log.error({ next: cut.advice }, cut.message);
+  }
+
+  /** Never rejects. */
+  #turn(): Promise<void> {
+    return (this.#running ??= this.#update()
+      .then(() => void (this.#problem = undefined))
+      .catch((err: unknown) => {
+        const problem = asPhotonError(err).describe();
+        if (problem !== this.#problem) this.#options.log.error({ err }, 'could not update the WireGuard interface; retrying');
+        this.#problem = problem;
+        this.#fullAtMs = 0;
+      })
+      .finally(() => (this.#running = undefined)));
+  }
+
+  async #update(): Promise<void> {
+    const { clock } = this.#options;
+    // `join` and `machine reconnect` write the file while the agent runs.
+    const text = await diskFiles.read(this.#paths.wireguard);
+    if (text !== undefined && text !== this.#text) this.#saved = await readSaved(this.#paths);
+    this.#text = text;
+    if (!this.#saved) return;
+    const { link, state: before } = this.#saved;
+    const full = clock.monotonic() >= this.#fullAtMs;
+    if (full) this.#fullAtMs = clock.monotonic() + fullEveryMs;
+    const desired = this.#desired(this.#saved);
+    const found = await link.apply(desired, clock.now(), full);
+    const state = { ...desired, seen: seenEndpoints(desired, found, clock.now()) };
+    if ((text !== undefined && sameJson(state, before)) || (await diskFiles.read(this.#paths.wireguard)) !== text) return;
+    await writeWireguardState(diskFiles, this.#paths, state);
+    this.#saved = { ...this.#saved, state };
+    this.#text = await diskFiles.read(this.#paths.wireguard);
+  }
+
+  #desired({ publicKey, state }: Saved): WireguardState {
+    const { config, controllers, storeEndpoints } = this.#options;
+    const clusterId = config.cluster.cluster_id;
+    if (this.#pass?.reading.trustLevel !== 'trusted' || this.#mirror?.state() !== 'live') return state;
+    const { snapshot } = this.#pass;
+    const { mode, listen, table } = snapshot.caddy;
+    const served = {
+      table: mode === 'off' ? undefined : table,
+      listen,
+      // A deployer may name the port of any program in a route.
+      streams: listeningStreams(snapshot, (route) => state.open[route.protocol].includes(route.listen)),
+      apis: controllers?.apis() ?? [],
+    };
+    const own = { ...state, relays: hostsOf(storeEndpoints()), open: openPorts({ ...served, address: state.address }) };
+    this.#peers ??= peersIn([...this.#mirror.entries(prefixOf(clusterId, 'peer'))].map((kv) => parseEntry(clusterId, kv)));
+    const peers = this.#peers.valid.map(({ record }) => record);
+    return withPeers(own, peers, this.#peers.unreadable, publicKey);
+  }
+}

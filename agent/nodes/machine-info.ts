@@ -1,0 +1,58 @@
+// Reads the machine's ids, name, size and addresses.
+// Guarantees: all agents on a machine get the same facts. Without /etc/machine-id, the machine id is derived from the boot id and changes
+// with each boot.
+import { createSocket } from 'node:dgram';
+import { isIP } from 'node:net';
+import { availableParallelism, hostname, totalmem } from 'node:os';
+import { readBootId, readMachineId } from '#platform/system/machine-id.ts';
+import { addressTowards, anywhere, hostSubnets } from '#platform/net/host-subnets.ts';
+import type { MachineAddresses, MachineFacts } from '#agent/core/interfaces.ts';
+import { readPlatform } from './platform.ts';
+import { isLoopback } from '#model/core/address.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { wireguardTroubles } from '#plan/install/wireguard.ts';
+import { readWireguardFacts } from '#platform/system/wireguard.ts';
+
+export async function machineFacts(): Promise<MachineFacts> {
+  return {
+    machineId: await readMachineId(),
+    bootId: await readBootId(),
+    hostname: hostname().toLowerCase(),
+    cpuMillicores: availableParallelism() * 1000,
+    memoryBytes: totalmem(),
+    platform: readPlatform,
+  };
+}
+
+/** The address at which other machines reach this one. If the controller runs here too, the default route determines it. */
+export async function outwardAddress(towardsController: string | undefined): Promise<string | undefined> {
+  const isOutward = towardsController !== undefined && isIP(towardsController) !== 0 && !isLoopback(towardsController);
+  return isOutward ? towardsController : addressTowards(anywhere);
+}
+
+/** As `JoinInterfaces.checkWireguard`. */
+export async function checkWireguard(range: string): Promise<void> {
+  const [trouble] = wireguardTroubles(await readWireguardFacts(), await hostSubnets(), range);
+  if (trouble) throw new PhotonError('unsupported', trouble.message, { next: `To join, ${trouble.advice}` });
+}
+
+export const machineAddresses: MachineAddresses = {
+  // Binds the address instead of listing interfaces, which would miss addresses in a local range such as 127.0.0.0/8.
+  has: (address) =>
+    new Promise((resolve) => {
+      const socket = createSocket(isIP(address) === 6 ? 'udp6' : 'udp4');
+      const end = (isHere: boolean): void => {
+        socket.close();
+        resolve(isHere);
+      };
+      socket.on('error', ({ code }: NodeJS.ErrnoException) => end(code !== 'EADDRNOTAVAIL'));
+      socket.bind({ address, port: 0, exclusive: true }, () => end(true));
+    }),
+  async towards(hosts) {
+    for (const host of [...hosts, anywhere]) {
+      const address = await addressTowards(host);
+      if (address !== undefined && !isLoopback(address)) return address;
+    }
+    return undefined;
+  },
+};

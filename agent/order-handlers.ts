@@ -1,0 +1,45 @@
+// The table of tasks: the handler of each, on a real machine.
+import type { AgentApi } from '#agent/api/server.ts';
+import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
+import type { StateFiles } from '#platform/system/state-files.ts';
+import type { Log, VolumeDirectories } from '#platform/ports.ts';
+import type { FindCopy } from '#agent/volumes/copy-ids.ts';
+import { backupHandlers } from '#agent/backups/index.ts';
+import { Scratch } from '#agent/backups/scratch.ts';
+import type { BackupParts } from '#agent/backups/session.ts';
+import { Copies } from '#agent/volumes/orders/copies.ts';
+import type { OrderHandlers, OrderTools } from '#agent/volumes/orders/handler.ts';
+import { outdateHandler } from '#agent/moves/outdate.ts';
+import type { PeerOptions } from '#agent/moves/peer.ts';
+import { Receiver } from '#agent/moves/receive.ts';
+import { revertHandler } from '#agent/moves/revert.ts';
+import { Rsync } from '#agent/moves/rsync.ts';
+import { sendHandler } from '#agent/moves/send.ts';
+import { cloneHandler } from '#agent/moves/clone.ts';
+
+/** What main.ts gives to handlers. */
+export interface HandlerParts extends BackupParts, PeerOptions {
+  config: AgentConfig;
+  log: Log;
+  files: StateFiles;
+  bootId: string;
+  findCopy: FindCopy;
+  api: AgentApi | undefined;
+  named: VolumeDirectories | undefined;
+}
+
+export function openHandlers(parts: HandlerParts, tools: OrderTools): OrderHandlers {
+  const copies = new Copies({ ...parts, ...tools, ceiling: parts.config.policy.host_access });
+  const directory = pathsOf(parts.config.data_dir).orders;
+  const moving = { ...parts, ...tools, copies, rsync: new Rsync(`${directory}/rsync`) };
+  const receive = new Receiver({ ...moving, scratch: new Scratch(copies, tools.marks, parts.named), servesApi: parts.api !== undefined });
+  parts.api?.useOrders(tools, receive);
+  return {
+    send: sendHandler({ ...moving, directory: `${directory}/send` }),
+    receive,
+    outdate: outdateHandler(copies, tools.marks, parts.findCopy),
+    revert: revertHandler(copies, tools.marks),
+    clone: cloneHandler(copies, tools.marks),
+    ...backupHandlers(parts, tools, copies),
+  };
+}

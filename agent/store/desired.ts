@@ -1,0 +1,303 @@
+// Reads the node's desired state, and checks whether to trust the store.
+// Guarantees: only a live, complete mirror of a trusted store changes the desired state. Otherwise the last one stays, also after a restart
+// of the agent. After a boot it counts once the store has had time to answer. An unreadable record keeps its last valid version.
+import type { ConditionView } from '#plan/core/conditions.ts';
+import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { ParsedEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
+import { appAddrOf, timingsOf } from '#model/nodes/defaults.ts';
+import type { Assignment, ClusterMeta, DriverName, Grant, IngressTable, Node } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { explain, reasonOf, sentenceOf } from '#model/explain/reasons.ts';
+import { withRunSpec } from '#model/apps/run-specs.ts';
+import { defaultServiceRange } from '#model/network/service-range.ts';
+import type { StateFiles } from '#platform/system/state-files.ts';
+import type { Clock, KeyValue, Log } from '#platform/ports.ts';
+import { sameJson } from '#model/core/json.ts';
+import { streamAccessOf } from '#plan/grants/host-access.ts';
+import {
+  afterBoot,
+  type DesiredRecords,
+  type DesiredState,
+  desiredStateAfter,
+  withBegun,
+  withEnded,
+  withInterrupted,
+  withoutGone,
+  withResting,
+} from '#plan/apps/instances/memory.ts';
+import type { CallRules } from '#plan/network/firewall/local-targets.ts';
+import type { NodeSnapshot, TrustLevel } from '#plan/core/node/snapshot.ts';
+import { refusalText, type StoreMemory, type StoreRefusal, trustStore, viewOfStore } from '#plan/store/store-trust.ts';
+import type { Mirror } from '#store/mirror.ts';
+import type { AgentPaths } from '#agent/config/config.ts';
+import { CallRulesReader } from './call-rules.ts';
+import { desiredStateText, readDesiredState, readKnownStore, writeDesiredState, writeKnownStore } from './persisted-state.ts';
+
+export interface DesiredStateOptions {
+  clusterId: string;
+  nodeId: string;
+  /** Environment in the agent's configuration, if it names one. */
+  environment: string | undefined;
+  /** Drivers that this agent runs. */
+  drivers: ReadonlySet<DriverName>;
+  clock: Clock;
+  files: StateFiles;
+  paths: AgentPaths;
+  log: Log;
+  bootId: string;
+  /** Whether the node's own certificate is revoked without a replacement. */
+  isBarred: () => boolean;
+  /** Whether it has expired, or controllers have refused it. */
+  isRefused: () => Promise<boolean>;
+}
+
+export interface StoreReading {
+  trustLevel: TrustLevel;
+  reason: string | undefined;
+  /** Set if the store answers and is not trusted. */
+  refusal?: StoreRefusal | undefined;
+  desired: DesiredState;
+  /** The own Node record and the cluster's meta record; only while the store is trusted. */
+  node?: KeyValue;
+  meta?: KeyValue;
+  restore?: ClusterMeta['restore'];
+  /** Only while the store is trusted, but also without a session. */
+  callRules?: CallRules;
+  leaseS: number;
+  heartbeatS: number;
+  eventsTtlS: number;
+  /** CIDR of the services' virtual addresses. */
+  serviceRange: string;
+  conditions: ConditionView[];
+  /** Whether an operator has deleted the node; undefined: not known yet, but within a second. */
+  nodeDeleted: boolean | undefined;
+}
+
+interface Read {
+  kv: KeyValue;
+  parsed: ParsedEntry | undefined;
+}
+
+/** A missing ingress record counts as deleted only after this time: if the whole store was emptied, the agent may notice that later. */
+const tableGoneAfterMs = 3000;
+/** How long an agent tries the store after a boot: its instances may have moved while the machine was off. */
+const bootPatienceMs = 10_000;
+const keepRevisionEveryMs = 30_000;
+/** The deletion of a node also revokes its certificate. The agent learns of that within this time. */
+export const deletionKnownAfterMs = 1000;
+
+export class DesiredStateReader {
+  readonly #options: DesiredStateOptions;
+  readonly #parsed = new Map<string, Read>();
+  readonly #callRules: CallRulesReader;
+  #store: StoreMemory | undefined;
+  /** The last valid version of the cluster's record. */
+  #meta: ClusterMeta | undefined;
+  #brokenMeta = 0;
+  #desired: DesiredState | undefined;
+  /** Whether the agent may act on `#desired`. */
+  #isInEffect = false;
+  #loadedAtMs = 0;
+  #tableSeenAtMs = Number.NEGATIVE_INFINITY;
+  #keptText = '';
+  #keptStore: { memory: StoreMemory; format: number | undefined; atMs: number } | undefined;
+  #refusal: StoreRefusal['code'] | undefined;
+  #nodeGoneAtMs: number | undefined;
+  #wasRefused = false;
+  #nodeDeleted: boolean | undefined = false;
+
+  constructor(options: DesiredStateOptions) {
+    this.#options = options;
+    this.#callRules = new CallRulesReader(options.clusterId);
+  }
+
+  async load(): Promise<void> {
+    const { files, paths, bootId } = this.#options;
+    const known = await readKnownStore(files, paths);
+    this.#store = known?.memory;
+    this.#meta = known?.meta;
+    const kept = await readDesiredState(files, paths, bootId);
+    this.#desired = kept && (kept.sameBoot ? kept.desired : afterBoot(kept.desired));
+    this.#isInEffect = kept?.sameBoot ?? false;
+    this.#loadedAtMs = this.#options.clock.monotonic();
+  }
+
+  /** The current desired state. */
+  read(mirror: Mirror): StoreReading {
+    const { clusterId, nodeId, environment } = this.#options;
+    const live = mirror.state() === 'live';
+    const meta = this.#record(mirror, keyOf(clusterId, 'cluster'));
+    const node = this.#record(mirror, keyOf(clusterId, 'node', nodeId));
+    const refusal = live ? this.#check(mirror, node) : undefined;
+    const reason = live ? refusal && sentenceOf(refusal) : 'it does not answer';
+    const record = this.#cluster(meta, reason === undefined && live);
+    const timings = timingsOf(record);
+    const nodeDeleted = live ? this.#nodeDeleted : false;
+    const common = {
+      leaseS: timings.lease_s,
+      heartbeatS: timings.heartbeat_s,
+      eventsTtlS: timings.events_ttl_s,
+      serviceRange: (record ?? this.#meta)?.service_range ?? defaultServiceRange,
+      nodeDeleted,
+    };
+    if (reason !== undefined || !meta || !record || !node?.parsed?.ok || node.parsed.kind !== 'node') {
+      const trustLevel = this.#isInEffect ? 'frozen' : 'waiting';
+      const desired = this.#desired ?? { environment: environment ?? '', appAddr: '127.0.0.1', assignments: [], broken: [], leaving: [] };
+      return { ...common, trustLevel, reason, refusal, desired, conditions: [] };
+    }
+    const conditions: ConditionView[] = [];
+    const view = this.#view(mirror, record, node.parsed.entry.record, conditions);
+    this.#desired = desiredStateAfter(this.#desired, view, this.#options.drivers);
+    this.#isInEffect = true;
+    if (environment !== undefined && environment !== record.environment) {
+      const details = { agent: environment, cluster: record.environment };
+      conditions.push({ type: 'environment_mismatch', ...explain('environment_mismatch', details) });
+    }
+    const records = { node: node.kv, meta: meta.kv, restore: record.restore, callRules: this.#callRules.read(mirror, record) };
+    return { ...common, trustLevel: 'trusted', reason: undefined, desired: this.#desired, ...records, conditions };
+  }
+
+  /** Removes instances of which nothing is left, and saves the rest on disk. */
+  async settle(work: readonly LocalInstance[], { isShuttingDown, monotonicMs }: NodeSnapshot): Promise<void> {
+    const { files, paths, bootId } = this.#options;
+    this.#isInEffect ||= await this.#mayUseSaved();
+    if (!this.#desired || !this.#isInEffect) return;
+    const left = withInterrupted(withoutGone(this.#desired, work, monotonicMs), work, monotonicMs);
+    this.#desired = withResting(withEnded(withBegun(left, work), work), work, isShuttingDown);
+    const text = desiredStateText(bootId, this.#desired);
+    if (text !== this.#keptText) {
+      await writeDesiredState(files, paths, text);
+      this.#keptText = text;
+    }
+    const memory = this.#store;
+    const kept = this.#keptStore;
+    if (!memory || (kept && sameJson(kept.memory, memory))) return;
+    // An upgrade of this machine reads the format there.
+    const isSame = kept && kept.format === this.#meta?.format && sameJson({ ...kept.memory, revision: memory.revision }, memory);
+    if (isSame && monotonicMs - kept.atMs < keepRevisionEveryMs) return;
+    await writeKnownStore(files, paths, { memory, ...(this.#meta && { meta: this.#meta }) });
+    this.#keptStore = { memory, format: this.#meta?.format, atMs: monotonicMs };
+  }
+
+  /** The apps of a deleted node run elsewhere. */
+  async #mayUseSaved(): Promise<boolean> {
+    const { clock, isRefused } = this.#options;
+    if (!this.#desired || this.#nodeGoneAtMs !== undefined || clock.monotonic() - this.#loadedAtMs < bootPatienceMs) return false;
+    // After it has joined again, only the store knows which of its copies are outdated.
+    this.#wasRefused ||= await isRefused();
+    return !this.#wasRefused;
+  }
+
+  #record(mirror: Mirror, key: string): Read | undefined {
+    const kv = mirror.get(key);
+    return kv && { kv, parsed: this.#parse(kv) };
+  }
+
+  #parse(kv: KeyValue): ParsedEntry | undefined {
+    const known = this.#parsed.get(kv.key);
+    // Compares the object, not its store revision: after a restore, a different record can have the same revision.
+    if (known?.kv === kv) return known.parsed;
+    const parsed = parseEntry(this.#options.clusterId, kv);
+    this.#parsed.set(kv.key, { kv, parsed });
+    return parsed;
+  }
+
+  /** The cluster's record. If it is unreadable, the last valid version counts. */
+  #cluster(meta: Read | undefined, trusted: boolean): ClusterMeta | undefined {
+    if (!meta) return undefined;
+    const { kv, parsed } = meta;
+    if (parsed?.ok && parsed.kind === 'cluster') {
+      if (trusted) this.#meta = parsed.entry.record;
+      return parsed.entry.record;
+    }
+    // A record of a newer format is not damaged: the refusal of the store reports it.
+    if (parsed && !parsed.ok && parsed.invalid.newerFormat === undefined && kv.modRevision !== this.#brokenMeta) {
+      this.#brokenMeta = kv.modRevision;
+      const [problem] = parsed.invalid.problems;
+      this.#options.log.error(
+        { key: kv.key, path: problem?.path, problem: problem?.message },
+        `could not read the cluster record${this.#meta ? '; the agent uses its last valid version' : ''}`,
+      );
+    }
+    return this.#meta;
+  }
+
+  /** Why the store is not trusted, or undefined if it is. */
+  #check(mirror: Mirror, node: Read | undefined): StoreRefusal | undefined {
+    const { clusterId, log } = this.#options;
+    const view = viewOfStore(clusterId, mirror.revision, (key) => this.#record(mirror, key)?.parsed);
+    const trust = trustStore(this.#store, { ...view, node: node ? (node.parsed?.ok ? 'present' : 'invalid') : 'absent' });
+    this.#store = trust.memory;
+    const isUnreadable = view.meta === 'invalid' && !this.#meta;
+    const refusal = trust.trusted ? (isUnreadable ? reasonOf('invalid_meta') : undefined) : trust.refusal;
+    this.#nodeDeleted = this.#isNodeDeleted(refusal?.code === 'no_node_record');
+    // A deleted node is reported with its certificate, together with the fix.
+    if (this.#nodeDeleted !== false || refusal?.code === this.#refusal) return refusal;
+    if (refusal) log.error({ code: refusal.code }, refusalText(refusal));
+    else log.info({}, 'the store is trusted again');
+    this.#refusal = refusal?.code;
+    return refusal;
+  }
+
+  /** A revoked certificate confirms the deletion. If the node's record is missing by mistake, the certificate is still valid. */
+  #isNodeDeleted(isGone: boolean): boolean | undefined {
+    const { clock, isBarred } = this.#options;
+    this.#nodeGoneAtMs = isGone ? (this.#nodeGoneAtMs ?? clock.monotonic()) : undefined;
+    if (this.#nodeGoneAtMs === undefined) return false;
+    if (isBarred()) return true;
+    return clock.monotonic() - this.#nodeGoneAtMs < deletionKnownAfterMs ? undefined : false;
+  }
+
+  #view(mirror: Mirror, meta: ClusterMeta, node: Node, conditions: ConditionView[]): DesiredRecords {
+    const { clusterId, nodeId } = this.#options;
+    const assignments: Assignment[] = [];
+    const broken: string[] = [];
+    const prefix = prefixOf(clusterId, 'assignment', nodeId);
+    const keys = new Set<string>();
+    for (const kv of mirror.entries(prefix)) {
+      keys.add(kv.key);
+      const stored = this.#parse(kv);
+      const parsed = stored && withRunSpec(clusterId, stored, (key) => this.#record(mirror, key)?.parsed);
+      if (parsed?.ok && parsed.kind === 'assignment') assignments.push(parsed.entry.record);
+      else if (parsed && !parsed.ok && parsed.invalid.kind === 'assignment') {
+        broken.push(kv.key.slice(prefix.length));
+        conditions.push(conditionOf('invalid_assignment', parsed));
+      }
+    }
+    for (const key of this.#parsed.keys()) if (key.startsWith(prefix) && !keys.has(key)) this.#parsed.delete(key);
+    const routed = assignments.flatMap(({ mesh }) => mesh.streams ?? []).filter((route) => streamAccessOf(route).length > 0);
+    const placed = [...keys].map((key) => key.slice(prefix.length).split('/', 1)[0] ?? '');
+    const grants = this.#grants(mirror, new Set([...placed, ...routed.map(({ service }) => service)]));
+    return { environment: meta.environment, appAddr: appAddrOf(node), assignments, broken, grants, table: this.#table(mirror, conditions) };
+  }
+
+  #grants(mirror: Mirror, services: ReadonlySet<string>): DesiredRecords['grants'] {
+    const { clusterId } = this.#options;
+    const prefix = prefixOf(clusterId, 'grant');
+    for (const key of this.#parsed.keys()) if (key.startsWith(prefix) && !services.has(key.slice(prefix.length))) this.#parsed.delete(key);
+    const grants = new Map<string, Grant | 'broken'>();
+    for (const service of services) {
+      const parsed = this.#record(mirror, keyOf(clusterId, 'grant', service))?.parsed;
+      if (parsed) grants.set(service, parsed.ok && parsed.kind === 'grant' ? parsed.entry.record : 'broken');
+    }
+    return grants;
+  }
+
+  #table(mirror: Mirror, conditions: ConditionView[]): IngressTable | undefined | 'broken' {
+    const { clusterId, nodeId, clock } = this.#options;
+    const found = this.#record(mirror, keyOf(clusterId, 'ingress', nodeId));
+    const now = clock.monotonic();
+    if (!found) return now - this.#tableSeenAtMs < tableGoneAfterMs ? 'broken' : undefined;
+    this.#tableSeenAtMs = now;
+    if (found.parsed?.ok && found.parsed.kind === 'ingress') return found.parsed.entry.record;
+    if (found.parsed && !found.parsed.ok) conditions.push(conditionOf('invalid_ingress', found.parsed));
+    return 'broken';
+  }
+}
+
+function conditionOf(type: 'invalid_assignment' | 'invalid_ingress', { invalid }: Extract<ParsedEntry, { ok: false }>): ConditionView {
+  const [problem] = invalid.problems;
+  const details = { key: invalid.key, path: problem?.path, problem: problem?.message };
+  return { type, ...explain('invalid_record', details), key: invalid.key, ...(problem && { path: problem.path.slice(0, 512) }) };
+}

@@ -1,0 +1,95 @@
+// Keeps a session while the node exists in a trusted store.
+// Guarantees: without a session no reading counts as trusted, as another agent may have this node id. Closing keeps the lease for the next
+// run; only the deletion of the node revokes it.
+import type { PhotonError } from '#model/core/errors.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { explain } from '#model/explain/reasons.ts';
+import type { KeyValue } from '#platform/ports.ts';
+import type { EventRecorder } from '#store/events.ts';
+import type { AgentPaths } from '#agent/config/config.ts';
+import type { AgentInterfaces } from '#agent/core/interfaces.ts';
+import type { Part } from '#agent/core/part.ts';
+import type { AgentIdentity } from '#agent/nodes/agent-identity.ts';
+import type { StoreReading } from './desired.ts';
+import { openSession, type Session } from './session.ts';
+
+interface NodeSessionOptions extends Pick<AgentInterfaces, 'clock' | 'files' | 'log' | 'random' | 'store'> {
+  clusterId: string;
+  nodeId: string;
+  paths: AgentPaths;
+  identity: AgentIdentity;
+  events: EventRecorder;
+  /** Called if a session has begun, ended, or must wait. */
+  onChange: () => void;
+  /** Called if another agent has this node id: this one must stop its work. */
+  onRefused: (error: PhotonError) => void;
+}
+
+/** Opens the session of session.ts when the store is first trusted. */
+export class NodeSession implements Part {
+  readonly #options: NodeSessionOptions;
+  #session: Session | undefined;
+  #everHeld = false;
+  /** The meta record of the currently trusted store. */
+  #meta: KeyValue | undefined;
+
+  constructor(options: NodeSessionOptions) {
+    this.#options = options;
+  }
+
+  /** Undefined before the store is trusted, and after the deletion of the node. */
+  get current(): Session | undefined {
+    return this.#session;
+  }
+
+  /** Call in each pass. Begins or ends the session, and returns the reading that the agent may act on. */
+  confirm(reading: StoreReading): StoreReading {
+    this.#meta = reading.meta;
+    if (reading.nodeDeleted) this.#leave();
+    if (reading.trustLevel !== 'trusted') return reading;
+    this.#session ??= this.#open(reading.leaseS);
+    if (this.#session.guard()) return reading;
+    this.#session.proceed();
+    const trustLevel = this.#everHeld ? 'frozen' : 'waiting';
+    return { ...reading, trustLevel, reason: this.#session.waitsFor() ?? 'the agent has no session in it' };
+  }
+
+  async close(): Promise<void> {
+    await this.#session?.close({ revoke: false });
+  }
+
+  /** Revokes the lease, so that the next machine with this node id, or this one, can join without waiting for its expiry. */
+  #leave(): void {
+    const session = this.#session;
+    this.#session = undefined;
+    void session?.close({ revoke: true });
+  }
+
+  #open(ttlS: number): Session {
+    const { store, clock, random, log, files, clusterId, nodeId, paths, identity, events, onChange, onRefused } = this.#options;
+    return openSession({
+      store,
+      clock,
+      random,
+      log,
+      ttlS,
+      key: keyOf(clusterId, 'liveness', nodeId),
+      nodeKey: keyOf(clusterId, 'node', nodeId),
+      identity: identity.liveness(),
+      kept: { files, path: paths.lease },
+      ofOurStore: () => this.#meta && { key: this.#meta.key, modRevision: this.#meta.modRevision },
+      onChange: () => {
+        this.#everHeld ||= this.#session?.guard() !== undefined;
+        onChange();
+      },
+      onCopy: (message) => {
+        log.warn({}, message);
+        events.note([{ kind: 'node', id: nodeId, ...explain('copy_refused', { problem: message }) }]);
+      },
+      onRefused: (error) => {
+        log.error({ err: error }, 'stopping: another agent uses this node id');
+        onRefused(error);
+      },
+    });
+  }
+}

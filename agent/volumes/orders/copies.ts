@@ -1,0 +1,197 @@
+// This node's copies of volumes, for the handlers of orders: named volumes, and directories of the machine.
+// Guarantees: a path, or a volume that this agent did not create, needs the grant of its service and must be within the node's policy.
+// Setting a copy aside is a rename. Only named volumes of this agent are deleted.
+import { constants } from 'node:fs';
+import { lstat, mkdir, open, readdir, rename, stat } from 'node:fs/promises';
+import { basename, dirname } from 'node:path';
+import { type Ceiling, withHostPath } from '#agent/grants/host-paths.ts';
+import { refused } from '#agent/core/policy.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { OrderVolume } from '#model/volumes/orders.ts';
+import { isRuntimePath, normalizePath } from '#model/core/path.ts';
+import { outdatedName } from '#model/volumes/slot-volumes.ts';
+import { accessBeyond } from '#plan/grants/host-access.ts';
+import { beyondCeiling } from '#plan/grants/node-policy.ts';
+import type { Clock, VolumeDirectories } from '#platform/ports.ts';
+import { replaceIfMissing } from '#agent/volumes/find-copy.ts';
+import type { OrderRun, OrderTools } from './handler.ts';
+import { processUsing } from './users.ts';
+
+export interface CopiesOptions extends Pick<OrderTools, 'grantOf' | 'marks' | 'usersOf'> {
+  clock: Clock;
+  /** Undefined if no enabled driver has named volumes. */
+  named: VolumeDirectories | undefined;
+  ceiling: Ceiling;
+}
+
+/** A directory that is open. */
+export interface OpenCopy {
+  /** A path below /proc that leads to it while it is open. Give programs this one. */
+  held: string;
+  /** Where it was found; an app may have changed that since, if it is a path of the machine. */
+  real: string;
+}
+
+const checkEveryMs = 50;
+/** For a program that the cluster does not run. */
+const foreignPatienceMs = 20_000;
+
+export class Copies {
+  readonly #options: CopiesOptions;
+
+  constructor(options: CopiesOptions) {
+    this.#options = options;
+  }
+
+  /** Calls `use` with the directory of a copy; resolves with undefined if there is none. Throws `policy_refused` and `mount_missing`. */
+  async withDirectory<T>(volume: OrderVolume, use: (copy: OpenCopy) => Promise<T>): Promise<T | undefined> {
+    const { source } = volume;
+    if (process.getuid?.() !== 0) throw unusable(source, 'the agent is not root');
+    if (source.startsWith('/')) return this.#withPath(volume, false, use);
+    const found = await this.#find(source);
+    if (!found) return undefined;
+    if (!found.isOwn) this.#requireGrant(volume, `volume:${source}`);
+    const real = await this.#named(source).directoryOf(source);
+    if (real === undefined) throw unusable(source, 'it is no directory on the machine of the agent');
+    // An interrupted `setAside` has renamed it.
+    await replaceIfMissing(real);
+    const handle = await open(real, constants.O_DIRECTORY | constants.O_NOFOLLOW);
+    try {
+      return await use({ real, held: `/proc/${process.pid}/fd/${handle.fd}` });
+    } finally {
+      await handle.close();
+    }
+  }
+
+  /** Whether a copy exists and has any entry. */
+  async hasData(volume: OrderVolume): Promise<boolean> {
+    const names = await this.withDirectory(volume, ({ held }) => readdir(held));
+    return names?.some((name) => name !== 'lost+found' || !volume.source.startsWith('/')) ?? false;
+  }
+
+  /** Whether a copy is the volume of an image to which no app has written. */
+  async hasOnlyImageFiles({ source }: OrderVolume): Promise<boolean> {
+    return !source.startsWith('/') && (await this.#named(source).withData((name) => name === source)).length === 0;
+  }
+
+  /** Creates an empty copy, unless there is one. */
+  async create(volume: OrderVolume): Promise<void> {
+    const { pool, source } = volume;
+    if (source.startsWith('/')) return this.#withPath(volume, true, async () => undefined);
+    await this.#named(source).create(source, pool);
+    await this.checkOwn(volume);
+  }
+
+  /** Throws `conflict` if the name belongs to a volume that this agent did not create, such as that of another agent of this machine. */
+  async checkOwn({ source }: Pick<OrderVolume, 'source'>): Promise<void> {
+    if (source.startsWith('/') || (await this.#find(source))?.isOwn !== false) return;
+    throw new PhotonError('conflict', `the machine has a volume ${source} that this agent did not create`, { next: 'Choose another node' });
+  }
+
+  /**
+   * Makes the files of a copy a volume or directory of its own, `NAME.outdated-TIME`, and leaves the copy empty or missing. The caller must
+   * have marked the copy, and waited for `unused`. `order` may delete those files later, unless an earlier order has outdated them.
+   */
+  async setAside(volume: OrderVolume, order: string): Promise<void> {
+    const { clock, marks } = this.#options;
+    if (!(await this.hasData(volume))) return;
+    const { source } = volume;
+    const before = marks.get(source);
+    const aside = outdatedName(source.startsWith('/') ? normalizePath(source) : source, clock.now());
+    await marks.set({
+      source: aside,
+      state: 'outdated',
+      order: before?.state === 'outdated' ? before.order : order,
+      ...(before?.is_diverged && { is_diverged: true }),
+    });
+    if (source.startsWith('/'))
+      return this.#renamePath(normalizePath(source), aside).catch(async (error: NodeJS.ErrnoException) => {
+        await marks.remove(aside);
+        throw unusable(source, `it can't be renamed to ${aside}: ${error.code === 'EBUSY' ? 'it is a mount point' : error.message}`);
+      });
+    const named = this.#named(source);
+    await named.create(aside, (await this.#find(source))?.pool);
+    const [from, to] = await Promise.all([named.directoryOf(source), named.directoryOf(aside)]);
+    if (from === undefined || to === undefined) throw unusable(source, 'it is no directory on the machine of the agent');
+    await rename(from, to);
+    await mkdir(from, { mode: 0o755 });
+  }
+
+  /** Deletes a named volume, and then its mark. Throws as `VolumeStore.remove`. */
+  async remove(name: string): Promise<void> {
+    await this.#options.named?.remove(name);
+    await this.#options.marks.remove(name);
+  }
+
+  /**
+   * Waits until no instance, container or process uses the copies. Mark them first, so that no app starts. Throws `conflict` if a program
+   * that the cluster does not run keeps one in use.
+   */
+  async unused(run: OrderRun, volumes: readonly OrderVolume[]): Promise<void> {
+    const { clock, usersOf } = this.#options;
+    for (const volume of volumes)
+      for (let sinceMs = clock.monotonic(); ; await clock.sleep(checkEveryMs, run.signal)) {
+        const instances = usersOf(volume.source);
+        if (instances?.length) run.report({ problem: `waits for the end of ${instances.join(', ')}` });
+        if (instances?.length !== 0) {
+          sinceMs = clock.monotonic();
+          continue;
+        }
+        const user = await this.withDirectory(volume, processUsing);
+        if (user === undefined) break;
+        const problem = `${user} uses ${volume.source} on ${run.order.node_id}`;
+        if (clock.monotonic() - sinceMs > foreignPatienceMs) throw new PhotonError('conflict', problem, { next: 'Stop it, and try again' });
+        run.report({ problem });
+      }
+  }
+
+  async #find(name: string) {
+    await this.#options.named?.adopt(name);
+    return (await this.#options.named?.list(new Set([name])))?.find((volume) => volume.name === name);
+  }
+
+  #named(source: string): VolumeDirectories {
+    if (this.#options.named) return this.#options.named;
+    throw unusable(source, 'no enabled driver has named volumes');
+  }
+
+  #requireGrant({ service }: OrderVolume, access: string): void {
+    const { ceiling, grantOf } = this.#options;
+    const grant = grantOf(service);
+    const granted = [grant, ...(grant?.previous ?? [])].flatMap((terms) => terms?.access ?? []);
+    if (accessBeyond(granted, [access]).length > 0) throw new PhotonError('policy_refused', `${service} has no grant for ${access}`);
+    const value = ceiling && beyondCeiling(ceiling, [access]);
+    if (value !== undefined) throw refused({ rule: 'host_access', value });
+  }
+
+  async #withPath<T>(volume: OrderVolume, creates: boolean, use: (copy: OpenCopy) => Promise<T>): Promise<T | undefined> {
+    const path = normalizePath(volume.source);
+    this.#requireGrant(volume, `write:${path}`);
+    let isOpen = false;
+    return withHostPath({ kind: 'write', path, field: 'volumes', creates }, this.#options.ceiling, ({ held, real, stats }) => {
+      isOpen = true;
+      if (!stats.isDirectory() || real === '/' || isRuntimePath(real)) throw unusable(path, 'it is no directory with data');
+      return use({ held, real });
+    }).catch((error: Error) => {
+      if (isOpen || creates || (error.cause as NodeJS.ErrnoException | undefined)?.code !== 'ENOENT') throw error;
+      return undefined;
+    });
+  }
+
+  #renamePath(path: string, aside: string): Promise<void> {
+    return withHostPath({ kind: 'write', path: dirname(path), field: 'volumes' }, undefined, async ({ held }) => {
+      if (!(await lstat(`${held}/${basename(path)}`)).isDirectory()) throw new Error('it is a symbolic link');
+      await rename(`${held}/${basename(path)}`, `${held}/${basename(aside)}`);
+    });
+  }
+}
+
+export function unusable(source: string, why: string): PhotonError {
+  return new PhotonError('process_failed', `could not use ${source}: ${why}`);
+}
+
+/** The same for two nodes only if they see one directory, on one machine or on a network file system. */
+export async function identityOf({ held }: OpenCopy): Promise<string> {
+  const { birthtimeNs, ino } = await stat(held, { bigint: true });
+  return `${ino} ${birthtimeNs}`;
+}

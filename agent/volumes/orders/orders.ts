@@ -1,0 +1,240 @@
+// Follows this node's orders, runs the handler of each, and reports how far it is.
+// Guarantees: one handler runs for an order at a time, and orders with a common volume run in the order of their creation. A step that
+// is reported as done or failed never runs again. While the store is not trusted, running handlers continue, and no other begins.
+import type { Entry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
+import { asPhotonError, type ErrorCode, PhotonError } from '#model/core/errors.ts';
+import type { VolumeOrder } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { type OrderStatus, statusOfStep } from '#model/volumes/orders.ts';
+import { instancesUsing } from '#plan/apps/instances/local-instances.ts';
+import { markName, type MarkViews } from '#plan/volumes/marks.ts';
+import type { Clock, Log } from '#platform/ports.ts';
+import type { Mirror } from '#store/mirror.ts';
+import { isSameApp } from '#plan/backups/dumps.ts';
+import type { Part, PassResult } from '#agent/core/part.ts';
+import { OwnReport, type OwnReportOptions } from '#agent/core/own-report.ts';
+import { type FindCopy, requireCopies } from '#agent/volumes/copy-ids.ts';
+import type { CopyIds } from '#plan/volumes/copy-ids.ts';
+import type { OrderHandlers, OrderTools, Progress } from './handler.ts';
+
+export interface OrdersOptions extends OwnReportOptions, Pick<OrderTools, 'marks' | 'pullImage'> {
+  clock: Clock;
+  log: Log;
+  mirror: () => Mirror;
+  findCopy?: FindCopy;
+  openHandlers?: (tools: OrderTools) => OrderHandlers;
+  /** Asks for a pass. */
+  onChange: () => void;
+}
+
+interface Work {
+  order: VolumeOrder;
+  stop: AbortController;
+  ended: Promise<void>;
+  isOver: boolean;
+}
+
+const reportEveryMs = 2000;
+const retryMs = { first: 500, most: 5000 };
+const longestProblem = 1000;
+const passing: ReadonlySet<ErrorCode> = new Set(['api_unreachable', 'engine_unreachable', 'store_unreachable', 'store_timeout']);
+/** After these steps the planner has no way back. */
+const mustSucceed: ReadonlySet<VolumeOrder['step']> = new Set(['commit', 'abort', 'mark']);
+
+export class Orders implements Part {
+  readonly #options: OrdersOptions;
+  readonly #work = new Map<string, Work>();
+  #handlers: OrderHandlers = {};
+  #orders = new Map<string, VolumeOrder>();
+  #pass: PassResult | undefined;
+  #needsSweep = true;
+
+  constructor(options: OrdersOptions) {
+    this.#options = options;
+  }
+
+  async start(): Promise<void> {
+    const { clusterId, marks, mirror, openHandlers, pullImage } = this.#options;
+    await marks.load();
+    const tools: OrderTools = {
+      marks,
+      pullImage,
+      orderOf: (id) => this.#orders.get(id),
+      ordersOf: (owner) => [...this.#orders.values()].filter((order) => order.owner === owner),
+      grantOf: (service) => {
+        const kv = mirror().get(keyOf(clusterId, 'grant', service));
+        const parsed = kv && parseEntry(clusterId, kv);
+        return parsed?.ok && parsed.kind === 'grant' ? parsed.entry.record : undefined;
+      },
+      unitOf: (app) =>
+        this.#pass?.work
+          .filter(({ assignment, origin }) => origin === 'assigned' && isSameApp(app, assignment))
+          .map(({ unit }) => (unit.known ? unit.value : undefined))
+          .find((unit) => unit?.state === 'running'),
+      usersOf: (source) => {
+        const isSeen = this.#pass?.snapshot.marks?.get(markName(source))?.state === marks.get(source)?.state;
+        return this.#pass && isSeen ? instancesUsing(this.#pass.snapshot, this.#pass.work, source) : undefined;
+      },
+    };
+    this.#handlers = openHandlers?.(tools) ?? {};
+  }
+
+  /** With those that orders are about to set: a node that returns must start no app before it has marked its copies. */
+  marks(): MarkViews {
+    const due = this.#read().valid.filter(({ record }) => record.step === 'mark' && !this.#isOver(record));
+    const sources = due.flatMap(({ record }) => record.volumes.map(({ source }) => source));
+    const coming: MarkViews = new Map(sources.map((source) => [markName(source), { source, state: 'outdated' }]));
+    return new Map([...coming, ...this.#options.marks.view()]);
+  }
+
+  follow(pass: PassResult): void {
+    this.#pass = pass;
+    if (pass.reading.trustLevel !== 'trusted') return;
+    const { ids, valid } = this.#read();
+    const before = this.#orders;
+    this.#orders = new Map(valid.map(({ record }) => [record.order_id, record]));
+    this.#needsSweep ||= [...before.keys()].some((id) => !ids.has(id));
+    for (const [id, { order, stop }] of this.#work) {
+      const current = this.#orders.get(id);
+      if (current ? !isSameWork(current, order) : !ids.has(id)) stop.abort();
+    }
+    const stopping = [...this.#work.values()].filter(({ stop }) => stop.signal.aborted);
+    const taken = new Set(stopping.flatMap(({ order }) => order.volumes.map(({ source }) => source)));
+    for (const { record: order } of valid.sort((a, b) => a.createRevision - b.createRevision)) {
+      if (this.#isOver(order)) continue;
+      const sources = order.volumes.map(({ source }) => source);
+      if (!this.#work.has(order.order_id) && !sources.some((source) => taken.has(source))) this.#begin(order);
+      for (const source of sources) taken.add(source);
+    }
+    if (this.#needsSweep && stopping.length === 0) this.#sweep(ids);
+  }
+
+  async close(graceMs: number): Promise<void> {
+    for (const { stop } of this.#work.values()) stop.abort();
+    const late = Promise.withResolvers<void>();
+    const timer = this.#options.clock.after(graceMs, late.resolve);
+    await Promise.race([Promise.all([...this.#work.values()].map(({ ended }) => ended)), late.promise]);
+    timer.cancel();
+  }
+
+  /** `ids` has those of invalid orders too. */
+  #read(): { ids: Set<string>; valid: Entry<VolumeOrder>[] } {
+    const { clusterId, mirror, nodeId } = this.#options;
+    const prefix = prefixOf(clusterId, 'volume-order', nodeId);
+    const stored = [...mirror().entries(prefix)];
+    const parsed = stored.map((kv) => parseEntry(clusterId, kv));
+    return {
+      ids: new Set(stored.map(({ key }) => key.slice(prefix.length))),
+      valid: parsed.flatMap((one) => (one?.ok && one.kind === 'volume-order' ? [one.entry] : [])),
+    };
+  }
+
+  #isOver(order: VolumeOrder): boolean {
+    const work = this.#work.get(order.order_id);
+    return isFinal(statusOfStep(order)) || (work?.isOver === true && work.order.step === order.step);
+  }
+
+  #sweep(ids: ReadonlySet<string>): void {
+    this.#needsSweep = false;
+    for (const handler of Object.values(this.#handlers))
+      handler.sweep?.(ids).catch((err: unknown) => this.#options.log.warn({ err }, 'could not remove the files of a deleted order'));
+  }
+
+  #begin(order: VolumeOrder): void {
+    const stop = new AbortController();
+    const work: Work = { order, stop, isOver: false, ended: Promise.resolve() };
+    const stopped = new Promise((resolve) => stop.signal.addEventListener('abort', resolve, { once: true }));
+    this.#work.set(order.order_id, work);
+    work.ended = Promise.allSettled([this.#run(work), stopped]).then(() => {
+      this.#work.delete(order.order_id);
+      this.#options.onChange();
+    });
+  }
+
+  /** Rejects only after `stop`. */
+  async #run(work: Work): Promise<void> {
+    const { clock, log, nodeId, onChange } = this.#options;
+    const { order_id: id, step, task } = work.order;
+    const { signal } = work.stop;
+    const report = new OwnReport(this.#options, 'order-report', id);
+    let status: OrderStatus = { ...(step && { step }), state: 'running' };
+    /** Resolves with the status in the store, or with undefined if that is unknown. */
+    const write = async (): Promise<OrderStatus | undefined> => {
+      const isKept = (stored: OrderStatus): boolean => stored.step === step && (isFinal(stored) || sameJson(stored, status));
+      const next = { node_id: nodeId, order_id: id, status };
+      const stored = await report.update(async (before) => (before && isKept(before.status) ? undefined : next)).catch(() => undefined);
+      return stored?.status.step === step ? stored?.status : undefined;
+    };
+    let stored = await write();
+    for (; !stored; stored = await write()) await clock.sleep(retryMs.first, signal);
+    if (!isFinal(stored)) {
+      const ended = new AbortController();
+      const attempts = this.#attempts(work, (next) => (status = { ...(step && { step }), ...next })).finally(() => ended.abort());
+      attempts.catch(() => undefined);
+      while (
+        await clock.sleep(reportEveryMs, ended.signal).then(
+          () => true,
+          () => false,
+        )
+      )
+        await write();
+      await attempts;
+      log[status.state === 'done' ? 'info' : 'warn'](
+        { order: id, task, ...status },
+        `the step of an order has ${status.state === 'done' ? 'ended' : 'failed'}`,
+      );
+    }
+    work.isOver = true;
+    onChange();
+    while (!isFinal(await write())) await clock.sleep(retryMs.first, signal);
+  }
+
+  async #attempts({ order, stop: { signal } }: Work, set: (status: OrderStatus) => void): Promise<void> {
+    let progress: Progress = {};
+    const note = (state: OrderStatus['state'], next: Progress): void => {
+      progress = next;
+      set({ state, ...next, ...(next.problem !== undefined && { problem: next.problem.slice(0, longestProblem).toWellFormed() }) });
+    };
+    for (let pauseMs = retryMs.first; ; pauseMs = Math.min(2 * pauseMs, retryMs.most)) {
+      try {
+        const handler = this.#handlers[order.task];
+        if (!handler) throw new PhotonError('unsupported', `the agent of ${order.node_id} has no task ${order.task}`);
+        await requireCopies(this.#options.findCopy, order.node_id, copiesReadBy(order), ifMissing);
+        signal.throwIfAborted();
+        return note('done', (await handler.run({ order, signal, report: (next) => note('running', next) })) ?? {});
+      } catch (thrown) {
+        signal.throwIfAborted();
+        const error = asPhotonError(thrown);
+        const isRetried = passing.has(error.code) || mustSucceed.has(order.step);
+        if (isRetried && progress.problem !== error.explain())
+          this.#options.log.warn(
+            { order: order.order_id, step: order.step, err: error },
+            'could not finish the step of an order; the agent retries',
+          );
+        const { bytes_per_s: _rate, ...kept } = progress;
+        note(isRetried ? 'running' : 'failed', { ...kept, problem: error.explain() });
+        if (!isRetried) return;
+      }
+      await this.#options.clock.sleep(pauseMs, signal);
+    }
+  }
+}
+
+const ifMissing =
+  'Mount its disk, or run photoncloud-ctl backup restore SERVICE. If no service needs it: photoncloud-ctl volume delete NAME';
+
+/** Returns the copies that the step reads. A backup or a move of another copy would take the place of the data. */
+function copiesReadBy({ step, volumes }: VolumeOrder): CopyIds {
+  if (mustSucceed.has(step) || step === 'delete') return {};
+  return Object.fromEntries(volumes.flatMap(({ copy, source }) => (copy === undefined ? [] : [[source, copy]])));
+}
+
+function isFinal(status: OrderStatus | undefined): boolean {
+  return status !== undefined && status.state !== 'running';
+}
+
+function isSameWork({ status: _a, ...a }: VolumeOrder, { status: _b, ...b }: VolumeOrder): boolean {
+  return sameJson(a, b);
+}

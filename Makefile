@@ -123,9 +123,9 @@ demo: build ## Run the demo on this machine alone, as any user, with nothing ins
 demo-cluster: setup build ## Run the demo on three nodes, with a 3-member etcd, Docker and Caddy
 	node e2e/demo/cluster.ts
 
-bench: setup build ## Compare with other products; print a table and write bench/out/
+bench: setup build ## Compare with other products, or with a commit: BENCH='--against COMMIT'; BENCH='--help' lists the options
 	@e2e/setup.sh bench-mesh
-	node bench/main.ts
+	node bench/main.ts $(BENCH)
 
 bench-mesh: $(validators) ## Compare the mesh agent with HAProxy, nginx, stunnel and Caddy; BENCH='--help' lists the options
 	@e2e/setup.sh bench-mesh

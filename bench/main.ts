@@ -1,4 +1,6 @@
-// `make bench`: runs all sections, or only those given as arguments. `convergence --trace` also prints a timeline.
+// `make bench`: runs all sections, or only those given as arguments. See --help.
+import { parseArgs } from 'node:util';
+import { compareWith, hashOf } from './against.ts';
 import { api } from './api/api.ts';
 import { chainfire } from './chainfire.ts';
 import { convergence } from './convergence.ts';
@@ -20,8 +22,6 @@ import { rolling } from './rolling.ts';
 import { secrets } from './secrets.ts';
 import { simulation } from './simulation.ts';
 
-const isTraced = process.argv.includes('--trace');
-
 const sections: Record<string, () => Promise<Figure[]>> = {
   identity,
   secrets,
@@ -34,7 +34,7 @@ const sections: Record<string, () => Promise<Figure[]>> = {
   idle,
   install,
   'idle-machine': idleMachine,
-  convergence: () => convergence(isTraced),
+  convergence: () => convergence(values.trace),
   failover,
   rolling,
   move,
@@ -44,12 +44,43 @@ const sections: Record<string, () => Promise<Figure[]>> = {
   'remote-calls': remoteCalls,
 };
 
-const asked = process.argv.slice(2).filter((argument) => argument !== '--trace');
-const unknown = asked.filter((name) => !(name in sections));
-if (unknown.length > 0) {
-  process.stderr.write(`unknown section ${unknown.join(', ')}; known: ${Object.keys(sections).join(', ')}\n`);
+const usage = `Usage: node bench/main.ts [options] [SECTION…]
+
+  --against COMMIT  run this tree and that of a commit alternately, and print the ratios of their medians
+  --runs N          runs of each tree for --against, default 3
+  --trace           print a timeline of convergence
+
+Sections: ${Object.keys(sections).join(', ')}; default all
+`;
+
+function fail(message: string): never {
+  process.stderr.write(`${message}\n\n${usage}`);
   process.exit(2);
 }
-for (const [name, measure] of Object.entries(sections)) {
-  if (asked.length === 0 || asked.includes(name)) report(name, await measure());
+
+function readArguments() {
+  const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const;
+  try {
+    return parseArgs({ options: { against: text, runs: text, trace: flag, help: flag }, allowPositionals: true });
+  } catch (error) {
+    return fail((error as Error).message);
+  }
+}
+
+const { positionals: asked, values } = readArguments();
+const unknown = asked.filter((name) => !Object.hasOwn(sections, name));
+if (unknown.length > 0) fail(`unknown section ${unknown.join(', ')}`);
+const runs = Number(values.runs ?? 3);
+if (!Number.isInteger(runs) || runs < 1) fail(`--runs must be a positive whole number; found ${values.runs}`);
+const chosen = Object.entries(sections).filter(([name]) => asked.length === 0 || asked.includes(name));
+
+if (values.help) process.stdout.write(usage);
+else if (values.against === undefined) for (const [name, measure] of chosen) report(name, await measure());
+else {
+  const commit = hashOf(values.against) ?? fail(`--against: this repository has no commit ${values.against}`);
+  await compareWith(
+    commit,
+    chosen.map(([name]) => name),
+    runs,
+  );
 }

@@ -15,7 +15,7 @@ export interface Figure {
   target?: { at_most: number } | { at_least: number };
 }
 
-interface Row {
+export interface Row {
   name: string;
   value: number;
   unit: string;

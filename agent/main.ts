@@ -35,7 +35,7 @@ import { checkWireguard, machineAddresses, machineFacts, outwardAddress } from '
 import { type DebugParts, openDebug } from '#agent/apps/debug/index.ts';
 import { findParts } from './join/initial-config.ts';
 import { type Flags, readFlags } from './flags.ts';
-import { hasJoined, readCredentials } from '#agent/certificates/node-certificate.ts';
+import { hasJoined } from '#agent/certificates/node-certificate.ts';
 import { PushedImages } from './images/pushed-images.ts';
 import { joinCluster } from './join/join.ts';
 import type { AgentInterfaces, MachineFacts } from '#agent/core/interfaces.ts';
@@ -70,6 +70,7 @@ import { findCutOff, readWireguardState } from '#platform/system/wireguard.ts';
 import { wireguardUnit } from '#model/install/installation.ts';
 import { defaultDataDir } from '#model/nodes/node-files.ts';
 import { copyFinder } from '#agent/volumes/find-copy.ts';
+import { credentialsReader } from '#agent/certificates/node-certificate.ts';
 
 const stopGraceMs = 15_000;
 /** Environment variables that the agent passes to the sidecar and Caddy. */
@@ -92,7 +93,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
   const outputs = new LogFiles(paths.processes, systemClock);
   const startsUnits = config.process.systemd && isAgentUnit();
   const starter = createProcessStarter({ dataDir: config.data_dir, clock: systemClock, files, logs: outputs, startsUnits });
-  const credentials = () => readCredentials(config, files, systemClock);
+  const credentials = credentialsReader(config, files, systemClock);
   const controllers = controller && (await KnownControllers.open(config, files, log));
   const asking = controllers && {
     ...ids,

@@ -47,29 +47,30 @@ export async function noteRefused(config: AgentConfig, files: Files, clock: Cloc
 /** Adds revocation and issuer facts to a certificate from disk. */
 export type CertificateCheck = (certificate: CertificateView) => CertificateView;
 
-/** The credentials for controllers. Throws `api_denied`, with the fix, if there are none that they accept. */
-export async function readCredentials(config: AgentConfig, files: Files, clock: Clock): Promise<Credentials> {
-  const { certificate, joinLine } = await look(nodeCertificates(config, files, clock), config, files);
-  const problem = identityProblem(config.node.node_id, { certificate, joinLine });
-  if (problem) throw new PhotonError('api_denied', problem.message, { next: problem.next });
-  const { bundle } = pathsOf(config.data_dir);
-  if ((await new TrustBundle(files, bundle).fingerprints(true)).length === 0)
-    throw new PhotonError('api_denied', 'contains no root CA, so the agent can trust no controller', {
-      where: bundle,
-      next: nextStep('identity_lost', { node: config.node.node_id }),
-    });
-  const read = async (path = ''): Promise<string> => (await files.read(path)) ?? '';
-  return {
-    certPem: await read(certificate?.certFile),
-    keyPem: await read(certificate?.keyFile),
-    bundlePem: await read(bundle),
+/** Returns a function that reads the credentials for controllers. It throws `api_denied`, with the fix, if there are none that they accept. */
+export function credentialsReader(config: AgentConfig, files: Files, clock: Clock): () => Promise<Credentials> {
+  const path = pathsOf(config.data_dir).bundle;
+  const bundle = new TrustBundle(files, path);
+  // Each call to the store reads them, and this parses only files that have changed.
+  const certificates = nodeCertificates(config, files, clock, bundle);
+  const read = async (file = ''): Promise<string> => (await files.read(file)) ?? '';
+  return async () => {
+    const { certificate, joinLine } = await look(certificates, bundle, config, files);
+    const problem = identityProblem(config.node.node_id, { certificate, joinLine });
+    if (problem) throw new PhotonError('api_denied', problem.message, { next: problem.next });
+    if ((await bundle.fingerprints(false)).length === 0)
+      throw new PhotonError('api_denied', 'contains no root CA, so the agent can trust no controller', {
+        where: path,
+        next: nextStep('identity_lost', { node: config.node.node_id }),
+      });
+    return { certPem: await read(certificate?.certFile), keyPem: await read(certificate?.keyFile), bundlePem: await read(path) };
   };
 }
 
-async function look(certificates: Certificates, config: AgentConfig, files: Files): Promise<IdentityView> {
-  const { file, data_dir } = config;
+async function look(certificates: Certificates, bundle: TrustBundle, config: AgentConfig, files: Files): Promise<IdentityView> {
+  const { file } = config;
   await certificates.scan();
-  const [root = 'HEX'] = await new TrustBundle(files, pathsOf(data_dir).bundle).fingerprints(true);
+  const [root = 'HEX'] = await bundle.fingerprints(true);
   const apis = (await readControllers(config, files)).join(' ') || 'https://HOST:PORT';
   const flag = file === undefined || file === defaultConfigFile ? '' : ` --config ${file}`;
   const joinLine = `photoncloud-agent join ${apis} --token TOKEN --ca-fingerprint sha256:${root}${flag}`;
@@ -106,7 +107,7 @@ export class NodeIdentity {
   async view(fresh: boolean, check: CertificateCheck): Promise<IdentityView> {
     const { config, files, clock, log } = this.#options;
     if (fresh || this.#lastProblem !== undefined || this.current()?.state !== 'good')
-      this.#joinLine = (await look(this.#certificates, config, files)).joinLine;
+      this.#joinLine = (await look(this.#certificates, new TrustBundle(files, pathsOf(config.data_dir).bundle), config, files)).joinLine;
     const certificate = this.current();
     const view = { certificate: certificate && check(certificate), joinLine: this.#joinLine };
     const problem = identityProblem(config.node.node_id, view);

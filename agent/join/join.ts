@@ -14,7 +14,7 @@ import { askAddresses, askStoreEndpoints } from '#api/signer-client.ts';
 import { type BackoffRule, pauseMs } from '#plan/core/backoff.ts';
 import { type AgentConfig, parseAgentConfig, pathsOf } from '#agent/config/config.ts';
 import { type FoundParts, firstConfig } from './initial-config.ts';
-import { hasJoined, nodeCertificates, readCredentials } from '#agent/certificates/node-certificate.ts';
+import { hasJoined, nodeCertificates } from '#agent/certificates/node-certificate.ts';
 import { TrustBundle } from '#agent/certificates/trust-bundle.ts';
 import { readAgent, refuseForeign } from '#agent/store/persisted-state.ts';
 import type { MachineFacts } from '#agent/core/interfaces.ts';
@@ -28,6 +28,7 @@ import {
   writeOwnKey,
   writeWireguardState,
 } from '#platform/system/wireguard.ts';
+import { credentialsReader } from '#agent/certificates/node-certificate.ts';
 
 export interface JoinOptions {
   /** `https://HOST:PORT` of one or more controllers, asked in order. */
@@ -126,7 +127,7 @@ async function isRefused(
   for (const api of apis) {
     try {
       const { rootPem: bundlePem } = await findRoot(api, [fingerprint], askMs);
-      const credentials = async () => ({ ...(await readCredentials(config, files, clock)), bundlePem });
+      const credentials = async () => ({ ...(await credentialsReader(config, files, clock)()), bundlePem });
       await askStoreEndpoints({ ...ids, api, credentials, clock, timeoutMs: askMs });
       return false;
     } catch (error) {
@@ -162,7 +163,7 @@ async function refuseIgnoredFlags(config: AgentConfig, interfaces: JoinInterface
 /** Undefined if no controller answers, or none has verified the address yet. */
 async function recordedIp(config: AgentConfig, { clock, files }: JoinInterfaces, api: readonly string[]): Promise<string | undefined> {
   const [clusterId, nodeId] = [config.cluster.cluster_id, config.node.node_id];
-  const asking = { clusterId, nodeId, api, credentials: () => readCredentials(config, files, clock), clock, timeoutMs: askMs };
+  const asking = { clusterId, nodeId, api, credentials: credentialsReader(config, files, clock), clock, timeoutMs: askMs };
   return (await askAddresses(asking, { peers: [nodeId] }).catch(() => []))[0]?.ip;
 }
 

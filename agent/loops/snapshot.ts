@@ -1,6 +1,6 @@
 // Creates the planner's snapshot from the desired state, the observations and the agent's memory.
 // Guarantees: if an action was running when the observation began, its key counts as busy.
-import { isEnding, localInstancesOf } from '#plan/apps/instances/local-instances.ts';
+import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 import type { Executor } from '#loop/executor.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { failureOf } from '#model/explain/of-error.ts';
@@ -42,6 +42,8 @@ import type { Revocations } from '#agent/certificates/revocations.ts';
 import { adminSocket, namesFlagsOf, sidecarLabels, sidecarProcess } from '#agent/network/sidecars/sidecar.ts';
 import { secretKey } from '#model/secrets/secrets.ts';
 import { usedRouteSecrets } from '#plan/ingress/node/route-secrets.ts';
+import { machineAddresses } from '#agent/network/own-ports.ts';
+import { waitsForConnections } from '#plan/apps/instances/instance.ts';
 
 const takenAfterMs = 10_000;
 
@@ -69,6 +71,8 @@ export class SnapshotMaker {
   #taken: readonly number[] = [];
   /** Results of the last `#portsInUse`, by key and address. */
   #freePorts: ReadonlyMap<string, boolean> = new Map();
+  /** Of this machine, as of the last full pass. */
+  #addresses: readonly string[] = [];
   #isShuttingDown = false;
   #caddyPendingSinceMs: number | undefined;
   #caddyBehindSinceMs: number | undefined;
@@ -83,6 +87,7 @@ export class SnapshotMaker {
   async make(request: SnapshotRequest): Promise<{ snapshot: NodeSnapshot }> {
     const { reading, storeOutage, executor, probes, full, dependencies, isShuttingDown } = request;
     this.#isShuttingDown = isShuttingDown;
+    if (full) this.#addresses = machineAddresses();
     const { interfaces, config, secretCache, secretFiles, users } = this.#context;
     const { clock } = interfaces;
     const busy = new Set(executor.busy());
@@ -117,7 +122,7 @@ export class SnapshotMaker {
       isShuttingDown,
       dependencies,
       policy: interfaces.policy.rules(),
-      ownPorts: ownPortsOf(config, interfaces, reading.desired.table),
+      ownPorts: ownPortsOf(config, interfaces, reading.desired.table, this.#addresses),
       assignments: reading.desired.assignments,
       broken: new Set(reading.desired.broken),
       leaving: reading.desired.leaving,
@@ -223,11 +228,13 @@ export class SnapshotMaker {
     const countLocal = localCalls.counter(snapshot);
     return Promise.all(
       localInstancesOf(snapshot).map(async (work) => {
+        if (!waitsForConnections(snapshot, work)) return work;
         const { inbound: _previous, ...memory } = work.memory;
-        if (!isEnding(work) || !needsMesh(snapshot, work.assignment)) return { ...work, memory };
+        if (!needsMesh(snapshot, work.assignment)) return { ...work, memory };
         const { service, instance_id } = work.assignment;
         const inbound = await this.#observer.inbound(adminSocket(config, paths, service), service, instance_id);
-        const local = await countLocal(work);
+        // A look at the kernel starts a process, and matters only for the last connections.
+        const local = inbound === 0 ? await countLocal(work) : 0;
         return { ...work, memory: inbound === undefined || local === undefined ? memory : { ...memory, inbound: inbound + local } };
       }),
     );

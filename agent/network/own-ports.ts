@@ -13,12 +13,19 @@ import { wireguardPort } from '#model/network/wireguard.ts';
 const controllerHealth = `:${installPorts.controllerHealth}`;
 const namesPorts = Array.from({ length: namesPortRange.count }, (_, at) => [namesPortRange.first + at, 'the sidecar'] as const);
 
-/** `table`: the routes of this node, if it serves any. */
+/** Lists the addresses of this machine. With many containers that takes milliseconds, and waits while the kernel changes an interface. */
+export function machineAddresses(): string[] {
+  return Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
+}
+
+/** `table`: the routes of this node, if it serves any. `own`: the addresses of this machine. */
 export function ownPortsOf(
   { agent_api: api, caddy, cluster, health, mesh }: AgentConfig,
   { controllers, storeEndpoints, wireguard }: Pick<AgentInterfaces, 'controllers' | 'storeEndpoints' | 'wireguard'>,
   table: IngressTable | undefined,
+  own: readonly string[],
 ): Map<number, string> {
+  const isHere = (url: string): boolean => mayLeadTo(own, url);
   const apis = (controllers?.apis() ?? []).filter(isHere);
   const members = storeEndpoints?.() ?? cluster.endpoints;
   const addresses = {
@@ -35,8 +42,7 @@ export function ownPortsOf(
 }
 
 /** A host name may lead to any machine. */
-function isHere(url: string): boolean {
+function mayLeadTo(own: readonly string[], url: string): boolean {
   const host = URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? '';
-  if (isIP(host) === 0 || host.startsWith('127.')) return true;
-  return Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === host));
+  return isIP(host) === 0 || host.startsWith('127.') || own.includes(host);
 }

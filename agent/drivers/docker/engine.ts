@@ -316,7 +316,8 @@ class DockerEngine implements ContainerEngine {
     const before = this.#changes;
     const found = await this.#inspect(id);
     if (!found) return undefined;
-    const unit = unitOf(found, found.State.Running ? await host() : [], this.#oomKills.get(id));
+    const needsHost = found.State.Running && fixedAddressOf(found) === undefined;
+    const unit = unitOf(found, needsHost ? await host() : [], this.#oomKills.get(id));
     this.#ours.add(id);
     this.#last.set(id, unit);
     const untilMs = this.#options.isPodman && unit.health ? this.#clock.monotonic() + podmanHealthMs : Infinity;

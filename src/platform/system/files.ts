@@ -1,7 +1,7 @@
 // Files on the local disk.
 // Guarantees: a write is atomic, even after a power failure; new directories have mode 0700, or 0750 with a group.
-import { chmodSync, chownSync, existsSync, mkdirSync } from 'node:fs';
-import { open, readdir, readFile, rename, rm } from 'node:fs/promises';
+import { chmodSync, chownSync, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
+import { open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import { nextStep } from '#model/explain/advice.ts';
@@ -102,10 +102,11 @@ async function writeWhole(path: string, content: string, mode: number, group?: n
   await sync(directory);
 }
 
+/** Reads synchronously: for a small file in the page cache, the four trips through the thread pool cost ten times as much as the read. */
 export const diskFiles: Files = {
   async read(path) {
     try {
-      return await readFile(path, 'utf8');
+      return readFileSync(path, 'utf8');
     } catch (thrown) {
       if (missing(thrown)) return undefined;
       throw fileError(path, thrown);
@@ -135,7 +136,7 @@ export const diskFiles: Files = {
   },
   async list(path) {
     try {
-      const names = await readdir(path);
+      const names = readdirSync(path);
       return names.filter((name) => !name.endsWith('.tmp')).sort();
     } catch (thrown) {
       if (missing(thrown)) return [];

@@ -67,9 +67,11 @@ export function oldestChildOf(pid: number): number | undefined {
   return childrenOf(`/proc/${pid}/task/${pid}/children`)[0];
 }
 
+let boot: string | undefined;
+
 /** A UUID that changes with each boot of the machine. */
 export function bootId(): string {
-  return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
+  return (boot ??= readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim());
 }
 
 /** Wall-clock time of a start time, ms since 1970. */

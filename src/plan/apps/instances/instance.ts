@@ -61,6 +61,11 @@ export function drainEndsAt(work: LocalInstance): number | undefined {
   return drainBeganAt === undefined ? undefined : drainBeganAt + drainMs(work);
 }
 
+/** Whether the agent must count the open connections of an instance. It need not once they have ended and the stop has begun. */
+export function waitsForConnections({ busy }: Pick<NodeSnapshot, 'busy'>, work: LocalInstance): boolean {
+  return isEnding(work) && serves(work) && !(work.memory.inbound === 0 && busy.has(instanceKey(work.name)));
+}
+
 /** Whether its connections have ended, or its time for them. */
 export function isDrained(work: LocalInstance, monotonicMs: number): boolean {
   const since = work.memory.drainingSinceMs;

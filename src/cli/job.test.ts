@@ -5,7 +5,7 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { JobOutput, JobRun, Service } from '#model/core/generated.ts';
 import { keyOf, prefixOf, reportedKeyOf } from '#model/core/keys.ts';
-import { newOutput, runProgress } from '#ops/jobs/progress.ts';
+import { newOutput, runProgress } from '#plan/jobs/progress.ts';
 import { parseManifests } from '#ops/apply/manifest.ts';
 import { printable } from '#ops/records/read.ts';
 import { renderData } from '#cli/output/result.ts';

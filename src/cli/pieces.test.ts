@@ -14,7 +14,7 @@ import { age, parseDuration } from '#model/core/duration.ts';
 import { allKinds, documentKind, findKind, kindOf, parseIds, parseWholeIds } from '#ops/records/kinds.ts';
 import { segmentsOf } from '#ops/apply/manifest.ts';
 import { clusterOf, resolveSettings } from './options.ts';
-import { progressOf } from '#ops/wait/rollout-progress.ts';
+import { progressOf } from '#plan/apps/rollouts/progress.ts';
 import { renderData } from '#cli/output/result.ts';
 import { statusText, tableOf } from './output/columns.ts';
 import { viewOf } from './output/view.ts';

@@ -9,7 +9,7 @@ import { explain, type Reason, reasonFields, reasonOf } from '#model/explain/rea
 import { whenAborted } from '#ops/agents/context.ts';
 import { lineAt, MemoryAgents, type MemoryNode } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
-import { targetOf } from '#ops/wait/rollout-progress.ts';
+import { targetOf } from '#plan/apps/rollouts/progress.ts';
 import { ctl, ctlWith, type TestContext, testContext } from './testing/context.ts';
 
 const since = '2026-12-01T00:00:00Z';

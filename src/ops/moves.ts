@@ -33,7 +33,7 @@ import { type Changed, changeRecord, readValid, validated } from './records/chan
 import { idOf, parseWholeIds } from './records/kinds.ts';
 import { checkExists } from './records/read.ts';
 import { readSnapshot, tableReader } from './records/snapshot.ts';
-import type { Progress } from './wait/rollout-progress.ts';
+import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import { type Rows, type Wait, waitRows } from './wait/rows.ts';
 
 /** How data moves. */

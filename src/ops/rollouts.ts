@@ -21,7 +21,7 @@ import { type Changed, changeRecord, readValid } from './records/change.ts';
 import { type Difference, differences } from './records/differences.ts';
 import { entryOf, listKind, readOne } from './records/read.ts';
 import { checkVersions, readVersions } from './secrets/versions.ts';
-import { obstaclesOf } from './wait/rollout-progress.ts';
+import { obstaclesOf } from '#plan/apps/rollouts/progress.ts';
 
 interface OfService {
   service: string;

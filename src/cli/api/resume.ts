@@ -1,7 +1,7 @@
 // How a wait or a stream continues at another controller, and what it returns after an interrupt.
 // Guarantees: a stream that continues does not repeat what it has yielded.
 import { PhotonError } from '#model/core/errors.ts';
-import { newOutput } from '#ops/jobs/progress.ts';
+import { newOutput } from '#plan/jobs/progress.ts';
 import type { RecordChange } from '#ops/records/watch.ts';
 import type { InputOf, OperationName, ProgressOf, ResultOf } from '#ops/types.ts';
 import type { Context } from '#cli/context.ts';

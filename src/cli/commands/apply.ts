@@ -3,7 +3,7 @@ import { type Command, Option } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
 import type { Source } from '#ops/apply/manifest.ts';
 import type { Written } from '#ops/records/written.ts';
-import { targetOf } from '#ops/wait/rollout-progress.ts';
+import { targetOf } from '#plan/apps/rollouts/progress.ts';
 import { type Action, collect, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/host-access.ts';

@@ -8,7 +8,7 @@ import type { JobRun } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import type { JobSummary, ListedRun } from '#ops/jobs/list.ts';
 import type { OutputEvent, OutputQuery, RunEvent } from '#ops/jobs/output.ts';
-import { isOver, tasksText } from '#ops/jobs/progress.ts';
+import { isOver, tasksText } from '#plan/jobs/progress.ts';
 import { type Action, idArgument, onService, waitFlag, wholeNumber } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { ageOf, stateCell } from '#cli/output/columns.ts';

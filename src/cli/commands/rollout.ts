@@ -4,7 +4,7 @@ import { exitCodes } from '#model/core/errors.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { Changed } from '#ops/records/change.ts';
 import type { Undone } from '#ops/rollouts.ts';
-import { type Target, targetOf } from '#ops/wait/rollout-progress.ts';
+import { type Target, targetOf } from '#plan/apps/rollouts/progress.ts';
 import { type Action, idArgument, onService, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, type GrantFlags, withConsent } from '#cli/host-access.ts';

@@ -4,7 +4,7 @@ import { age } from '#model/core/duration.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { StoreEvent } from '#ops/stream.ts';
-import type { Progress } from '#ops/wait/rollout-progress.ts';
+import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import type { Wait, WaitResult } from '#ops/wait/rows.ts';
 import type { Context, Terminal } from '#cli/context.ts';
 import { follow, progressContext } from './result.ts';

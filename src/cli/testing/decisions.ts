@@ -5,10 +5,10 @@ import { timestamp } from '#model/core/time.ts';
 import { planCluster } from '#plan/loops/cluster/cluster.ts';
 import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { memoryOfRecords } from '#plan/explain/why/why.ts';
-import { progressOf } from '#ops/wait/rollout-progress.ts';
+import { progressOf } from '#plan/apps/rollouts/progress.ts';
 import { drainProgress } from '#ops/nodes/drain-progress.ts';
 import { exitCodeOfRun } from '#cli/commands/job.ts';
-import { runProgress } from '#ops/jobs/progress.ts';
+import { runProgress } from '#plan/jobs/progress.ts';
 import { ctl, testContext } from './context.ts';
 import { putAs } from '#ops/testing/context.ts';
 

@@ -14,7 +14,7 @@ import { forEverMs } from '#ops/jobs/runs.ts';
 import { createMove, moveRows } from '#ops/moves.ts';
 import { changeRecord } from '#ops/records/change.ts';
 import { readSnapshot } from '#ops/records/snapshot.ts';
-import type { Progress } from '#ops/wait/rollout-progress.ts';
+import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import { type Row, type Rows, waitRows } from '#ops/wait/rows.ts';
 import { serviceRows } from '#ops/wait/services.ts';
 import { createContext } from '#plan/core/cluster/context.ts';

@@ -18,7 +18,7 @@ import { checkExists, entryOf, listKind } from '#ops/records/read.ts';
 import { completeName } from '#ops/records/short-names.ts';
 import { readSnapshot } from '#ops/records/snapshot.ts';
 import { type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
-import type { Progress } from '#ops/wait/rollout-progress.ts';
+import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import { type Wait, waitRows } from '#ops/wait/rows.ts';
 import { agesOf, type BackupAges, backupFindings } from '#plan/backups/findings.ts';
 import { repositoryOf, resticLocation } from '#plan/backups/repository.ts';

@@ -6,7 +6,7 @@ import { count } from '#model/core/count.ts';
 import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
 import { type SecretId, stackOfScope } from '#model/secrets/secrets.ts';
 import type { Consent } from '#ops/grants/requests.ts';
-import { isOver } from '#ops/jobs/progress.ts';
+import { isOver } from '#plan/jobs/progress.ts';
 import { ensureRun, runRows, runsOf } from '#ops/jobs/runs.ts';
 import { readValid } from '#ops/records/change.ts';
 import { readServices } from '#ops/records/read.ts';

@@ -6,7 +6,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/context.ts';
-import { isOver } from '#ops/jobs/progress.ts';
+import { isOver } from '#plan/jobs/progress.ts';
 import { entryOf, type Found, listKind } from '#ops/records/read.ts';
 import { testWrite } from '#ops/records/write-access.ts';
 import { grantsDuring, type InUse, type OthersSecret, type Requested, reservedAfter } from '#plan/apps/services/grant-changes.ts';

@@ -5,7 +5,7 @@ import type { OpContext } from '#ops/context.ts';
 import { readValid } from '#ops/records/change.ts';
 import { checkExists, entryOf, idsOfFound, listKind, printable } from '#ops/records/read.ts';
 import { newestFirst } from './find-run.ts';
-import { isOver } from './progress.ts';
+import { isOver } from '#plan/jobs/progress.ts';
 import type { RunDocument } from './runs.ts';
 
 /** A job with the state of its runs. */

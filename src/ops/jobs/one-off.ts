@@ -19,14 +19,14 @@ import { nameOf } from '#ops/records/kinds.ts';
 import { entryOf, listKind, readOne } from '#ops/records/read.ts';
 import { requestedRevision } from '#plan/apps/rollouts/requested-revision.ts';
 import type { WarningEvent } from '#ops/stream.ts';
-import type { Progress } from '#ops/wait/rollout-progress.ts';
+import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import { waitRows } from '#ops/wait/rows.ts';
 import { functionRefusal } from '#plan/access/api-access.ts';
 import { isGrantedAsItIs } from '#plan/grants/grants.ts';
-import { type OneOff, oneOffJob, oneOffPolicies } from '#plan/stacks/one-off.ts';
+import { type OneOff, oneOffJob, oneOffPolicies } from '#plan/jobs/one-off.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { readJobOutput } from './output.ts';
-import { isOver } from './progress.ts';
+import { isOver } from '#plan/jobs/progress.ts';
 import { createRun, forEverMs, runRows, waitRun } from './runs.ts';
 
 /** A warning says what the run waits for, or what could not be deleted. */

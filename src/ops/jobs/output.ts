@@ -9,7 +9,7 @@ import type { OpContext } from '#ops/context.ts';
 import { documentOf, listKind, reportedPrefixes } from '#ops/records/read.ts';
 import { type StoreEvent, stream, withMirror } from '#ops/stream.ts';
 import { latestRunOf, runIn } from './find-run.ts';
-import { isOver, newOutput } from './progress.ts';
+import { isOver, newOutput } from '#plan/jobs/progress.ts';
 
 /** The output to read. */
 export interface OutputQuery {

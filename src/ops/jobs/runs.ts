@@ -16,13 +16,13 @@ import { checkVersions, readVersions } from '#ops/secrets/versions.ts';
 import { grantKeys, missingGrant } from '#ops/wait/grants.ts';
 import { loginPrefix, missingLogin } from '#ops/wait/logins.ts';
 import { validIn } from '#ops/wait/records.ts';
-import { replaced } from '#ops/wait/rollout-progress.ts';
+import { replaced } from '#plan/apps/rollouts/progress.ts';
 import { type Rows, type WaitEvent, type WaitResult, waitRows } from '#ops/wait/rows.ts';
 import { startChecker } from '#ops/wait/starts.ts';
 import { currentRun } from '#plan/stacks/deploy.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { runIn, runOf } from './find-run.ts';
-import { isOver, runProgress } from './progress.ts';
+import { isOver, runProgress } from '#plan/jobs/progress.ts';
 
 /** A run as `get` prints it. */
 export type RunDocument = JobRun & { kind: string; mod_revision: number };

@@ -6,7 +6,7 @@ import { emptyText, holderOf, type LeftOver, leftOnNodes } from '#plan/placement
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { hasEnded, movesOf, viewMove } from '#plan/volumes/move-record.ts';
 import { shareOf } from '#ops/moves.ts';
-import type { Progress } from '#ops/wait/rollout-progress.ts';
+import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import { count } from '#model/core/count.ts';
 
 const shown = 3;

@@ -11,7 +11,7 @@ import { changeRecord, readValid, validated } from '#ops/records/change.ts';
 import { idOf } from '#ops/records/kinds.ts';
 import { checkExists, readOne } from '#ops/records/read.ts';
 import { readSnapshot, tableReader } from '#ops/records/snapshot.ts';
-import type { Progress } from '#ops/wait/rollout-progress.ts';
+import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import { type Wait, waitRows } from '#ops/wait/rows.ts';
 import { planRebalance, type RebalancePlan } from '#plan/moves/rebalance/plan.ts';
 import { describeStep, isOpen, type RebalanceStep } from '#plan/volumes/rebalance-step.ts';

@@ -8,7 +8,7 @@ import { changeRecord, readValid, validated } from '#ops/records/change.ts';
 import { idOf } from '#ops/records/kinds.ts';
 import { checkExists, idsOfFound, listKind, readOne } from '#ops/records/read.ts';
 import { readSnapshot } from '#ops/records/snapshot.ts';
-import type { Progress } from '#ops/wait/rollout-progress.ts';
+import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import { type Wait, waitRows, type Row } from '#ops/wait/rows.ts';
 import type { RebootStep } from '#plan/reboots/impact.ts';
 import { planReboot, type RebootPlan, refuseOtherReboot } from '#plan/reboots/plan.ts';

@@ -25,7 +25,7 @@ import { entryOf, listKind, readOne } from '#ops/records/read.ts';
 import type { Written } from '#ops/records/written.ts';
 import { secretsOf } from '#plan/secrets/access.ts';
 import { withVersions } from '#plan/secrets/versions.ts';
-import { isOneOff } from '#plan/stacks/one-off.ts';
+import { isOneOff } from '#plan/jobs/one-off.ts';
 import type { Secrets } from './context.ts';
 
 /** What `writeSecrets` writes. */

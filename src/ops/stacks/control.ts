@@ -14,7 +14,7 @@ import type { SecretsContext } from '#ops/secrets/context.ts';
 import { showSecret } from '#ops/secrets/secrets.ts';
 import { revealVariables } from '#ops/secrets/variables.ts';
 import { checkVersions, readVersions } from '#ops/secrets/versions.ts';
-import { isOneOff } from '#plan/stacks/one-off.ts';
+import { isOneOff } from '#plan/jobs/one-off.ts';
 import { rollbackTargets } from '#plan/stacks/rollback.ts';
 import { servicesNamed } from '#plan/stacks/short-names.ts';
 import { withStoppedDependencies } from '#plan/stacks/start.ts';

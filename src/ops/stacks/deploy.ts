@@ -26,7 +26,7 @@ import { checkExists, entryOf, type Found, listKind } from '#ops/records/read.ts
 import { isComplete, type Written } from '#ops/records/written.ts';
 import { currentRevision } from '#ops/rollouts.ts';
 import { type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
-import { targetOf } from '#ops/wait/rollout-progress.ts';
+import { targetOf } from '#plan/apps/rollouts/progress.ts';
 import { type Wait, waitRows } from '#ops/wait/rows.ts';
 import { serviceRows } from '#ops/wait/services.ts';
 import { isOfDatabase, serverOf } from '#plan/databases/records.ts';

@@ -5,10 +5,10 @@ import type { JobRun, Node, Service, ServiceInstance, ServiceStatus } from '#mod
 import { streamStates } from '#plan/explain/why/streams.ts';
 import { imageNameOf } from '#plan/stacks/built-images.ts';
 import { lastRun } from '#plan/apps/services/dependencies.ts';
-import { isOneOff } from '#plan/stacks/one-off.ts';
+import { isOneOff } from '#plan/jobs/one-off.ts';
 import { describePublished } from '#plan/stacks/published.ts';
-import { obstaclesOf, progressOf } from '#ops/wait/rollout-progress.ts';
-import { runProgress } from '#ops/jobs/progress.ts';
+import { obstaclesOf, progressOf } from '#plan/apps/rollouts/progress.ts';
+import { runProgress } from '#plan/jobs/progress.ts';
 import { readEndpoints } from '#ops/nodes/endpoints.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, type Found, idsOfFound, listKind } from '#ops/records/read.ts';

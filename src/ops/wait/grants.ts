@@ -7,7 +7,7 @@ import { adviceOn } from '#model/explain/advice.ts';
 import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
 import { accessBeyond } from '#plan/grants/host-access.ts';
 import type { Mirror } from '#store/mirror.ts';
-import type { Progress } from './rollout-progress.ts';
+import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import { isIndirect, nothingReserved } from '#plan/grants/reserved.ts';
 
 const kinds = ['service', 'service-status', 'grant'] as const;

@@ -5,7 +5,7 @@ import { adviceOn } from '#model/explain/advice.ts';
 import { chooseLogin } from '#plan/secrets/logins.ts';
 import { registryHostOf } from '#plan/images/reference.ts';
 import type { Mirror } from '#store/mirror.ts';
-import type { Progress } from './rollout-progress.ts';
+import type { Progress } from '#plan/apps/rollouts/progress.ts';
 
 /** What `missingLogin` reads besides the service and its status. */
 export const loginPrefix = (clusterId: string): string => prefixOf(clusterId, 'secret');

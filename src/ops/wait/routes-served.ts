@@ -14,7 +14,7 @@ import { editCommand } from '#model/core/commands.ts';
 import { type StreamStates, streamStates } from '#plan/explain/why/streams.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { validIn } from './records.ts';
-import type { Progress } from './rollout-progress.ts';
+import type { Progress } from '#plan/apps/rollouts/progress.ts';
 
 /** The store prefixes that `routeChecker` reads. */
 export function routePrefixes(clusterId: string): string[] {

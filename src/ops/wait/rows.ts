@@ -5,7 +5,7 @@ import { covers, leaderKey } from '#model/core/keys.ts';
 import type { OpContext } from '#ops/context.ts';
 import { type StoreEvent, stream, withMirror } from '#ops/stream.ts';
 import type { Mirror } from '#store/mirror.ts';
-import type { Progress } from './rollout-progress.ts';
+import type { Progress } from '#plan/apps/rollouts/progress.ts';
 
 /** One thing to wait for. */
 export interface Row {

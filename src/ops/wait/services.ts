@@ -11,7 +11,7 @@ import type { Mirror } from '#store/mirror.ts';
 import { missingGrant } from './grants.ts';
 import { loginPrefix, missingLogin } from './logins.ts';
 import { validIn } from './records.ts';
-import { failureOf, type Observed, type Progress, progressOf, type Target } from './rollout-progress.ts';
+import { failureOf, type Observed, type Progress, progressOf, type Target } from '#plan/apps/rollouts/progress.ts';
 import { routeChecker, routePrefixes } from './routes-served.ts';
 import { type Rows, type Wait, waitRows } from './rows.ts';
 import { startChecker } from './starts.ts';

@@ -1,7 +1,7 @@
 // Ends a wait if an instance keeps failing to start.
 import type { ServiceInstance } from '#model/core/generated.ts';
 import { findFailedStarts } from '#plan/apps/rollouts/failed-starts.ts';
-import { failureOf, type Progress } from './rollout-progress.ts';
+import { failureOf, type Progress } from '#plan/apps/rollouts/progress.ts';
 
 /** Returns the check for one row of a wait. It gets all instances of the service each time; `isAwaited` selects those of the change. */
 export function startChecker(): (

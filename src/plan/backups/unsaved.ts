@@ -4,7 +4,7 @@ import type { Service, Volume } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { marker } from '#plan/databases/records.ts';
 import { copiesOf, databaseSuffix } from '#plan/volumes/copy-ids.ts';
-import { isOneOff } from '#plan/stacks/one-off.ts';
+import { isOneOff } from '#plan/jobs/one-off.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 import { backupSettingsOf, coverageOf, isSingleFile, networkDataOf, type SettingsTables } from './settings.ts';
 import { usedSourcesOf } from './subject.ts';

@@ -12,7 +12,7 @@ import { settingsTablesOf } from '#plan/backups/settings.ts';
 import { unsavedData } from '#plan/backups/unsaved.ts';
 import { faultsOf } from '#plan/nodes/faults.ts';
 import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';
-import { isOneOff } from '#plan/stacks/one-off.ts';
+import { isOneOff } from '#plan/jobs/one-off.ts';
 import { explainMove, failedMoves } from '#plan/volumes/move-record.ts';
 import { deniedCalls } from '#plan/explain/why/denied-calls.ts';
 import { byId, recordsOf } from '#plan/core/entries.ts';

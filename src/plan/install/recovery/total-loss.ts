@@ -18,7 +18,7 @@ import { allows } from '#plan/placement/rules.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
 import { databasesOn, jobNameOf, marker, serverOf, sqlNameOf, usersOf } from '#plan/databases/records.ts';
-import { isOneOff } from '#plan/stacks/one-off.ts';
+import { isOneOff } from '#plan/jobs/one-off.ts';
 import { withoutCopies } from '#plan/volumes/copies.ts';
 import type { SlotId } from '#plan/volumes/holds.ts';
 import type { Obstacle } from '#plan/moves/group.ts';

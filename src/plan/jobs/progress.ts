@@ -1,6 +1,6 @@
 // The progress and the output of a job's run. Pure.
 import type { JobRun } from '#model/core/generated.ts';
-import type { Progress } from '#ops/wait/rollout-progress.ts';
+import type { Progress } from '#plan/apps/rollouts/progress.ts';
 
 type Task = NonNullable<JobRun['tasks']>[number];
 

@@ -4,8 +4,8 @@ import type { ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { About } from '#model/core/reason-row.ts';
 import { editCommand, outputPlace, releaseCommand } from '#model/core/commands.ts';
-import { replacementOf, type ServiceRequest } from '#plan/apps/rollouts/request.ts';
-import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';
+import { replacementOf, type ServiceRequest } from './request.ts';
+import { failedUpdateOf } from './requested-revision.ts';
 import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';
 
 /** A service to wait for. */

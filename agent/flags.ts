@@ -1,7 +1,7 @@
 // The command line of the agent: `--config FILE` starts it, `join URL…` first gives the machine an identity.
 import { readFile } from 'node:fs/promises';
 import { Command, Option } from 'commander';
-import { parseCommandLine } from '#platform/command-line.ts';
+import { parseCommandLine } from '#platform/program/command-line.ts';
 import { logSection } from '#platform/config.ts';
 import type { LogFormat, LogLevel } from '#platform/log.ts';
 import { version } from '#platform/version.ts';

@@ -10,7 +10,7 @@ import { createStateFiles } from '#platform/system/state-files.ts';
 import { currentRelease, linkRelease, ownRelease, startUnit } from '#platform/system/release.ts';
 import { createWatchdog, hasSystemd } from '#platform/system/systemd.ts';
 import { createLog } from '#platform/log.ts';
-import { runMain } from '#platform/main.ts';
+import { runMain } from '#platform/program/main.ts';
 import { systemRandom } from '#platform/random.ts';
 import { createRegistry, serveHealth } from '#platform/net/health-server.ts';
 import { lockDirectory } from '#platform/system/directory-lock.ts';

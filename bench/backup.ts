@@ -2,13 +2,13 @@
 import { randomBytes } from 'node:crypto';
 import { appendFile, rm } from 'node:fs/promises';
 import { startTestApi } from '#controller/api/people/testing/api.ts';
-import { orderedRepository } from '#controller/repositories/testing/ordered.ts';
+import { orderedRepository } from '#controller/backups/testing/ordered.ts';
 import { openThroughController } from '#api/repository-client.ts';
 import { condaProgram } from '#e2e/harness/real-parts.ts';
 import { createScratch } from '#e2e/harness/scratch.ts';
 import { s3Keys, startS3 } from '#e2e/harness/servers/s3.ts';
 import { Restic } from '#platform/system/restic.ts';
-import type { Figure } from './report.ts';
+import type { Figure } from '#bench/harness/report.ts';
 
 const megabytes = 100;
 

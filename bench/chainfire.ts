@@ -4,12 +4,12 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type RunningEtcd, startStore } from '#e2e/harness/servers/etcd.ts';
+import { type RunningEtcd, startStore } from '#e2e/harness/etcd.ts';
 import { Client } from '#chainfire/testing/client.ts';
 import { type Draft, encoded, type Message } from '#chainfire/wire/protobuf.ts';
 import * as wire from '#chainfire/wire/etcd.ts';
-import { residentMiB } from './processes.ts';
-import { type Figure, median } from './report.ts';
+import { residentMiB } from '#bench/harness/processes.ts';
+import { type Figure, median } from '#bench/harness/report.ts';
 
 const rounds = 3;
 const keys = 100_000;

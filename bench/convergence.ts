@@ -7,14 +7,14 @@ import { join } from 'node:path';
 import type Docker from 'dockerode';
 import { dockerClient } from '#agent/drivers/docker/client.ts';
 import { type Cluster, type ClusterDocker, startCluster } from '#e2e/harness/cluster.ts';
-import { startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
+import { startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { benchImage, ensureImages } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
-import { type Nomad, nomadName, runJob, withNomad } from './nomad.ts';
-import { type Figure, median } from './report.ts';
-import { type Seen, type Timeline, timelineOf, timelineText } from './timeline.ts';
+import { type Nomad, nomadName, runJob, withNomad } from '#bench/harness/nomad.ts';
+import { type Figure, median } from '#bench/harness/report.ts';
+import { type Seen, type Timeline, timelineOf, timelineText } from '#bench/harness/timeline.ts';
 
 const rounds = 5;
 const appPort = 8080;

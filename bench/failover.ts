@@ -4,14 +4,14 @@
 import { setTimeout } from 'node:timers/promises';
 import { dockerClient } from '#agent/drivers/docker/client.ts';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
-import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { benchImage, ensureImages } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import type { Instance } from '#e2e/scenarios/support.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { addNodes, raw, withoutProxy } from './convergence.ts';
-import { type Figure, median } from './report.ts';
+import { type Figure, median } from '#bench/harness/report.ts';
 
 const rounds = 3;
 const lost = 20;

@@ -11,9 +11,9 @@ import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts'
 import { busyboxImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { timingsOf } from '#model/nodes/defaults.ts';
-import { residentMiB, spentMs } from './processes.ts';
-import { type Figure, printTable, round } from './report.ts';
-import { allowSwarm } from './swarm.ts';
+import { residentMiB, spentMs } from '#bench/harness/processes.ts';
+import { type Figure, printTable, round } from '#bench/harness/report.ts';
+import { allowSwarm } from '#bench/harness/swarm.ts';
 
 const services = Array.from({ length: 10 }, (_, at) => `app-${at}`);
 const replicas = 2;

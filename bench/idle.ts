@@ -3,7 +3,7 @@
 import { SimulatedHost } from '#agent/testing/simulated/host.ts';
 import { SimulatedAuthority } from '#agent/testing/simulated/signer.ts';
 import { createController } from '#controller/controller.ts';
-import { startEtcd } from '#e2e/harness/servers/etcd.ts';
+import { startEtcd } from '#e2e/harness/etcd.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
@@ -13,9 +13,9 @@ import type { Node, Service, ServiceStatus } from '#model/core/generated.ts';
 import { clusterPrefix, keyOf } from '#model/core/keys.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
 import { openEtcd } from '#store/etcd/client.ts';
-import { clusterId } from './controller-api.ts';
-import type { Figure } from './report.ts';
-import { image, type Running, startAgent } from './simulated-agent.ts';
+import { clusterId } from '#bench/harness/controller-api.ts';
+import type { Figure } from '#bench/harness/report.ts';
+import { image, type Running, startAgent } from '#bench/harness/simulated-agent.ts';
 
 const nodes = 100;
 const replicas = 200;

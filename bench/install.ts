@@ -4,7 +4,7 @@ import { addBusyboxImage, busyboxImage } from '#e2e/machines/images.ts';
 import { bootMachines, type Machine } from '#e2e/machines/machine.ts';
 import { copyTo, ownDeb } from '#e2e/machines/packages.ts';
 import { call, serviceOf } from '#e2e/scenarios/support.ts';
-import { type Figure, median } from './report.ts';
+import { type Figure, median } from '#bench/harness/report.ts';
 
 const runs = 3;
 const service = serviceOf('web', { routes: [{ host: 'web.example' }] }, { image: busyboxImage });

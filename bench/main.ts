@@ -16,7 +16,7 @@ import { move } from './move.ts';
 import { parsing } from './parsing.ts';
 import { planning } from './planning.ts';
 import { remoteCalls } from './calls/remote.ts';
-import { type Figure, report } from './report.ts';
+import { type Figure, report } from '#bench/harness/report.ts';
 import { revocation } from './certificates/revocation.ts';
 import { rolling } from './rolling.ts';
 import { secrets } from './secrets.ts';

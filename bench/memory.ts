@@ -5,8 +5,8 @@ import { readFileSync } from 'node:fs';
 import { startCluster } from '#e2e/harness/cluster.ts';
 import { demoAppPath } from '#e2e/harness/images.ts';
 import { processesNaming } from '#e2e/harness/scratch.ts';
-import { residentMiB } from './processes.ts';
-import { type Figure, median } from './report.ts';
+import { residentMiB } from '#bench/harness/processes.ts';
+import { type Figure, median } from '#bench/harness/report.ts';
 
 // By then the garbage of the start has been collected.
 const settleMs = 45_000;

@@ -10,7 +10,7 @@ import * as moving from '#e2e/machines/moving.ts';
 import { trustSsh } from '#e2e/machines/packages.ts';
 import type { Move } from '#model/core/generated.ts';
 import { systemClock } from '#platform/time/clock.ts';
-import type { Figure } from './report.ts';
+import type { Figure } from '#bench/harness/report.ts';
 
 const scale = 68;
 const rsync = 'rsync -aHAXS --numeric-ids --delete';

@@ -6,7 +6,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { schemaOf } from '#model/validation/schema.ts';
 import { invalidRequests } from '#pki/testing/invalid-requests.ts';
 import { readCsr } from '#pki/x509/csr.ts';
-import { type Figure, median } from './report.ts';
+import { type Figure, median } from '#bench/harness/report.ts';
 
 const rounds = 5;
 const instances = 20_000;

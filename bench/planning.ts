@@ -2,7 +2,7 @@
 // one change, and the placement of 10,000 new instances including the commit to a real etcd. The commit is compared with the same puts
 // alone. Also the placement with a constraint in CEL on 5,000 nodes.
 import { ClusterView } from '#controller/cluster-view.ts';
-import { startEtcd } from '#e2e/harness/servers/etcd.ts';
+import { startEtcd } from '#e2e/harness/etcd.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { cronSchedules } from '#platform/time/cron.ts';
@@ -21,7 +21,7 @@ import { PlanCache } from '#plan/loops/cluster/plan-cache.ts';
 import { type ClusterSnapshot, type ClusterTables, emptyMemory, emptyTables, putParsed, removeKey } from '#plan/core/cluster/snapshot.ts';
 import { commit, type WriteGroup } from '#store/commit.ts';
 import { openEtcd } from '#store/etcd/client.ts';
-import { type Figure, median } from './report.ts';
+import { type Figure, median } from '#bench/harness/report.ts';
 
 const perNode = 10;
 const replicas = 100;

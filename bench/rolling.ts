@@ -4,13 +4,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type Docker from 'dockerode';
 import { dockerClient } from '#agent/drivers/docker/client.ts';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
-import { startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
+import { startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { readStore } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { addNodes, withoutProxy } from './convergence.ts';
-import { type Figure, median } from './report.ts';
-import { swarmLack } from './swarm.ts';
+import { type Figure, median } from '#bench/harness/report.ts';
+import { swarmLack } from '#bench/harness/swarm.ts';
 
 const rounds = 3;
 const replicas = 20;

@@ -13,9 +13,9 @@ import type { SecretUse } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { type Authorities, createAuthorities } from '#pki/ca/authority.ts';
 import { systemClock } from '#platform/time/clock.ts';
-import { blockFigure, clusterId, identities, type RunningApi, sendRequests, withApi } from './controller-api.ts';
-import { type Figure, median } from './report.ts';
-import { image, startAgent } from './simulated-agent.ts';
+import { blockFigure, clusterId, identities, type RunningApi, sendRequests, withApi } from '#bench/harness/controller-api.ts';
+import { type Figure, median } from '#bench/harness/report.ts';
+import { image, startAgent } from '#bench/harness/simulated-agent.ts';
 
 const nodes = 100;
 const perInstance = 10;

@@ -9,7 +9,7 @@ import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import { shareBytes, WriteMeter, writeBytes } from '#plan/store/node-share.ts';
 import type { WriteGroup } from '#store/commit.ts';
 import type { EventRecorder } from '#store/events.ts';
-import type { AddressChecks } from './address-checks.ts';
+import type { AddressChecks } from '#controller/nodes/address-checks.ts';
 import { type ApplyPorts, commitActions, groupOf } from './apply.ts';
 import type { ClusterView } from './cluster-view.ts';
 

@@ -9,7 +9,7 @@ import type { Event } from '#model/core/generated.ts';
 import { clusterPrefix, keyOf, leaderKey, reportedKeyOf } from '#model/core/keys.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { type Controller, createController } from './controller.ts';
-import { EventBound } from './maintenance/event-limit.ts';
+import { EventBound } from '#controller/store/event-limit.ts';
 import { putWithLease } from '#store/testing/helpers.ts';
 
 const clusterId = 'test';

@@ -4,7 +4,7 @@ import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { commandOf } from '#e2e/harness/programs.ts';
-import { startStore } from '#e2e/harness/servers/etcd.ts';
+import { startStore } from '#e2e/harness/etcd.ts';
 import { createScratch, freePort, startProgram, waitFor } from '#e2e/harness/scratch.ts';
 import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 

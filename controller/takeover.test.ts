@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { join } from 'node:path';
 import { commandOf } from '#e2e/harness/programs.ts';
-import { type RunningEtcd, startStore } from '#e2e/harness/servers/etcd.ts';
+import { type RunningEtcd, startStore } from '#e2e/harness/etcd.ts';
 import { createScratch, freePort, type Program, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
 import type { Store } from '#platform/ports.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { buildPrograms, type ProgramName, programs } from '#build.ts';
 import { version } from '#platform/version.ts';
-import { startStore } from './harness/servers/etcd.ts';
+import { startStore } from '#e2e/harness/etcd.ts';
 
 interface Ran {
   code: number;

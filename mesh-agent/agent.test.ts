@@ -16,7 +16,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { serveAdmin } from './admin.ts';
 import { defaultLimits } from './io/limits.ts';
-import { Handover } from './processes/handover.ts';
+import { Handover } from './handover.ts';
 import { clusterId, Mesh, MeshClock } from './testing/fixture.ts';
 
 let clock: MeshClock;

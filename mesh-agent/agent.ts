@@ -26,7 +26,7 @@ import { MeshService } from './service.ts';
 import { AddressTable } from './names/address-table.ts';
 import type { Caller } from './names/callers.ts';
 import { Names, type NamesConfig } from './names/names.ts';
-import type { Serving } from './processes/handover.ts';
+import type { Serving } from './handover.ts';
 
 export interface MeshAgentOptions {
   /** Directories of files, or single files. */

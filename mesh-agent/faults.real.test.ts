@@ -11,7 +11,7 @@ import { after, before, test, type TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { WebSocket, WebSocketServer } from 'ws';
 import { seed } from '#model/testing/seed.ts';
-import { type RunningEtcd, startEtcd } from '#e2e/harness/servers/etcd.ts';
+import { type RunningEtcd, startEtcd } from '#e2e/harness/etcd.ts';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import type { Service } from '#model/core/generated.ts';
 import type { ConnectionView, EndpointsView } from '#model/network/sidecar-view.ts';

@@ -2,7 +2,7 @@
 // the same status, details, metadata and bytes as in direct calls. SOAK_S=3600 is the long form of the last part.
 import assert from 'node:assert/strict';
 import { after, before, describe, it, type TestContext } from 'node:test';
-import { type RunningEtcd, startEtcd } from '#e2e/harness/servers/etcd.ts';
+import { type RunningEtcd, startEtcd } from '#e2e/harness/etcd.ts';
 import { createScratch, freePort, type Scratch, waitFor } from '#e2e/harness/scratch.ts';
 import { clusterId, Mesh } from './testing/fixture.ts';
 import { type Call, largeCall, manyStreams, quickCalls, quietCalls, smallCalls } from './testing/grpc/calls.ts';

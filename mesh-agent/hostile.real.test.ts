@@ -7,7 +7,7 @@ import { createServer as createTcpServer } from 'node:net';
 import { after, before, describe, it } from 'node:test';
 import { connect as connectTls, createSecureContext, type SecureContext } from 'node:tls';
 import { seed } from '#model/testing/seed.ts';
-import { type RunningEtcd, startEtcd } from '#e2e/harness/servers/etcd.ts';
+import { type RunningEtcd, startEtcd } from '#e2e/harness/etcd.ts';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import { seededRandom } from '#platform/random.ts';
 import { Mesh } from './testing/fixture.ts';

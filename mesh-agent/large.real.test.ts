@@ -8,7 +8,7 @@ import { type Readable, Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type RunningEtcd, startEtcd } from '#e2e/harness/servers/etcd.ts';
+import { type RunningEtcd, startEtcd } from '#e2e/harness/etcd.ts';
 import { freePort, patienceMs } from '#e2e/harness/scratch.ts';
 import { apps } from './testing/apps.ts';
 import { clients } from './testing/clients.ts';

@@ -7,7 +7,7 @@ import { systemClock } from '#platform/time/clock.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { createLog } from '#platform/log.ts';
 import type { startListening } from '#platform/net/listen.ts';
-import { runMain } from '#platform/main.ts';
+import { runMain } from '#platform/program/main.ts';
 import type { Log, Store } from '#platform/ports.ts';
 import { leavingTitle } from '#platform/system/procfs.ts';
 // oxlint-disable-next-line no-restricted-imports -- the entry point creates the ports
@@ -26,8 +26,8 @@ import { defaultLimits } from './io/limits.ts';
 import { listenAt, type Listening, takeOverFrom, workerVariable } from './io/listen.ts';
 import type { NamesConfig } from './names/names.ts';
 import { createMeshMetrics } from './telemetry/metrics.ts';
-import { listeningBefore, type Serving, Handover, takesOver } from './processes/handover.ts';
-import { serveParent, Workers } from './processes/workers.ts';
+import { listeningBefore, type Serving, Handover, takesOver } from './handover.ts';
+import { serveParent, Workers } from './workers.ts';
 
 const usage = `Usage: photoncloud-mesh-agent --config FILE|DIR [options]
 

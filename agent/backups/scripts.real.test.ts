@@ -6,7 +6,7 @@ import { after, before, test } from 'node:test';
 import type { Output } from '#e2e/harness/cluster.ts';
 import { databaseImages, databaseImport } from '#e2e/harness/database-images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { appOf, type DatabaseKind, dumpMount, dumpOf, loadOf, partialCode, scriptFor, type Work } from '#plan/backups/dumps.ts';
 
 let engine: DockerEngineHandle;

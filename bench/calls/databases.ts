@@ -12,7 +12,7 @@ import { busyboxImage } from '#e2e/machines/images.ts';
 import { quote } from '#install/ssh/shell.ts';
 import { type Machine, onAll } from '#e2e/machines/machine.ts';
 import { type Manifest, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
-import { median } from '#bench/report.ts';
+import { median } from '#bench/harness/report.ts';
 
 const run = promisify(execFile);
 const rounds = 5;

@@ -2,7 +2,7 @@
 // because its packets would otherwise pass the agent's rules too.
 import { installCluster } from '#e2e/machines/cluster.ts';
 import { type Machine, onAll } from '#e2e/machines/machine.ts';
-import type { Figure } from '#bench/report.ts';
+import type { Figure } from '#bench/harness/report.ts';
 import {
   addImage,
   type Client,

@@ -8,8 +8,8 @@ import { type Machine, onAll } from '#e2e/machines/machine.ts';
 import { createIdentities } from '#bench/mesh/identities.ts';
 import { haproxyConfig } from '#bench/mesh/peers.ts';
 import type { Hop } from '#bench/mesh/proxy.ts';
-import type { Figure } from '#bench/report.ts';
-import { allowSwarm, swarmLack } from '#bench/swarm.ts';
+import type { Figure } from '#bench/harness/report.ts';
+import { allowSwarm, swarmLack } from '#bench/harness/swarm.ts';
 import {
   addImage,
   type Client,

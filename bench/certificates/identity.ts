@@ -12,8 +12,8 @@ import { createCsr, readCsr } from '#pki/x509/csr.ts';
 import { issueLeaf } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { commit } from '#store/commit.ts';
-import { blockFigure, clusterId, identities, sendRequests, spentMs, withApi } from '#bench/controller-api.ts';
-import { type Figure, median } from '#bench/report.ts';
+import { blockFigure, clusterId, identities, sendRequests, spentMs, withApi } from '#bench/harness/controller-api.ts';
+import { type Figure, median } from '#bench/harness/report.ts';
 
 const nodes = 500;
 /** Real renewals are spread over days, or over an hour after a CA rotation, so that this is at least sixty times the real rate. */

@@ -6,7 +6,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import { callWith, held } from '#e2e/scenarios/security/stolen.ts';
 import { apply, nodesOf, policyOf, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
-import { type Figure, median } from '#bench/report.ts';
+import { type Figure, median } from '#bench/harness/report.ts';
 
 const rounds = 5;
 

@@ -1,7 +1,7 @@
 // Evaluates CPU profiles: `node bench/mesh/hot-functions.ts FILE.cpuprofile …` prints for each file the functions with the most self time.
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
-import { printTable } from '#bench/report.ts';
+import { printTable } from '#bench/harness/report.ts';
 
 interface Profile {
   nodes: { id: number; callFrame: { functionName: string; url: string; lineNumber: number } }[];

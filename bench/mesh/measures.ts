@@ -1,7 +1,7 @@
 // The measures of a proxy, by name.
-import type { Load } from './load/generators.ts';
-import { latencyOf, SteadyLoad, streamOf } from './load/load.ts';
-import { idleMemoryOf, memoryOf } from './load/open-connections.ts';
+import type { Load } from './generators.ts';
+import { latencyOf, SteadyLoad, streamOf } from './load.ts';
+import { idleMemoryOf, memoryOf } from './open-connections.ts';
 import type { Proxy } from './proxy.ts';
 
 /** Units of the measured quantities. */

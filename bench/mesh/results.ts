@@ -1,5 +1,5 @@
 // Collects the measured values by quantity and proxy, as medians of all rounds, and compares them with the targets of the mesh.
-import { type Figure, keep, median, printTable, report, round } from '#bench/report.ts';
+import { type Figure, keep, median, printTable, report, round } from '#bench/harness/report.ts';
 import { type Quantity, units, type Values } from './measures.ts';
 
 export class Results {

@@ -11,9 +11,9 @@ import { presentedLeaf, verifyPeer } from '#pki/verify.ts';
 import { nodeDeleted } from '#plan/certificates/revocation.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { Clock, Log } from '#platform/ports.ts';
-import type { ClusterCache } from './cluster-cache.ts';
-import type { Refusals } from './handshake-refusals.ts';
-import { SpentToken, WrongToken } from './join.ts';
+import type { ClusterCache } from '#controller/certificates/cluster-cache.ts';
+import type { Refusals } from '#controller/certificates/handshake-refusals.ts';
+import { SpentToken, WrongToken } from '#controller/nodes/join.ts';
 
 const maxIssuers = 4096;
 

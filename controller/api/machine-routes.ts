@@ -13,9 +13,9 @@ import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { Log, Store } from '#platform/ports.ts';
 import { Slices } from '#platform/time/time-slices.ts';
 import type { Act, AuditChain } from '#store/audit/chain.ts';
-import type { KeyApi } from '#controller/keys/key-api.ts';
-import type { Repositories } from '#controller/repositories/repositories.ts';
-import type { Joining } from './join.ts';
+import type { KeyApi } from '#controller/secrets/key-api.ts';
+import type { Repositories } from '#controller/backups/repositories.ts';
+import type { Joining } from '#controller/nodes/join.ts';
 import {
   type Answer,
   limited,
@@ -25,12 +25,12 @@ import {
   remoteOf,
   Unauthenticated,
 } from './machine-callers.ts';
-import { readAddresses, withSource, writeSource } from './node-addresses.ts';
-import { fromFastify } from './people/errors.ts';
-import * as bodies from './request-body.ts';
-import type { SecretsApi } from './secrets.ts';
-import { denied, isDone, type Signing } from './sign.ts';
-import { advertised } from './tls-listener.ts';
+import { readAddresses, withSource, writeSource } from '#controller/nodes/node-addresses.ts';
+import { fromFastify } from '#controller/api/http/errors.ts';
+import * as bodies from '#controller/api/http/request-body.ts';
+import type { SecretsApi } from '#controller/secrets/secrets-api.ts';
+import { denied, isDone, type Signing } from '#controller/certificates/sign.ts';
+import { advertised } from '#controller/api/http/tls-listener.ts';
 
 const atOnce = 16;
 const maxQueued = 1024;

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { connect } from 'node:tls';
-import { type RunningEtcd, startEtcd } from '#e2e/harness/servers/etcd.ts';
+import { type RunningEtcd, startEtcd } from '#e2e/harness/etcd.ts';
 import { OpensslWorkshop } from '#e2e/harness/openssl.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { systemClock } from '#platform/time/clock.ts';
@@ -32,7 +32,7 @@ import { trustAnchors, verifyPeer } from '#pki/verify.ts';
 import { auditKey, openAuditChain } from '#store/audit/chain.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { type Api, type ApiOptions, createApi } from './server.ts';
-import { sweep } from '#controller/maintenance/expired-tokens.ts';
+import { sweep } from '#controller/access/expired-tokens.ts';
 import { withTransact } from '#store/overriding.ts';
 
 const clusterId = 'demo';

@@ -5,7 +5,7 @@ import type { Clock, Log } from '#platform/ports.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import { clientsOf, type NodeClient } from '#plan/access/access-roles.ts';
 import type { StoreAccess } from '#store/etcd/access.ts';
-import type { NodeUsers } from '#controller/maintenance/node-shares.ts';
+import type { NodeUsers } from './node-shares.ts';
 
 export interface EtcdUserSyncOptions {
   access: Pick<StoreAccess, 'isOn' | 'plan' | 'apply' | 'grant' | 'close'>;

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Cluster, run, startCluster } from '#e2e/harness/cluster.ts';
 import { labelledContainers } from '#e2e/harness/containers.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
 import { pushPrivate, registryLogin, startPasswordRegistry } from '#e2e/harness/servers/private-registry.ts';
 import { ensureImages } from '#e2e/harness/images.ts';
 import { readRecord } from '#e2e/harness/records.ts';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { isAlive, kernelProcess } from '#platform/system/procfs.ts';
 import { labelledContainers } from './containers.ts';
-import { type DockerEngineHandle, ensureDocker } from './servers/dockerd.ts';
+import { type DockerEngineHandle, ensureDocker } from './dockerd.ts';
 import { waitFor } from './scratch.ts';
 
 const image = 'localhost/empty:1';

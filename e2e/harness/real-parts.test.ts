@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { ensureDocker } from './servers/dockerd.ts';
-import { startEtcd } from './servers/etcd.ts';
+import { ensureDocker } from './dockerd.ts';
+import { startEtcd } from './etcd.ts';
 import { hermeticPath, isHermetic } from './real-parts.ts';
 import { createScratch } from './scratch.ts';
 

@@ -7,7 +7,7 @@ import { createAuthorities } from '#pki/ca/authority.ts';
 import { issueStoreCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import type { StoreClient } from '#plan/access/access-roles.ts';
-import type { EtcdOptions } from './servers/etcd.ts';
+import type { EtcdOptions } from './etcd.ts';
 
 export interface ClientFiles {
   caFile: string;

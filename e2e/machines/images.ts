@@ -5,7 +5,7 @@ import type { Readable } from 'node:stream';
 import { quote } from '#install/ssh/shell.ts';
 import { type DatabaseName, databaseImages, databaseImport } from '#e2e/harness/database-images.ts';
 import { ensureImages } from '#e2e/harness/images.ts';
-import { ensureDocker } from '#e2e/harness/servers/dockerd.ts';
+import { ensureDocker } from '#e2e/harness/dockerd.ts';
 import { type Machine, onAll } from './machine.ts';
 import type { Shell } from './shell.ts';
 

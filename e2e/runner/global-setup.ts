@@ -4,7 +4,7 @@
 import { fileURLToPath } from 'node:url';
 import type { Plugin } from 'esbuild';
 import { buildPrograms } from '#build.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
 import { isReworded, programDir } from '#e2e/harness/programs.ts';
 import { ensureImages } from '#e2e/harness/images.ts';
 

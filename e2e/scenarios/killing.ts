@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { type AgentHandle, type Cluster, type ControllerHandle, leads } from '#e2e/harness/cluster.ts';
-import type { DockerEngineHandle } from '#e2e/harness/servers/dockerd.ts';
+import type { DockerEngineHandle } from '#e2e/harness/dockerd.ts';
 import { processesNaming } from '#e2e/harness/scratch.ts';
 import {
   apply,

@@ -9,7 +9,7 @@ import type Docker from 'dockerode';
 import { dockerClient } from '#agent/drivers/docker/client.ts';
 import type { ReasonDetails } from '#model/core/generated.ts';
 import { type Cluster, type ClusterOptions, run, startCluster } from '#e2e/harness/cluster.ts';
-import type { DockerEngineHandle } from '#e2e/harness/servers/dockerd.ts';
+import type { DockerEngineHandle } from '#e2e/harness/dockerd.ts';
 import { key, readRecord, readStore, type Stored } from '#e2e/harness/records.ts';
 import { patienceMs, type Program, waitFor } from '#e2e/harness/scratch.ts';
 

@@ -7,13 +7,13 @@ import { abilitiesOf } from '#model/core/drivers.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { Assignment, Service } from '#model/core/generated.ts';
 import { reservedService } from '#model/network/rules.ts';
-import type { History } from './history.ts';
+import type { History } from '#e2e/sim/world/history.ts';
 import { missingOfJobs } from './operations/jobs.ts';
 import { missingOfMoves } from './operations/moves.ts';
 import { missingOfRebalance } from './operations/rebalance.ts';
 import { missingOfBackups } from './operations/restores.ts';
-import { ownUnits } from './machines.ts';
-import { clusterId, type SimulatedNode } from './world.ts';
+import { ownUnits } from '#e2e/sim/world/machines.ts';
+import { clusterId, type SimulatedNode } from '#e2e/sim/world/world.ts';
 
 const key = (...args: [Parameters<typeof keyOf>[1], ...string[]]): string => keyOf(clusterId, ...args);
 

@@ -4,11 +4,11 @@ import { test } from 'node:test';
 import type { WatchEvent } from '#platform/ports.ts';
 import { parseKey } from '#model/core/keys.ts';
 import { missing } from './converged.ts';
-import { History } from './history.ts';
+import { History } from '#e2e/sim/world/history.ts';
 import { pauseSchedules } from './operations/jobs.ts';
-import { Machines } from './machines.ts';
-import { Operator } from './operator.ts';
-import { clusterId, World } from './world.ts';
+import { Machines } from '#e2e/sim/world/machines.ts';
+import { Operator } from '#e2e/sim/world/operator.ts';
+import { clusterId, World } from '#e2e/sim/world/world.ts';
 
 const count = 50;
 const minutes = 10;

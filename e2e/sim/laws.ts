@@ -10,10 +10,10 @@ import { parseTimestamp } from '#model/core/time.ts';
 import { isStranded } from '#plan/apps/services/instances.ts';
 import { isUnfit } from '#plan/nodes/faults.ts';
 import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
-import type { History, StoredRecord } from './history.ts';
+import type { History, StoredRecord } from '#e2e/sim/world/history.ts';
 import { rebalanceViolations } from './operations/rebalance.ts';
-import type { Trace } from './trace.ts';
-import { clusterId, type World } from './world.ts';
+import type { Trace } from '#e2e/sim/world/trace.ts';
+import { clusterId, type World } from '#e2e/sim/world/world.ts';
 
 /** Maximum age of the view behind a decision, because of delays, lost answers and repeated transactions. */
 const viewAgeMs = 60_000;

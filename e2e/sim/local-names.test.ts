@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf } from '#model/core/keys.ts';
 import { localNameStates } from '#plan/explain/why/local-names.ts';
-import { History } from './history.ts';
-import { Machines } from './machines.ts';
-import { Operator } from './operator.ts';
-import { clusterId, type SimulatedNode, World } from './world.ts';
+import { History } from '#e2e/sim/world/history.ts';
+import { Machines } from '#e2e/sim/world/machines.ts';
+import { Operator } from '#e2e/sim/world/operator.ts';
+import { clusterId, type SimulatedNode, World } from '#e2e/sim/world/world.ts';
 
 const [host, printer] = ['shop.local', '10.0.9.9'];
 

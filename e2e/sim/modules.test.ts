@@ -7,7 +7,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { Scene } from './operations/scene.ts';
 import { simulatePlay } from './play.ts';
-import { clusterId } from './world.ts';
+import { clusterId } from '#e2e/sim/world/world.ts';
 
 const job: Service = {
   name: 'thumbnails',

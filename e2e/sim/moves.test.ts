@@ -6,7 +6,7 @@ import { hasEnded } from '#plan/volumes/move-record.ts';
 import { moveOperations, requestMove } from './operations/moves.ts';
 import { Draw, type Scene } from './operations/scene.ts';
 import { simulate } from './simulation.ts';
-import { clusterId } from './world.ts';
+import { clusterId } from '#e2e/sim/world/world.ts';
 
 /** A run in which only this happens, once the database has written. */
 function runWith(act: (scene: Scene, home: string, other: string) => Promise<unknown>): ReturnType<typeof simulate> {

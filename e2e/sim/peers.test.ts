@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { keyOf } from '#model/core/keys.ts';
 import type { Scene } from './operations/scene.ts';
 import { simulate } from './simulation.ts';
-import { clusterId } from './world.ts';
+import { clusterId } from '#e2e/sim/world/world.ts';
 
 /** Machines whose agents never start. */
 const guests = ['guest-1', 'guest-2', 'guest-3'].map((name, at) => {

@@ -7,7 +7,7 @@ import { generateKey } from '#pki/x509/keys.ts';
 import { openAuditChain } from '#store/audit/chain.ts';
 import type { Scene } from './operations/scene.ts';
 import { simulate } from './simulation.ts';
-import { clusterId } from './world.ts';
+import { clusterId } from '#e2e/sim/world/world.ts';
 
 const nodes = ['node-3', 'node-4', 'node-5'];
 

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Service } from '#model/core/generated.ts';
-import { History } from './history.ts';
-import { Operator } from './operator.ts';
-import { World } from './world.ts';
+import { History } from '#e2e/sim/world/history.ts';
+import { Operator } from '#e2e/sim/world/operator.ts';
+import { World } from '#e2e/sim/world/world.ts';
 
 const [replicas, surge, startMs] = [20, 5, 1500];
 

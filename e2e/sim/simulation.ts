@@ -5,14 +5,14 @@ import type { Scene } from './operations/scene.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { endFaults, operate, pauseOf } from './operations/operations.ts';
-import { History } from './history.ts';
+import { History } from '#e2e/sim/world/history.ts';
 import { Laws, sameText } from './laws.ts';
 import { JobLaws } from './operations/jobs.ts';
 import { LifecycleLaws } from './operations/lifecycle.ts';
-import { Machines } from './machines.ts';
-import { edgePort, legacyPort, Operator } from './operator.ts';
+import { Machines } from '#e2e/sim/world/machines.ts';
+import { edgePort, legacyPort, Operator } from '#e2e/sim/world/operator.ts';
 import { missing } from './converged.ts';
-import { World } from './world.ts';
+import { World } from '#e2e/sim/world/world.ts';
 import { answerMissing } from './operations/restores.ts';
 
 export interface SimulationOptions {

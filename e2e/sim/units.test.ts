@@ -5,7 +5,7 @@ import type { Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { Scene } from './operations/scene.ts';
 import { simulatePlay } from './play.ts';
-import { clusterId, type SimulatedNode } from './world.ts';
+import { clusterId, type SimulatedNode } from '#e2e/sim/world/world.ts';
 
 const [unit, port] = ['wiki.service', 3000];
 const nodeIds = ['node-3', 'node-4', 'node-5'];

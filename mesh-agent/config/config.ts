@@ -8,7 +8,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Environment, Service } from '#model/core/generated.ts';
 import type { Stream } from '#model/ingress/routes.ts';
 import type { MeshMode } from '#plan/network/policies/mtls-policy.ts';
-import { validate } from '#mesh-agent/config-validator.ts';
+import { validate } from './config-validator.ts';
 
 export interface Address {
   host: string;

@@ -12,7 +12,7 @@ import { type AnswerHead, type Framing, isRepeatable, readAnswerHead, type Reque
 import type { Downstream, RequestUser } from './downstream.ts';
 import type { AnswerUser, Upstream } from './upstream.ts';
 import type { Pool } from './pool.ts';
-import type { Silence } from '#mesh-agent/outbound/silence.ts';
+import type { Silence } from '#mesh-agent/io/silence.ts';
 import type { Followed } from './parser.ts';
 
 export interface ExchangeOptions {

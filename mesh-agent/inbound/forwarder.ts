@@ -3,7 +3,7 @@
 // (http.ts); other traffic passes unchanged. Each caller stays within its limits.
 import type { Duplex } from 'node:stream';
 import { asPhotonError } from '#model/core/errors.ts';
-import { Goaway } from '#mesh-agent/http2/goaway.ts';
+import { Goaway } from '#mesh-agent/io/goaway.ts';
 import { CallFailure } from '#mesh-agent/io/call-failure.ts';
 import type { Client } from '#mesh-agent/io/clients.ts';
 import { openUdp } from '#mesh-agent/io/datagram-stream.ts';

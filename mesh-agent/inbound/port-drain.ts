@@ -11,7 +11,7 @@ import type { Timer } from '#platform/ports.ts';
 import { drained } from '#mesh-agent/io/listen.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';
 import type { Connection } from './connection.ts';
-import { Drain } from './drain.ts';
+import { Drain } from '#mesh-agent/io/drain.ts';
 import type { InboundHttp } from './http.ts';
 import type { ListeningPort } from './listening-port.ts';
 import type { OpenConnections } from './open-connections.ts';

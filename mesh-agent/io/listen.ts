@@ -10,7 +10,7 @@ import type { Clock } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { type ErrorDetails, PhotonError } from '#model/core/errors.ts';
 import { type Address, formatAddress, type LocalAddress } from '#mesh-agent/config/config.ts';
-import { ListeningSocket } from '#mesh-agent/processes/messages.ts';
+import { ListeningSocket } from './process-messages.ts';
 
 /** Environment variable with the number of this process among all that share its ports. */
 export const workerVariable = 'PHOTONCLOUD_MESH_WORKER';

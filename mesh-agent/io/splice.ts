@@ -7,7 +7,7 @@ import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Timer } from '#platform/ports.ts';
-import type { Goaway } from '#mesh-agent/http2/goaway.ts';
+import type { Goaway } from './goaway.ts';
 import type { Backlog } from '#http2/backlog.ts';
 import { UnreadBytes } from './unread-bytes.ts';
 

@@ -22,7 +22,7 @@ import type { Limits } from '#mesh-agent/io/limits.ts';
 import { closeServer, listenAt, listenForDatagrams } from '#mesh-agent/io/listen.ts';
 import { detect } from '#mesh-agent/io/protocol-detect.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';
-import { stopReceiving } from '#mesh-agent/processes/messages.ts';
+import { stopReceiving } from '#mesh-agent/io/process-messages.ts';
 import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
 import { noStack } from './address-table.ts';
 import { Budget } from './budget.ts';

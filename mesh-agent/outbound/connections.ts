@@ -17,7 +17,7 @@ import type { Identity } from '#mesh-agent/config/identity.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
 import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
 import { keyOfEndpoint, type Route, type Routing } from './route-table.ts';
-import { Silence } from './silence.ts';
+import { Silence } from '#mesh-agent/io/silence.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';
 
 export interface ConnectionsOptions {

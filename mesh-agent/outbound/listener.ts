@@ -11,7 +11,7 @@ import type { Clock, Log, Random } from '#platform/ports.ts';
 import type { AccessLog, FinishedCall } from '#mesh-agent/telemetry/access-log.ts';
 import type { Calls, Carried } from './router.ts';
 import { detect, type DetectedProtocol } from '#mesh-agent/io/protocol-detect.ts';
-import { Drain } from '#mesh-agent/inbound/drain.ts';
+import { Drain } from '#mesh-agent/io/drain.ts';
 import { CallFailure, failureAnswer, thrownFailure } from '#mesh-agent/io/call-failure.ts';
 import type { Client } from '#mesh-agent/io/clients.ts';
 import { Http1Front } from '#mesh-agent/http1/server.ts';

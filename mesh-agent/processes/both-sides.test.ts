@@ -5,7 +5,7 @@ import { createServer as createHttp2Server } from 'node:http2';
 import { type AddressInfo, connect, createServer as createTcpServer, type Server } from 'node:net';
 import { after, before, test } from 'node:test';
 import { Client, credentials, Metadata } from '@grpc/grpc-js';
-import { type RunningEtcd, startStore } from '#e2e/harness/servers/etcd.ts';
+import { type RunningEtcd, startStore } from '#e2e/harness/etcd.ts';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import type { ConnectionView } from '#model/network/sidecar-view.ts';
 import { Mesh } from '#mesh-agent/testing/fixture.ts';

@@ -4,7 +4,7 @@
 // with its time, place and callers; each signal writes the memory in use after a collection.
 import { appendFileSync } from 'node:fs';
 import { registerHooks, stripTypeScriptTypes } from 'node:module';
-import { collectAll } from '#platform/idle-gc.ts';
+import { collectAll } from '#platform/program/idle-gc.ts';
 import { seededRandom } from '#platform/random.ts';
 
 /** Environment variables of the program. */

@@ -44,8 +44,8 @@ import {
   volumesPath,
 } from './agent-protocol.ts';
 import { sendArchive } from './archive-client.ts';
-import { findAgent } from './clients/find-agent.ts';
-import { openIdentity, type PersonOptions, withController } from './clients/person.ts';
+import { findAgent } from './find-agent.ts';
+import { openIdentity, type PersonOptions, withController } from './person.ts';
 import type { ClientIdentity } from './clients/register.ts';
 import { debugPath } from './debug-protocol.ts';
 import { type ImageContent, imagePath, type PushRequest, pushPath } from './image-protocol.ts';

@@ -6,7 +6,7 @@ import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceTag } from '#plan/secrets/logins.ts';
 import type { KeyAnswer, KeyRequest } from '#plan/secrets/master-keys.ts';
 import { type ApiAnswer, callApi } from './client.ts';
-import { openIdentity, type PersonOptions, withController } from './clients/person.ts';
+import { openIdentity, type PersonOptions, withController } from './person.ts';
 import type { ClientIdentity } from './clients/register.ts';
 import {
   type DigestsRequest,

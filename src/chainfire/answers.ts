@@ -2,8 +2,8 @@
 // Guarantees: a response of any length takes little memory and is sent as fast as the client reads it.
 import { headerBlock } from '#http2/hpack.ts';
 import type { Call } from './calls.ts';
-import { codes, StatusError } from './errors.ts';
-import { type Steps, turn } from './sliced-work.ts';
+import { codes, StatusError } from '#chainfire/data/errors.ts';
+import { type Steps, turn } from '#chainfire/data/sliced-work.ts';
 import type { EncodedList, Part } from './wire/encoded-list.ts';
 import { type Draft, framed, type Message } from './wire/protobuf.ts';
 

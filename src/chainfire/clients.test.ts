@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { Clients } from './clients.ts';
-import { codes } from './errors.ts';
+import { codes } from '#chainfire/data/errors.ts';
 import { Client, RefusedCall } from './testing/client.ts';
 import { type RunningServer, startChainfire } from './testing/subjects.ts';
 import * as wire from './wire/etcd.ts';

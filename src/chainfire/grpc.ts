@@ -2,7 +2,7 @@
 // Guarantees: a message above the limit is refused before it is received completely; if a method throws an error without a status, the
 // client gets `internal` and the error is logged; a canceled call gets no response.
 import type { Socket } from 'node:net';
-import { codes, refused, StatusError } from './errors.ts';
+import { codes, refused, StatusError } from '#chainfire/data/errors.ts';
 import { type Field, valueOf } from '#http2/field.ts';
 import { begin, end, fail, LongAnswer, type Pages, send, sendLong, sendPage } from './answers.ts';
 import { type Call, type CallUser, ClientCalls } from './calls.ts';

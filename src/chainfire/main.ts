@@ -2,7 +2,7 @@
 // photoncloud-chainfire: an etcd-compatible store for one machine.
 import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { createLog } from '#platform/log.ts';
-import { runMain } from '#platform/main.ts';
+import { runMain } from '#platform/program/main.ts';
 import { serveHealth } from '#platform/net/health-server.ts';
 import { createWatchdog } from '#platform/system/systemd.ts';
 import { systemClock } from '#platform/time/clock.ts';

@@ -3,12 +3,12 @@ import { shareAlarm } from '#plan/store/node-share.ts';
 import { checkDelete, checkPut, checkRange, checkTransaction } from './data/checks.ts';
 import { permitDelete, permitLease, permitPut, permitRange, permitTransaction } from './auth/permissions.ts';
 import type { Actor } from './auth/users.ts';
-import { codes, refused, StatusError } from './errors.ts';
+import { codes, refused, StatusError } from '#chainfire/data/errors.ts';
 import { LongAnswer } from './answers.ts';
 import type { PartialAnswer } from './data/keyspace.ts';
 import { type Answers, type Caller, type Method, streaming, unary } from './grpc.ts';
 import type { Store } from './store.ts';
-import { runNow, type Steps } from './sliced-work.ts';
+import { runNow, type Steps } from '#chainfire/data/sliced-work.ts';
 import type { Draft, Message } from './wire/protobuf.ts';
 import * as wire from './wire/etcd.ts';
 

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Command, Option } from 'commander';
-import { parseCommandLine } from '#platform/command-line.ts';
+import { parseCommandLine } from '#platform/program/command-line.ts';
 import type { LogFormat, LogLevel } from '#platform/log.ts';
 import { parseListen } from '#platform/net/health-server.ts';
 import { version } from '#platform/version.ts';

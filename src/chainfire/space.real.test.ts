@@ -5,7 +5,7 @@ import { appendFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { createScratch } from '#e2e/harness/scratch.ts';
-import { codes } from './errors.ts';
+import { codes } from '#chainfire/data/errors.ts';
 import { Store } from './store.ts';
 import { Client, RefusedCall } from './testing/client.ts';
 import { type RunningServer, startChainfire } from './testing/subjects.ts';

@@ -18,9 +18,9 @@ import { shareOfKey } from './data/shares.ts';
 import { type Reserve, isDiskFull } from './data/disk-reserve.ts';
 import { type Actor, Users } from './auth/users.ts';
 import { Writes } from './data/writes.ts';
-import { codes, refused, StatusError } from './errors.ts';
+import { codes, refused, StatusError } from '#chainfire/data/errors.ts';
 import type { Caller } from './grpc.ts';
-import type { Steps } from './sliced-work.ts';
+import type { Steps } from '#chainfire/data/sliced-work.ts';
 import { WatchHub } from './watches.ts';
 import { KeyValue, type PutRequest } from './wire/etcd.ts';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { openEtcd } from '#store/etcd/client.ts';
-import { codes } from './errors.ts';
+import { codes } from '#chainfire/data/errors.ts';
 import { Client, RefusedCall } from './testing/client.ts';
 import { type RunningServer, startChainfire } from './testing/subjects.ts';
 import type { Draft, Message } from './wire/protobuf.ts';

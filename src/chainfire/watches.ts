@@ -6,7 +6,7 @@ import type { Keyspace } from './data/keyspace.ts';
 import { holds, type KeyRange, keyRange } from './data/range.ts';
 import { type Entry, isBefore, maxKeyBytes, type Place } from './data/records.ts';
 import type { Client } from './clients.ts';
-import { refused } from './errors.ts';
+import { refused } from '#chainfire/data/errors.ts';
 import type { Answers, Caller, Listener } from './grpc.ts';
 import { Elements } from './wire/encoded-list.ts';
 import { type Draft, encoded, noBytes } from './wire/protobuf.ts';

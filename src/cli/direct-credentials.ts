@@ -3,7 +3,7 @@
 import { request } from 'node:https';
 import { json } from 'node:stream/consumers';
 import { unreachable } from '#api/client.ts';
-import { controllerApis, listedCertificate, type PersonOptions, withController } from '#api/clients/person.ts';
+import { controllerApis, listedCertificate, type PersonOptions, withController } from '#api/person.ts';
 import { type ApiError, operationPath } from '#api/people-protocol.ts';
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -11,7 +11,7 @@ import type { OpContext } from '#ops/context.ts';
 import * as operations from '#ops/credentials.ts';
 import { fingerprintSha256, readCertificate, readCertificates } from '#pki/x509/certificate.ts';
 import { type Holder, holderOfCertificate, includesRoles } from '#plan/access/credentials.ts';
-import { Credentials } from '#store/credentials.ts';
+import { Credentials } from '#store/access/credentials.ts';
 import type { Operations } from './operations.ts';
 
 type Operation = (context: operations.CredentialsContext, input: never) => Promise<unknown>;

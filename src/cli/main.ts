@@ -5,7 +5,7 @@ import { hostname, userInfo } from 'node:os';
 import { createInterface } from 'node:readline';
 import { isatty } from 'node:tty';
 import { buffer } from 'node:stream/consumers';
-import { runMain } from '#platform/main.ts';
+import { runMain } from '#platform/program/main.ts';
 import { become, findBeside } from '#platform/system/exec.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Terminal } from './context.ts';

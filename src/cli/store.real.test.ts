@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { run } from '#e2e/harness/cluster.ts';
-import { type RunningEtcd, startEtcd, startStore } from '#e2e/harness/servers/etcd.ts';
+import { type RunningEtcd, startEtcd, startStore } from '#e2e/harness/etcd.ts';
 import { startChainfire } from '#chainfire/testing/subjects.ts';
 import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { saveAuthorities } from '#pki/ca/authority.ts';

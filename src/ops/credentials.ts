@@ -5,7 +5,7 @@ import type { Credential } from '#model/core/generated.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
 import { credentialRules, type CredentialType, describeRoles, type Holder, manages, tokenRefusal } from '#plan/access/credentials.ts';
 import type { RoleBinding } from '#plan/access/person.ts';
-import type { Credentials } from '#store/credentials.ts';
+import type { Credentials } from '#store/access/credentials.ts';
 import type { OpContext } from './context.ts';
 import { readOne } from './records/read.ts';
 import { checkStackName } from './stacks/convert.ts';

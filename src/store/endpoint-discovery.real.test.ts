@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { startEtcd } from '#e2e/harness/servers/etcd.ts';
+import { startEtcd } from '#e2e/harness/etcd.ts';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { SimulatedClock, systemClock } from '#platform/time/clock.ts';

@@ -14,7 +14,7 @@ import { createDockerEngine } from './engine.ts';
 import { converse } from '#cli/commands/debug/index.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
 import type { NodePolicy } from '#model/core/generated.ts';
 import { containerName } from '#model/apps/unit-names.ts';
 import { type AgentServer, openChannel } from '#api/agent-client.ts';

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import type Docker from 'dockerode';
 import { dockerClient } from './client.ts';
-import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { benchImage, demoImages, ensureImages } from '#e2e/harness/images.ts';
 import { startRegistry } from '#e2e/harness/servers/registry.ts';
 import { createScratch, freePort, processesNaming, waitFor } from '#e2e/harness/scratch.ts';

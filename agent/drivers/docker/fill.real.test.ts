@@ -9,7 +9,7 @@ import Docker from 'dockerode';
 import { Archives } from '#agent/volumes/archives.ts';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
-import { startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
+import { startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { fillContainerBody } from './container-spec.ts';
 import { VolumeFills } from './fill.ts';

@@ -8,7 +8,7 @@ import { after, afterEach, before, describe, it } from 'node:test';
 import type Docker from 'dockerode';
 import { dockerClient } from './client.ts';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
-import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import type { UnitCheck, UnitHealth } from '#plan/core/unit.ts';

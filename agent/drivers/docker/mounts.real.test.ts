@@ -11,7 +11,7 @@ import { dockerClient } from './client.ts';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import type { ContainerEngine } from '#platform/ports.ts';
 import { silentLog } from '#platform/silent-log.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, before, beforeEach, describe, it } from 'node:test';
 import type Docker from 'dockerode';
 import { dockerClient } from './client.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
 import { ensureBenchImage } from '#e2e/harness/images.ts';
 import {
   pushPrivate,

@@ -9,7 +9,7 @@ import type Docker from 'dockerode';
 import { dockerClient } from './client.ts';
 import { benchImage, ensureBenchImage, ensureProgramsImage, programsImage } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { capabilitiesOf, containerOptionsOf, resolveRun } from '#model/apps/run.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import type { Run } from '#model/core/generated.ts';

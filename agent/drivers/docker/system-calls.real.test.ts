@@ -8,7 +8,7 @@ import { dockerClient } from './client.ts';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { createScratch } from '#e2e/harness/scratch.ts';
-import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { dockerCapabilities } from '#model/apps/run.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { debugContainerBody } from './container-spec.ts';

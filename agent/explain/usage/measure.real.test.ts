@@ -5,7 +5,7 @@ import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import type { Engine, UnitSpec } from '#platform/ports.ts';
-import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';

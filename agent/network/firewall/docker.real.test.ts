@@ -6,7 +6,7 @@ import { after, before, test } from 'node:test';
 import { createDockerEngine } from '#agent/drivers/docker/engine.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { createScratch, type Scratch, waitFor } from '#e2e/harness/scratch.ts';
-import { type PrivateDocker, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type PrivateDocker, startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { createNet, entering, type HostNet, inNet, type Net } from '#e2e/harness/net.ts';
 import { docker } from '#e2e/scenarios/support.ts';
 import { addressOfNumber, numberOfAddress } from '#model/core/address.ts';

@@ -13,7 +13,7 @@ import { addChangesRoute } from './changes.ts';
 import { Computations } from './computations.ts';
 import type { ContextParts } from './context.ts';
 import { addControllersRoute, type ControllersOptions } from './controllers.ts';
-import { apiErrorOf } from './errors.ts';
+import { apiErrorOf } from '#controller/api/http/errors.ts';
 import { addLoginRoutes, type LoginOptions } from './logins.ts';
 import { addOidcRoutes } from './oidc.ts';
 import { addOperationRoutes } from './operations.ts';

@@ -17,10 +17,10 @@ import type { HttpsListener } from '#platform/net/https-listener.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { Log, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
-import type { Credentials } from '#store/credentials.ts';
-import type { Refusals } from '#controller/api/handshake-refusals.ts';
+import type { Credentials } from '#store/access/credentials.ts';
+import type { Refusals } from '#controller/certificates/handshake-refusals.ts';
 import { addressOf, originOf, SessionHalves } from './browser.ts';
-import { HttpError } from './errors.ts';
+import { HttpError } from '#controller/api/http/errors.ts';
 
 /** An authenticated request. */
 export interface Caller {

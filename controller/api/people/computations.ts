@@ -5,7 +5,7 @@
 import { PhotonError } from '#model/core/errors.ts';
 import type { Clock } from '#platform/ports.ts';
 import { ParserWorker } from './parser/worker.ts';
-import { processorMs, runWithin } from './time-limit.ts';
+import { processorMs, runWithin } from '#controller/api/people/parser/time-limit.ts';
 
 /** A fifth of the leader's lease. */
 const longestMs = 3000;

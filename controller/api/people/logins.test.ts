@@ -3,7 +3,7 @@ import { Agent } from 'node:https';
 import { finished } from 'node:stream/promises';
 import { after, before, describe, test } from 'node:test';
 import { changesPath, loginPaths, operationPath, sessionKeyHeader, sessionKeyProtocol } from '#api/people-protocol.ts';
-import { sweep } from '#controller/maintenance/expired-tokens.ts';
+import { sweep } from '#controller/access/expired-tokens.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import type { CredentialSummary } from '#ops/credentials.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';

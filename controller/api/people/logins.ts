@@ -7,7 +7,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { isObject } from '#model/core/json.ts';
 import { credentialRules, type Holder, holderOf } from '#plan/access/credentials.ts';
 import type { Write } from '#store/commit.ts';
-import { type Credentials, deletionOf } from '#store/credentials.ts';
+import { type Credentials, deletionOf } from '#store/access/credentials.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import type { Clock } from '#platform/ports.ts';
 import { originOf, SessionHalves } from './browser.ts';

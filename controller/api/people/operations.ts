@@ -13,7 +13,7 @@ import { operationRules } from '#model/access/operation-rules.ts';
 import type { Log } from '#platform/ports.ts';
 import type { Callers } from './callers.ts';
 import { contextFor, type ContextParts, giveWay, type PersonContext } from './context.ts';
-import { apiErrorOf } from './errors.ts';
+import { apiErrorOf } from '#controller/api/http/errors.ts';
 import { runOnlyOnce } from './idempotency.ts';
 import { checkInput } from './input.ts';
 import { type PageQuery, readPage } from './pages.ts';

@@ -28,7 +28,7 @@ import type { Agents } from '#ops/agents/context.ts';
 import type { OpContext } from '#ops/context.ts';
 import { type AgentCall, refusalOf } from '#plan/access/authorize.ts';
 import { highestRoleOf } from '#plan/access/person.ts';
-import type { AgentRelay } from '#controller/api/relay.ts';
+import type { AgentRelay } from './relay.ts';
 import type { Caller, Callers } from './callers.ts';
 import { type RootAccess, seeRoles } from './person-store.ts';
 

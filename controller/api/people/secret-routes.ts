@@ -3,8 +3,8 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { paths, secretMessageBytes } from '#api/protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { readKeyRequest, readSecretsRequest } from '#controller/api/request-body.ts';
-import { apiErrorOf, HttpError } from './errors.ts';
+import { readKeyRequest, readSecretsRequest } from '#controller/api/http/request-body.ts';
+import { apiErrorOf, HttpError } from '#controller/api/http/errors.ts';
 import type { OperationsOptions } from './operations.ts';
 
 export function addSecretRoutes(app: FastifyInstance, { callers, keys, log, secrets }: OperationsOptions): void {

@@ -10,7 +10,7 @@ import { dockerClient } from '#agent/drivers/docker/client.ts';
 import { benchImage } from '#e2e/harness/images.ts';
 import { OpensslWorkshop } from '#e2e/harness/openssl.ts';
 import { freePort, type Scratch } from '#e2e/harness/scratch.ts';
-import type { DockerEngineHandle } from './dockerd.ts';
+import type { DockerEngineHandle } from '#e2e/harness/dockerd.ts';
 import { startRegistry } from './registry.ts';
 
 export const registryLogin = { username: 'ops', password: 'open sesame' };

@@ -8,8 +8,8 @@ import { addBusyboxImage, busyboxImage } from '#e2e/machines/images.ts';
 import { bootMachines } from '#e2e/machines/machine.ts';
 import { cgroupsOf } from '#e2e/harness/cgroups.ts';
 import { noteContainers } from '#e2e/harness/containers.ts';
-import { startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
-import { startEtcd } from '#e2e/harness/servers/etcd.ts';
+import { startPrivateDocker } from '#e2e/harness/dockerd.ts';
+import { startEtcd } from '#e2e/harness/etcd.ts';
 import { createScratch, startProgram } from '#e2e/harness/scratch.ts';
 
 const [socketPath = '', image = '', host] = process.argv.slice(2);

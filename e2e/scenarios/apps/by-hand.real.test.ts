@@ -4,7 +4,7 @@ import { createServer, type Server } from 'node:http';
 import { connect } from 'node:net';
 import { after, before, test } from 'node:test';
 import { type Cluster, logLines, startCluster } from '#e2e/harness/cluster.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
 import { ensureImages } from '#e2e/harness/images.ts';
 import { freePort } from '#e2e/harness/scratch.ts';
 import { first } from '#e2e/scenarios/killing.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Cluster } from '#e2e/harness/cluster.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
 import { apply, eventually, startScene } from '#e2e/scenarios/support.ts';
 import type { AuditRecord } from '#model/core/generated.ts';
 import type { VolumeRow } from '#plan/explain/usage/volume-rows.ts';

@@ -9,7 +9,7 @@ import type { Cluster } from '#e2e/harness/cluster.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { OpensslWorkshop } from '#e2e/harness/openssl.ts';
 import { type AcmeServer, startAcme } from '#e2e/harness/servers/acme.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
 import { apply, call, eventually, nodesOf, readRecord, startScene } from '#e2e/scenarios/support.ts';
 import type { Node } from '#model/core/generated.ts';
 import { servedSerial } from './https.ts';

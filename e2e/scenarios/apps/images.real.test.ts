@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Cluster } from '#e2e/harness/cluster.ts';
 import { benchImage, demoImages, ensureImages } from '#e2e/harness/images.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
 import { startRegistry } from '#e2e/harness/servers/registry.ts';
 import {
   apply,

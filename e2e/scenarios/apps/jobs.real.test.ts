@@ -7,7 +7,7 @@ import { after, before, test } from 'node:test';
 import type { JobRun, ServiceStatus } from '#model/core/generated.ts';
 import { scheduledRunId } from '#plan/jobs/schedule.ts';
 import type { AgentHandle, Cluster, Output } from '#e2e/harness/cluster.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
 import { processesNaming } from '#e2e/harness/scratch.ts';
 import { benchImage, ensureImages } from '#e2e/harness/images.ts';
 import {

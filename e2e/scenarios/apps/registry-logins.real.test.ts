@@ -6,7 +6,7 @@ import { after, before, test } from 'node:test';
 import { dockerClient } from '#agent/drivers/docker/client.ts';
 import { type Cluster, type Output, run } from '#e2e/harness/cluster.ts';
 import { ensureBenchImage } from '#e2e/harness/images.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
 import { pushPrivate, registryLogin, startPasswordRegistry, startTokenRegistry } from '#e2e/harness/servers/private-registry.ts';
 import {
   apply,

@@ -9,7 +9,7 @@ import { openMemoryFiles } from '#agent/secrets/memory.ts';
 import { type AgentHandle, type Cluster, run } from '#e2e/harness/cluster.ts';
 import { benchImage, ensureBenchImage, ensureNginxImage, nginxImage } from '#e2e/harness/images.ts';
 import { freePort } from '#e2e/harness/scratch.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
 import { call, containers, docker, eventually, failures, ingressOf, instances, lifeOf, readyInstances } from '#e2e/scenarios/support.ts';
 import { rollOut, serviceOf, startScene, steadyCalls } from '#e2e/scenarios/support.ts';
 

@@ -9,7 +9,7 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { after, before, describe, it } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { noFunctions } from '#agent/testing/no-functions.ts';
-import { AgentRelay } from '#controller/api/relay.ts';
+import { AgentRelay } from '#controller/api/people/relay.ts';
 import { type AgentApi, openAgentApi } from '#agent/api/server.ts';
 import { Forwarder } from '#cli/commands/port-forward/forwarder.ts';
 import { silentLog } from '#platform/silent-log.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { JobRun, Node } from '#model/core/generated.ts';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
-import { type RunningEtcd, startStore } from '#e2e/harness/servers/etcd.ts';
+import { type RunningEtcd, startStore } from '#e2e/harness/etcd.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { apply, instances, type Manifest, nodesOf, probing, readRecord, readStore, readyInstances } from '#e2e/scenarios/support.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { commandOf } from '#e2e/harness/programs.ts';
-import { type RunningEtcd, startStore } from '#e2e/harness/servers/etcd.ts';
+import { type RunningEtcd, startStore } from '#e2e/harness/etcd.ts';
 import { demoAppPath } from '#e2e/harness/images.ts';
 import { kernelProcess } from '#platform/system/procfs.ts';
 import { first } from '#e2e/scenarios/killing.ts';

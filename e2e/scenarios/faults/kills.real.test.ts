@@ -6,7 +6,7 @@ import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { type Cluster, logLines, run } from '#e2e/harness/cluster.ts';
-import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { ensureImages } from '#e2e/harness/images.ts';
 import { first, host, type KillScene, pidsOf, startKillScene } from '#e2e/scenarios/killing.ts';
 import { containers, docker, eventually, failures, ingressOf, instances, lifeOf, readStore, steadyCalls } from '#e2e/scenarios/support.ts';

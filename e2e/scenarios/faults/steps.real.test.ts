@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { NodeActionKind } from '#plan/core/node/snapshot.ts';
 import { type AgentHandle, type Cluster, run } from '#e2e/harness/cluster.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
 import { ensureImages } from '#e2e/harness/images.ts';
 import { patienceMs } from '#e2e/harness/scratch.ts';
 import { first, type KillScene, pidsOf, startKillScene } from '#e2e/scenarios/killing.ts';

@@ -12,7 +12,7 @@ import { promisify } from 'node:util';
 import { type AgentHandle, type Cluster, run } from '#e2e/harness/cluster.ts';
 import { ensureImages } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
 import { tableOf } from '#plan/network/firewall/packet-filter.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import {

@@ -6,7 +6,7 @@ import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { type Cluster, run, startCluster } from '#e2e/harness/cluster.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
 import { benchImage, ensureImages } from '#e2e/harness/images.ts';
 import { type Authorities, createAuthorities, loadAuthorities } from '#pki/ca/authority.ts';
 import type { EndpointsView } from '#model/network/sidecar-view.ts';

@@ -4,7 +4,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
-import { startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
+import { startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { instances, type Scene, startScene } from '#e2e/scenarios/support.ts';
 
 let scene: Scene;

@@ -7,9 +7,9 @@ import { seededRandom } from '#platform/random.ts';
 import type { JobRun, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
-import type { History } from '#e2e/sim/history.ts';
-import { ownUnits } from '#e2e/sim/machines.ts';
-import { clusterId, type SimulatedNode } from '#e2e/sim/world.ts';
+import type { History } from '#e2e/sim/world/history.ts';
+import { ownUnits } from '#e2e/sim/world/machines.ts';
+import { clusterId, type SimulatedNode } from '#e2e/sim/world/world.ts';
 
 const ended = ({ state }: JobRun): boolean => state === 'succeeded' || state === 'failed' || state === 'stopped';
 

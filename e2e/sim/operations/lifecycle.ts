@@ -4,9 +4,9 @@ import type { Operation, Scene } from './scene.ts';
 import type { WatchEvent } from '#platform/ports.ts';
 import type { Service, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
-import { ownUnits } from '#e2e/sim/machines.ts';
-import type { Operator } from '#e2e/sim/operator.ts';
-import { clusterId, type SimulatedNode } from '#e2e/sim/world.ts';
+import { ownUnits } from '#e2e/sim/world/machines.ts';
+import type { Operator } from '#e2e/sim/world/operator.ts';
+import { clusterId, type SimulatedNode } from '#e2e/sim/world/world.ts';
 
 /** Each service may depend on earlier ones. */
 const order = ['iam', 'db', 'web', 'edge', 'worker'];

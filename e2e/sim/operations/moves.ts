@@ -2,7 +2,7 @@
 import type { Move } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { hasEnded, isBeforeSwitch, newMove } from '#plan/volumes/move-record.ts';
-import { clusterId, type SimulatedNode } from '#e2e/sim/world.ts';
+import { clusterId, type SimulatedNode } from '#e2e/sim/world/world.ts';
 import type { Draw, Operation, Scene } from './scene.ts';
 
 /** Requests a move as `volume move` does, but without its checks. */

@@ -9,11 +9,11 @@ import { lifecycleOperations, settleDependencies } from './lifecycle.ts';
 import { moveOperations } from './moves.ts';
 import { rebalanceOperations } from './rebalance.ts';
 import { restoreOperations } from './restores.ts';
-import { foreignPort, ownUnits } from '#e2e/sim/machines.ts';
-import type { Skew } from '#e2e/sim/mortal.ts';
-import { edgePort, missingImage } from '#e2e/sim/operator.ts';
+import { foreignPort, ownUnits } from '#e2e/sim/world/machines.ts';
+import type { Skew } from '#e2e/sim/world/mortal.ts';
+import { edgePort, missingImage } from '#e2e/sim/world/operator.ts';
 import { resumeAll, rolloutOperations } from './rollouts.ts';
-import type { SimulatedNode, World } from '#e2e/sim/world.ts';
+import type { SimulatedNode, World } from '#e2e/sim/world/world.ts';
 import { Draw, type Operation, type Scene } from './scene.ts';
 
 /** The constraint holds for each node that has reported its architecture. */

@@ -6,8 +6,8 @@ import { planRebalance } from '#plan/moves/rebalance/plan.ts';
 import { describeStep, isOpen, type RebalanceStep, servicesOf } from '#plan/volumes/rebalance-step.ts';
 import { emptyMemory, emptyTables, putParsed } from '#plan/core/cluster/snapshot.ts';
 import { cronSchedules } from '#platform/time/cron.ts';
-import type { History } from '#e2e/sim/history.ts';
-import { clusterId } from '#e2e/sim/world.ts';
+import type { History } from '#e2e/sim/world/history.ts';
+import { clusterId } from '#e2e/sim/world/world.ts';
 import type { Operation, Scene } from './scene.ts';
 
 const key = keyOf(clusterId, 'rebalance');

@@ -6,10 +6,10 @@ import { emptyMemory } from '#plan/core/cluster/snapshot.ts';
 import { hasEnded, movesOf } from '#plan/volumes/move-record.ts';
 import { requestRestore } from '#plan/moves/restore-request.ts';
 import { cronSchedules } from '#platform/time/cron.ts';
-import { clusterId, type SimulatedNode } from '#e2e/sim/world.ts';
+import { clusterId, type SimulatedNode } from '#e2e/sim/world/world.ts';
 import { copiesOf } from '#plan/volumes/copy-ids.ts';
 import { missingCopies, withoutCopies } from '#plan/volumes/copies.ts';
-import { ownUnits } from '#e2e/sim/machines.ts';
+import { ownUnits } from '#e2e/sim/world/machines.ts';
 import { disturb } from './moves.ts';
 import type { Operation, Scene } from './scene.ts';
 

@@ -5,7 +5,7 @@ import { revisionOf } from '#model/apps/revision.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { withPromotion } from '#plan/apps/rollouts/requested-revision.ts';
 import { previousRevision } from '#plan/apps/rollouts/rollback-target.ts';
-import { clusterId } from '#e2e/sim/world.ts';
+import { clusterId } from '#e2e/sim/world/world.ts';
 
 const isPaused = ({ update }: Service): boolean => update?.paused ?? false;
 

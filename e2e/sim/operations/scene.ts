@@ -1,9 +1,9 @@
 // The parts of the simulation that operations use, and their random choices.
 import type { Random } from '#platform/ports.ts';
-import type { History } from '#e2e/sim/history.ts';
-import type { Machines } from '#e2e/sim/machines.ts';
-import type { Operator } from '#e2e/sim/operator.ts';
-import type { World } from '#e2e/sim/world.ts';
+import type { History } from '#e2e/sim/world/history.ts';
+import type { Machines } from '#e2e/sim/world/machines.ts';
+import type { Operator } from '#e2e/sim/world/operator.ts';
+import type { World } from '#e2e/sim/world/world.ts';
 
 export interface Scene {
   world: World;

@@ -1,5 +1,5 @@
 // Checks whether a request is allowed: every key and range that it touches, in nested transactions too, on both branches.
-import { refused } from '#chainfire/errors.ts';
+import { refused } from '#chainfire/data/errors.ts';
 import type { DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest } from '#chainfire/wire/etcd.ts';
 import type { Leases } from '#chainfire/data/leases.ts';
 import { keyRange } from '#chainfire/data/range.ts';

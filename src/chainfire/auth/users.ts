@@ -4,7 +4,7 @@
 import { randomBytes, scrypt, scryptSync, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 import PQueue from 'p-queue';
-import { refused } from '#chainfire/errors.ts';
+import { refused } from '#chainfire/data/errors.ts';
 import { encoded } from '#chainfire/wire/protobuf.ts';
 import { Permission, permissionTypes } from '#chainfire/wire/etcd.ts';
 import type { Data } from '#chainfire/data/database.ts';

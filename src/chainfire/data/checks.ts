@@ -1,5 +1,5 @@
 // Checks of requests that do not depend on the contents of the store.
-import { refused } from '#chainfire/errors.ts';
+import { refused } from './errors.ts';
 import {
   type DeleteRangeRequest,
   type PutRequest,

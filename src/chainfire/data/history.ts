@@ -4,8 +4,8 @@
 // Callers must: write only within a write transaction of the database; increase `revision` only after a change is written completely.
 import { crc32 } from 'node:zlib';
 import type { Database } from 'lmdb';
-import { refused } from '#chainfire/errors.ts';
-import { Pace, type Steps } from '#chainfire/sliced-work.ts';
+import { refused } from './errors.ts';
+import { Pace, type Steps } from './sliced-work.ts';
 import type { Draft } from '#chainfire/wire/protobuf.ts';
 import { KeyValue } from '#chainfire/wire/etcd.ts';
 import {

@@ -3,8 +3,8 @@
 // revision; comparisons, in nested transactions too, see the state before the request; no client reads an incomplete change.
 // Callers must: use write transactions of the database, except for `range` and transactions that only read. A change may take several
 // transactions, with no other change in between: if it does not finish, call `undoSome` to remove what it wrote.
-import { refused } from '#chainfire/errors.ts';
-import { Pace, type Steps } from '#chainfire/sliced-work.ts';
+import { refused } from './errors.ts';
+import { Pace, type Steps } from './sliced-work.ts';
 import { type Draft, noBytes } from '#chainfire/wire/protobuf.ts';
 import {
   type Compare,

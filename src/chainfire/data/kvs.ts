@@ -2,11 +2,11 @@
 // Guarantees: a small list is kept in memory; of a large one only the places are kept and the entries are read again while they are sent,
 // so no response takes more than a few MiB.
 // Callers must: prevent compaction of these revisions until the response is sent.
-import { refused } from '#chainfire/errors.ts';
+import { refused } from './errors.ts';
 import { elementBytes, Elements, EncodedList } from '#chainfire/wire/encoded-list.ts';
 import { encoded, noBytes } from '#chainfire/wire/protobuf.ts';
 import { KeyValue } from '#chainfire/wire/etcd.ts';
-import type { Pace } from '#chainfire/sliced-work.ts';
+import type { Pace } from './sliced-work.ts';
 import type { History } from './history.ts';
 import { kvStart, placeLength } from './records.ts';
 

@@ -1,7 +1,7 @@
 // Leases: their keys are deleted if no client keeps them alive.
 // Guarantees: time in which the server could not receive requests does not count; a restart keeps the remaining time that was saved last; a
 // lease and its keys are deleted in one revision.
-import { refused } from '#chainfire/errors.ts';
+import { refused } from './errors.ts';
 import type { Tree } from './history.ts';
 import type { LeaseIndex } from './keyspace.ts';
 

@@ -1,7 +1,7 @@
 // Reads range requests at a place in the history, in steps: large ranges take many turns of the event loop.
 import type { Draft } from '#chainfire/wire/protobuf.ts';
 import { KeyValue, type RangeRequest, RangeResponse, sortOrders, sortTargets } from '#chainfire/wire/etcd.ts';
-import type { Pace, Steps } from '#chainfire/sliced-work.ts';
+import type { Pace, Steps } from './sliced-work.ts';
 import type { Count, History, Page } from './history.ts';
 import { Kvs } from './kvs.ts';
 import { type KeyRange, keyRange } from './range.ts';

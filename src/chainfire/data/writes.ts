@@ -4,8 +4,8 @@
 // many writes a client sends at once, those of others take turns with them. A long
 // write takes one transaction for each step. Other requests are answered in between, but no other write runs. If it fails, or the process
 // ends, before the last step, `undoSome` removes what the previous steps have written.
-import { StatusError } from '#chainfire/errors.ts';
-import { type Steps, turn } from '#chainfire/sliced-work.ts';
+import { StatusError } from './errors.ts';
+import { type Steps, turn } from './sliced-work.ts';
 import type { Data } from './database.ts';
 
 type Stepper = Pick<Steps<unknown>, 'next'>;

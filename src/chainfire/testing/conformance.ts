@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { codes } from '#chainfire/errors.ts';
+import { codes } from '#chainfire/data/errors.ts';
 import { Client, type Conversation, RefusedCall } from './client.ts';
 import type { RunningServer } from './subjects.ts';
 import type { Draft } from '#chainfire/wire/protobuf.ts';

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { patienceMs } from '#e2e/harness/scratch.ts';
 import { programFile } from '#e2e/harness/programs.ts';
-import { startStore } from '#e2e/harness/servers/etcd.ts';
+import { startStore } from '#e2e/harness/etcd.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { scripts } from '#cli/commands/completion/scripts.ts';

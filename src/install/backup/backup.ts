@@ -15,7 +15,7 @@ import { isSealed, keysInUse, neededKeys } from '#plan/secrets/master-keys.ts';
 import { readTable } from '#platform/config.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
-import { Summing } from '#store/copy.ts';
+import { Summing } from '#store/etcd/copy.ts';
 import { sendClusterBackup } from '#store/secrets/cluster-backups.ts';
 import { Vault } from '#store/secrets/vault.ts';
 import { readMasterKeys } from '#store/secrets/rotation.ts';

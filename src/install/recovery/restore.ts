@@ -25,7 +25,7 @@ import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { diskFiles, fileError } from '#platform/system/files.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
 import { systemctl } from '#platform/system/systemd.ts';
-import { Credentials } from '#store/credentials.ts';
+import { Credentials } from '#store/access/credentials.ts';
 import { readClusterBackups } from '#store/secrets/cluster-backups.ts';
 import { readKeys } from '#cli/commands/backup/target.ts';
 import { type BackupHead, type OpenedBackup, openBackupFile, saveBackupKeys } from '#install/backup/backup-file.ts';

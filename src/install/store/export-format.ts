@@ -10,7 +10,7 @@ import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { formatMisfit, formatVersion, isNewerFormat, newerFormatError } from '#model/store/format.ts';
 import type { SavedUsers } from '#plan/access/user-changes.ts';
-import { compareSums, type Item, type Sum, Summing } from '#store/copy.ts';
+import { compareSums, type Item, type Sum, Summing } from '#store/etcd/copy.ts';
 
 /** Metadata of an export. */
 export interface ExportFacts {

@@ -8,7 +8,7 @@ import { clusterIn } from '#model/core/keys.ts';
 import { isChainAhead, kindOf, withRaisedEpoch } from '#plan/store/migration.ts';
 import type { SavedUsers } from '#plan/access/user-changes.ts';
 import type { StoreOptions } from '#store/options.ts';
-import { compareSums, type Item, type Sum, Transfer } from '#store/copy.ts';
+import { compareSums, type Item, type Sum, Transfer } from '#store/etcd/copy.ts';
 import type { StoreContext } from '#cli/context.ts';
 import {
   type ExportFacts,

@@ -1,7 +1,7 @@
 // The digests of what a service runs: its revision, and the id of its run spec.
 import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
 import type { Run, Service } from '#model/core/generated.ts';
-import { oncePer } from '#model/once-per.ts';
+import { oncePer } from '#model/core/once-per.ts';
 import { inRevision } from '#model/secrets/secrets.ts';
 import { healthOf } from './defaults.ts';
 import { extraPortsOf } from '#model/network/ports.ts';

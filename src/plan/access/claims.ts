@@ -6,7 +6,7 @@ import type { Service } from '#model/core/generated.ts';
 import { machinePortsOf } from '#model/network/publish.ts';
 import { streamName, streamsOf, wildcardOf } from '#model/ingress/routes.ts';
 import { volumePrefixOf } from '#model/volumes/slot-volumes.ts';
-import { oncePer } from '#model/once-per.ts';
+import { oncePer } from '#model/core/once-per.ts';
 
 export interface Claim {
   type: 'host name' | 'port' | 'volume' | 'network' | 'name';

@@ -15,7 +15,7 @@ import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 import { confirmedNowMs } from '#plan/nodes/clock-skew.ts';
 import { remove, replace } from '#plan/core/cluster/context.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { oncePer } from '#model/once-per.ts';
+import { oncePer } from '#model/core/once-per.ts';
 
 /** Records are kept for this long after expiry: clocks differ, and an operator may ask why a certificate is refused. */
 const expiredMs = 3_600_000;

@@ -1,7 +1,7 @@
 // Permissions in a real etcd whose users log in with client certificates.
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { type RunningEtcd, startEtcd } from '#e2e/harness/servers/etcd.ts';
+import { type RunningEtcd, startEtcd } from '#e2e/harness/etcd.ts';
 import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import type { Store } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';

@@ -1,4 +1,4 @@
-import { startEtcd } from '#e2e/harness/servers/etcd.ts';
+import { startEtcd } from '#e2e/harness/etcd.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { describeStore } from '#store/testing/conformance.ts';
 import { openEtcd } from './client.ts';

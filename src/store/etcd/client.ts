@@ -8,7 +8,7 @@ import type { StoreOptions } from '#store/options.ts';
 import { compareOf, keyValue, rangeRequest, requestOf, revisionNumber } from './convert.ts';
 import { EtcdWatch } from './watch.ts';
 import { checkTransaction } from '#store/limits.ts';
-import { readPages } from '#store/pages.ts';
+import { readPages } from './pages.ts';
 
 export type { StoreOptions } from '#store/options.ts';
 

@@ -5,7 +5,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { type RunningEtcd, startEtcd } from '#e2e/harness/servers/etcd.ts';
+import { type RunningEtcd, startEtcd } from '#e2e/harness/etcd.ts';
 import { type FaultyProxy, startFaultyProxy } from '#e2e/harness/faulty-proxy.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { Operation, Store } from '#platform/ports.ts';

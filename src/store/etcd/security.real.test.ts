@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { startEtcd } from '#e2e/harness/servers/etcd.ts';
+import { startEtcd } from '#e2e/harness/etcd.ts';
 import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { systemRandom } from '#platform/random.ts';

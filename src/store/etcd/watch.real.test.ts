@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { type RunningEtcd, startEtcd } from '#e2e/harness/servers/etcd.ts';
+import { type RunningEtcd, startEtcd } from '#e2e/harness/etcd.ts';
 import { startFaultyProxy } from '#e2e/harness/faulty-proxy.ts';
 import type { Store, WatchHandlers } from '#platform/ports.ts';
 import { openEtcd } from './client.ts';

@@ -2,7 +2,7 @@
 // Guarantees: each request gets one answer of a limited size, unless the process runs out of memory.
 import { asPhotonError } from '#model/core/errors.ts';
 import { type ParserName, parsers } from '#ops/parsers.ts';
-import { runWithin, tooCostly } from '#controller/api/people/time-limit.ts';
+import { runWithin, tooCostly } from './time-limit.ts';
 import type { ParseAnswer, ParseRequest } from './protocol.ts';
 
 /** Twice the largest request. */

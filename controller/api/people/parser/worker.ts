@@ -6,7 +6,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import PQueue from 'p-queue';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Clock, Timer } from '#platform/ports.ts';
-import { tooCostly } from '#controller/api/people/time-limit.ts';
+import { tooCostly } from './time-limit.ts';
 import { workerProgram } from './program.ts';
 import { type ParseAnswer, type ParseRequest, workerArgument } from './protocol.ts';
 

@@ -17,7 +17,7 @@ import { systemRandom } from '#platform/random.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { auditKey, openAuditChain } from '#store/audit/chain.ts';
-import { Credentials } from '#store/credentials.ts';
+import { Credentials } from '#store/access/credentials.ts';
 import { addMasterKey } from '#store/testing/master-key.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { type Api, createApi } from '#controller/api/server.ts';

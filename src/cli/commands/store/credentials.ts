@@ -12,7 +12,7 @@ import { includesRoles } from '#plan/access/credentials.ts';
 import type { RoleBinding } from '#plan/access/person.ts';
 import type { StorePerson } from '#plan/access/user-changes.ts';
 import type { Write } from '#store/commit.ts';
-import { Credentials, type CredentialsOptions, deletionOf } from '#store/credentials.ts';
+import { Credentials, type CredentialsOptions, deletionOf } from '#store/access/credentials.ts';
 import { saveCredentials } from '#install/store/client-config.ts';
 import { commitAudited } from '#ops/audit/commit.ts';
 import type { DirectContext } from '#cli/context.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { CredentialsContext } from '#ops/credentials.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
-import { Credentials } from '#store/credentials.ts';
+import { Credentials } from '#store/access/credentials.ts';
 
 export const tour: Tour = async (ops, context) => {
   const credentials = new Credentials(context);

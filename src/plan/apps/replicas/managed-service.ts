@@ -20,7 +20,7 @@ import { exists, type InstanceView, partsOf, type ServiceParts } from '#plan/app
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
 import { imageOfRevision, loginWait, type RevisionImage } from '#plan/apps/rollouts/revision-image.ts';
 import { decideRollout, type RolloutDecision } from '#plan/apps/rollouts/rollout.ts';
-import { oncePer } from '#model/once-per.ts';
+import { oncePer } from '#model/core/once-per.ts';
 
 /** The result of `observeService`. */
 export interface ManagedService {

@@ -34,7 +34,7 @@ import {
   type SharedPorts,
   sharedPorts,
 } from '#plan/placement/node-usage.ts';
-import { oncePer } from '#model/once-per.ts';
+import { oncePer } from '#model/core/once-per.ts';
 
 export type RevisionSpec = ServiceRevision['spec'];
 

@@ -6,7 +6,7 @@ import { resolveRun } from '#model/apps/run.ts';
 import type { Assignment, Run, Service } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { oncePer } from '#model/once-per.ts';
+import { oncePer } from '#model/core/once-per.ts';
 
 const mostBytes = { service: 32 * 1024 * 1024, stack: 64 * 1024 * 1024 };
 /** During a rollout, the instances of two revisions exist. */

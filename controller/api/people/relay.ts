@@ -1,0 +1,122 @@
+// Passes requests of people on to the agents of nodes, for those who can't reach the nodes themselves.
+// Guarantees: a person can do no more than at the agent itself, because the agent sees the person's name and role. Reads no faster than the
+// person. A node chooses only the text of its answer: a browser shows it as data, never as a page.
+import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import type { Duplex } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import type { Clock, Log, Random, Store, Timer } from '#platform/ports.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { ClientCertificate } from '#model/core/generated.ts';
+import { requestUpgrade } from '#api/agent-client.ts';
+import { deletionMs, parseRelayPath } from '#api/agent-protocol.ts';
+import { sessionKeyProtocol } from '#api/people-protocol.ts';
+import { findAgent } from '#api/find-agent.ts';
+import { type ClientIdentity, registerClient } from '#api/clients/register.ts';
+
+export interface RelayOptions {
+  store: Store;
+  clock: Clock;
+  random: Random;
+  log: Log;
+  clusterId: string;
+}
+
+interface Identity {
+  made: Promise<ClientIdentity>;
+  /** Open requests. An agent ends them if their certificate is no longer listed. */
+  uses: Set<AbortSignal>;
+  idle?: Timer;
+}
+
+const lines = 'application/x-ndjson';
+const idleMs = 600_000;
+
+export class AgentRelay {
+  readonly #options: RelayOptions;
+  /** This controller's own certificates for people, by role and name. */
+  readonly #identities = new Map<string, Identity>();
+
+  constructor(options: RelayOptions) {
+    this.#options = options;
+  }
+
+  async close(): Promise<void> {
+    for (const name of this.#identities.keys()) await this.#end(name);
+  }
+
+  /** `identityFor` decides whether the person may ask an agent for a path. Throws only before the response begins. */
+  async pass(
+    { headers, method, url = '' }: IncomingMessage,
+    response: ServerResponse,
+    identityFor: (path: string) => Promise<ClientIdentity>,
+  ): Promise<void> {
+    const { clock, clusterId, store } = this.#options;
+    const asked = method === 'GET' || method === 'DELETE' ? parseRelayPath(url) : undefined;
+    if (!asked) throw new PhotonError('not_found', 'known: GET and DELETE /v1/nodes/ID/… with a request that agents answer');
+    const gone = new AbortController();
+    response.once('close', () => gone.abort());
+    const own = await identityFor(asked.path);
+    const server = await findAgent(store, clusterId, asked.nodeId, clock.now());
+    const { response: answer, socket } = await requestUpgrade(
+      { server, own, path: asked.path, signal: gone.signal, ...(method === 'DELETE' && { method, answerMs: deletionMs }) },
+      upgradeOf(headers),
+    );
+    if (socket) return connectBoth(response, answer, socket);
+    const type = [lines, 'application/json'].find((one) => one === answer.headers['content-type']) ?? 'text/plain';
+    response.writeHead(answer.statusCode ?? 502, {
+      'content-type': type,
+      'x-content-type-options': 'nosniff',
+      'cache-control': 'no-store',
+    });
+    response.flushHeaders();
+    // A response that ends early must not look complete.
+    await pipeline(answer, response).catch(() => response.destroy());
+  }
+
+  /** The certificate with which this controller asks agents for a person. It stays listed until some minutes after the last `signal`. */
+  identityOf({ role, user }: Pick<ClientCertificate, 'role' | 'user'>, signal: AbortSignal): Promise<ClientIdentity> {
+    const name = `${role} ${user}`;
+    const identity = this.#identities.get(name) ?? { made: registerClient({ ...this.#options, user, role }), uses: new Set() };
+    if (!this.#identities.has(name)) identity.made.catch(() => this.#end(name));
+    this.#identities.set(name, identity);
+    identity.idle?.cancel();
+    const release = (): void => {
+      identity.uses.delete(signal);
+      if (identity.uses.size === 0 && this.#identities.get(name) === identity)
+        identity.idle = this.#options.clock.after(idleMs, () => void this.#end(name));
+    };
+    if (signal.aborted) release();
+    else if (!identity.uses.has(signal)) {
+      identity.uses.add(signal);
+      signal.addEventListener('abort', release);
+    }
+    return identity.made;
+  }
+
+  async #end(name: string): Promise<void> {
+    const identity = this.#identities.get(name);
+    this.#identities.delete(name);
+    identity?.idle?.cancel();
+    await identity?.made.then((one) => one.close()).catch(() => undefined);
+  }
+}
+
+/** The headers with which a client requests another protocol, and a server grants it. No node gets the key of a session. */
+function upgradeOf(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
+  if (headers.upgrade === undefined) return {};
+  const ofWebSocket = Object.entries(headers).filter(([name]) => name.startsWith('sec-websocket-'));
+  const { 'sec-websocket-protocol': offered = '', ...others } = Object.fromEntries(ofWebSocket) as IncomingHttpHeaders;
+  const protocols = offered.split(/, */).filter((one) => one !== '' && !one.startsWith(sessionKeyProtocol));
+  const protocol = protocols.length > 0 && { 'sec-websocket-protocol': protocols.join(', ') };
+  return { connection: 'upgrade', upgrade: headers.upgrade, ...others, ...protocol };
+}
+
+/** Connects the person with the agent, which has granted the change of the protocol. */
+async function connectBoth({ socket: person }: ServerResponse, { headers }: IncomingMessage, agent: Duplex): Promise<void> {
+  if (!person) return void agent.destroy();
+  // The pipeline adds several, as it begins and ends here.
+  person.setMaxListeners(20);
+  const granted = Object.entries(upgradeOf(headers)).map(([name, value]) => `${name}: ${String(value)}\r\n`);
+  person.write(`HTTP/1.1 101 Switching Protocols\r\n${granted.join('')}\r\n`);
+  await pipeline(person, agent, person).catch(() => undefined);
+}

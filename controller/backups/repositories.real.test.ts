@@ -1,0 +1,164 @@
+// A hostile node against the controller's API, with real rclone, restic and sshd. e2e/machines/attacks/backups.real.test.ts has S3 too.
+import assert from 'node:assert/strict';
+import { createCipheriv, hash, randomBytes } from 'node:crypto';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { Readable } from 'node:stream';
+import { after, before, test } from 'node:test';
+import { openThroughController } from '#api/repository-client.ts';
+import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
+import { condaProgram } from '#e2e/harness/real-parts.ts';
+import { createScratch, freePort, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
+import { type TargetKeys, unfinishedTag } from '#model/backups/backups.ts';
+import type { BackupStorage } from '#model/core/generated.ts';
+import { contentOf } from '#platform/net/rest-relay.ts';
+import { runProgram } from '#platform/system/exec.ts';
+import { Restic } from '#platform/system/restic.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import { Rclones } from './rclone.ts';
+import { Repository } from './repository.ts';
+import { orderedRepository } from '#controller/backups/testing/ordered.ts';
+
+let api: TestApi;
+let scratch: Scratch;
+let storage: BackupStorage;
+let keys: TargetKeys;
+const rclones = new Rclones(systemClock);
+
+const publicKey = (name: string): string => readFileSync(`${scratch.dir}/${name}.pub`, 'utf8').split(' ', 2).join(' ');
+
+before(async () => {
+  [api, scratch] = await Promise.all([startTestApi(), createScratch('repositories')]);
+  const [{ dir }, port] = [scratch, await freePort()];
+  // rclone prefers the host key that is not pinned.
+  for (const [name, type] of Object.entries({ user: 'ed25519', pinned: 'ed25519', other: 'ecdsa' }))
+    await runProgram('ssh-keygen', ['-q', '-t', type, '-N', '', '-f', `${dir}/${name}`]);
+  mkdirSync('/run/sshd', { recursive: true });
+  writeFileSync(
+    `${dir}/config`,
+    `ListenAddress 127.0.0.1:${port}\nHostKey ${dir}/pinned\nHostKey ${dir}/other\nAuthorizedKeysFile ${dir}/user.pub
+    StrictModes no\nPidFile none\nSubsystem sftp internal-sftp\nForceCommand internal-sftp\n`,
+  );
+  const sshd = startProgram(scratch, { name: 'sshd', command: '/usr/sbin/sshd', args: ['-Def', `${dir}/config`], logFile: `${dir}/log` });
+  await waitFor('sshd', () => sshd.log().includes('listening'));
+  storage = { type: 'sftp', location: `sftp://root@127.0.0.1:${port}${dir}/far`, host_key: publicKey('pinned') };
+  keys = { private_key: readFileSync(`${dir}/user`, 'utf8') };
+});
+after(async () => {
+  rclones.close();
+  await Promise.all([api?.close(), scratch?.close()]);
+});
+
+async function node(on = api) {
+  const ordered = await orderedRepository(on, storage, keys);
+  const send = async (method: string, path: string, content?: Buffer | string): Promise<number> => {
+    const response = await ordered.server({ method, path, ...(content && { body: Readable.from([content]) }) });
+    await contentOf(response);
+    return response.status;
+  };
+  const add = (folder: string, content: Buffer | string) => send('POST', `/${folder}/${hash('sha256', content)}`, content);
+  return { ...ordered, send, add, dir: `${scratch.dir}/far/${ordered.repository.path}` };
+}
+
+test('a node adds only files that are named by their content, and only while it has an order for a backup', async () => {
+  const [{ add, dir, endOrder, order, reach, send }, other] = [await node(), await node()];
+  const id = hash('sha256', 'rows');
+  assert.deepEqual([await add('index', 'rows'), await add('index', 'rows'), await add('locks', 'lock')], [200, 200, 200]);
+  const attacks = [
+    send('POST', `/index/${id}`, 'longer rows'),
+    send('DELETE', `/index/${id}`),
+    send('DELETE', `/locks/../index/${id}`),
+    send('POST', '/config', 'rows'),
+    add('keys', 'key'),
+    send('GET', `/../../${other.id}/0/keys/`),
+    send('GET', `/%2e%2e/%2e%2e/`),
+  ];
+  assert.deepEqual(new Set(await Promise.all(attacks)), new Set([403]));
+  await assert.rejects(reach(other.id)({ method: 'GET', path: '/keys/' }), { code: 'api_denied' });
+  await order('verify');
+  assert.deepEqual([await add('index', 'more'), await send('GET', `/index/${id}`)], [403, 200]);
+  await endOrder();
+  // An idle connection may have closed.
+  assert.equal(await send('GET', `/index/${id}`).catch(() => 403), 403);
+  assert.deepEqual([readdirSync(dir, { recursive: true }), readFileSync(`${dir}/index/${id}`, 'utf8')], [['index', `index/${id}`], 'rows']);
+});
+
+test('a snapshot with the short id of another one is refused', async () => {
+  const { add } = await node();
+  const seen = new Map<string, number>();
+  const shortId = (number: number): string => hash('sha256', String(number)).slice(0, 8);
+  while (!seen.has(shortId(seen.size))) seen.set(shortId(seen.size), seen.size);
+  assert.deepEqual([await add('snapshots', String(seen.get(shortId(seen.size)))), await add('snapshots', String(seen.size))], [200, 403]);
+});
+
+test('after the loss of a controller, a retry at the next one completes a partial file', async (t) => {
+  const two = await startTestApi(2);
+  t.after(() => two.close());
+  const { add, dir } = await node(two);
+  const file = `${dir}/index/${hash('sha256', 'rows')}`;
+  await add('index', 'rows');
+  truncateSync(file, 2);
+  await two.apis.shift()?.close();
+  await waitFor('a retry', async () => (await add('index', 'rows')) === 200);
+  assert.equal(readFileSync(file, 'utf8'), 'rows');
+});
+
+test('rclone does not reach a server with another host key', async () => {
+  const { server } = await orderedRepository(api, { ...storage, host_key: publicKey('user') }, keys);
+  assert.match((await server({ method: 'GET', path: '/keys/' })).reason ?? '', /Host key verification failed/);
+  await assert.rejects(openThroughController(server), { code: 'process_failed', message: /the server has another host key/ });
+});
+
+/** Encrypts as restic: AES-256-CTR and Poly1305-AES. */
+function sealed(masterKey: string, content: object): Buffer {
+  const { encrypt, mac } = JSON.parse(masterKey) as { encrypt: string; mac: { k: string; r: string } };
+  const [nonce, bytes] = [randomBytes(16), (text: string) => Buffer.from(text, 'base64')];
+  const number = (from: Iterable<number>): bigint => BigInt(`0x${Buffer.from([...from].reverse()).toString('hex')}`);
+  const text = createCipheriv('aes-256-ctr', bytes(encrypt), nonce).update(JSON.stringify(content));
+  const factor = number(bytes(mac.r)) & 0x0ffffffc0ffffffc0ffffffc0fffffffn;
+  let sum = 0n;
+  for (let at = 0; at < text.length; at += 16) sum = ((sum + number([...text.subarray(at, at + 16), 1])) * factor) % (2n ** 130n - 5n);
+  sum += number(createCipheriv('aes-128-ecb', bytes(mac.k), null).update(nonce));
+  return Buffer.concat([nonce, text, Buffer.from(sum.toString(16).padStart(32, '0').slice(-32), 'hex').reverse()]);
+}
+
+async function forgeIndex(program: string): Promise<void> {
+  const { add, dir, password, repository, server } = await node();
+  await openThroughController(server);
+  const restic = new Restic(repository, { password }, { program, server });
+  const save = async (text: string, ...tags: string[]) => (await restic.backup({ name: 'f', content: Buffer.from(text) }, { tags })).id;
+  const [old, saved] = [await save('old'), await save('rows'), await save('part', unfinishedTag)];
+  // An unreadable file must leave no snapshot, although the node can delete none.
+  mkdirSync(`${dir}-files`);
+  writeFileSync(`${dir}-files/closed`, 'rows', { mode: 0 });
+  const confine = (command: string[]): string[] => ['setpriv', '--bounding-set=-dac_override,-dac_read_search', ...command];
+  await assert.rejects(restic.backup([`${dir}-files`], { confine }), /closed/);
+
+  const masterKey = await runProgram(program, ['-r', dir, '--no-cache', 'cat', 'masterkey'], { env: { RESTIC_PASSWORD: password } });
+  // Each has the size of a pack with this one blob.
+  const garbage = Array.from({ length: 20 }, () => randomBytes(109));
+  const blobs = [{ id: hash('sha256', 'rows'), type: 'data', offset: 0, length: 36 }];
+  const index = sealed(masterKey, { packs: garbage.map((pack) => ({ id: hash('sha256', pack), blobs })) });
+  for (const pack of garbage) await add('data', pack);
+  assert.equal(await add('index', index), 200);
+  const prune = (by: string) => new Repository(rclones, repository, { ...keys, password }, { program: by }).prune({ forget: [old], saved });
+  await assert.rejects(prune(program), /it is damaged/);
+  assert.equal(readdirSync(`${dir}/snapshots`).length, 3);
+
+  const forged = `${dir}/index/${hash('sha256', index)}`;
+  await runProgram('mv', [forged, `${dir}-index`]);
+  writeFileSync(`${dir}-late`, `#!/bin/sh\ncase "$*" in *--prune*) cp ${dir}-index ${forged}; esac; exec ${program} "$@"`, {
+    mode: 0o755,
+  });
+  assert.deepEqual(await prune(`${dir}-late`), [saved]);
+  // Which copy restic would keep is random, but it replaces each index file with duplicates that it has read.
+  assert.ok(existsSync(forged));
+  rmSync(forged);
+  assert.deepEqual([readdirSync(`${dir}/snapshots`).length, String(await restic.read(saved, '/f'))], [1, 'rows']);
+  await add('snapshots', randomBytes(100));
+  assert.equal((await restic.snapshots(saved)).length, 1);
+}
+
+test('a forged index makes no prune delete good data, even if it arrives during the prune', async (t) => {
+  await t.test('restic 0.14', () => forgeIndex('/usr/bin/restic'));
+  await t.test('restic 0.18', () => forgeIndex(condaProgram('restic')));
+});

@@ -1,0 +1,111 @@
+// Connects nodes with the repositories of their orders, and prunes for the planner. The keys of targets stay here.
+// Guarantees: each request needs a valid certificate, and an order that the store has now. The work for each order is limited.
+import { createServer } from 'node:http';
+import type { Socket } from 'node:net';
+import { hostname } from 'node:os';
+import PQueue from 'p-queue';
+import { repositoryProtocol } from '#api/protocol.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { BackupRepository } from '#model/core/generated.ts';
+import type { Prune } from '#model/backups/backups.ts';
+import { isRemote } from '#plan/backups/repository.ts';
+import { type RestServer, serveRest } from '#platform/net/rest-relay.ts';
+import type { Clock } from '#platform/ports.ts';
+import { findProgram } from '#platform/system/exec.ts';
+import { openRepository } from '#store/secrets/backups.ts';
+import type { Vault } from '#store/secrets/vault.ts';
+import type { SecretsApi } from '#controller/secrets/secrets-api.ts';
+import { Rclones } from './rclone.ts';
+import { Repository } from './repository.ts';
+
+/** For each order. restic opens five connections. */
+const most = { running: 5, waiting: 64 };
+const keepAliveMs = 30_000;
+
+interface RepositoriesOptions {
+  clock: Clock;
+  vault: Vault;
+  secrets: Pick<SecretsApi, 'orderOf'>;
+}
+
+/** Returns the programs that S3 and SFTP targets need, and this machine lacks. */
+export async function missingPrograms(): Promise<string[]> {
+  return (await Promise.all(['rclone', 'restic'].map(async (name) => ((await findProgram(name)) ? [] : name)))).flat();
+}
+
+export class Repositories {
+  readonly #options: RepositoriesOptions;
+  readonly #rclones: Rclones;
+  readonly #closed = new AbortController();
+  /** By node and order. */
+  readonly #requests = new Map<string, PQueue>();
+  /** Each restic needs about 100 MB, and all schedules may be due at once. */
+  readonly #opening = new PQueue({ concurrency: 4 });
+  readonly #pruning = new PQueue({ concurrency: 4 });
+
+  constructor(options: RepositoriesOptions) {
+    this.#options = options;
+    this.#rclones = new Rclones(options.clock);
+  }
+
+  /**
+   * Returns a function that serves the order's repository on a connection. `nodeOf` authenticates that connection, or throws.
+   * Throws `api_denied`, `unsupported`, and as `Vault.value`.
+   */
+  async admit(nodeOf: () => string, orderId: string): Promise<(socket: Socket) => void> {
+    const readOrder = () => this.#options.secrets.orderOf(nodeOf(), orderId);
+    const order = await readOrder();
+    if (!isRemote(order.repository)) throw new PhotonError('api_denied', 'the target is a directory of the node');
+    const repository = await this.#repository(order.repository, this.#closed.signal);
+    const server: RestServer = async (request) => {
+      const { task } = await readOrder();
+      if (request.path !== repositoryProtocol.open) return repository.answer(task, request);
+      // 502 means that a retry may help.
+      return this.#opening
+        .add(() => repository.open(task))
+        .then(
+          () => ({ status: 200, body: [] }),
+          (error: unknown) => (error instanceof PhotonError ? { status: 424, reason: error.explain(), body: [] } : Promise.reject(error)),
+        );
+    };
+    const listener = createServer({ requestTimeout: 0, keepAliveTimeout: 0 }, (request, response) => {
+      if (!this.#enqueue(`${order.node_id} ${orderId}`, () => serveRest(server, request, response))) request.socket.destroy();
+    });
+    return (socket) => {
+      socket.setKeepAlive(true, keepAliveMs);
+      socket.write(`HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: ${repositoryProtocol.name}\r\n\r\n`);
+      listener.emit('connection', socket);
+    };
+  }
+
+  /** Prunes as `Repository.prune`. */
+  prune(prune: Prune, signal: AbortSignal): Promise<string[]> {
+    const ended = AbortSignal.any([signal, this.#closed.signal]);
+    return this.#pruning.add(async () => (await this.#repository(prune.repository, ended)).prune(prune));
+  }
+
+  close(): void {
+    this.#closed.abort();
+    this.#rclones.close();
+  }
+
+  async #repository(repository: BackupRepository, signal: AbortSignal): Promise<Repository> {
+    if (signal.aborted) throw new PhotonError('aborted', 'interrupted');
+    const missing = await missingPrograms();
+    if (missing.length > 0)
+      throw new PhotonError('unsupported', `the controller on ${hostname()} lacks ${missing.join(' and ')}`, {
+        next: `Install that there. On Debian 12 and 13: apt install ${missing.join(' ')}`,
+      });
+    return new Repository(this.#rclones, repository, await openRepository(this.#options.vault, repository), { signal });
+  }
+
+  /** Returns false if too many requests wait. */
+  #enqueue(order: string, serve: () => Promise<void>): boolean {
+    const queue = this.#requests.get(order) ?? new PQueue({ concurrency: most.running });
+    if (queue.size >= most.waiting) return false;
+    void queue.add(serve);
+    if (!this.#requests.has(order)) void queue.onIdle().then(() => this.#requests.delete(order));
+    this.#requests.set(order, queue);
+    return true;
+  }
+}

@@ -1,0 +1,184 @@
+import assert from 'node:assert/strict';
+import { basename } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import type { Controller } from '#model/core/generated.ts';
+import { checkBackups } from '#plan/explain/doctor/store.ts';
+import { backupProblems, type ClusterTarget } from '#plan/install/recovery/backups.ts';
+import { silentLog } from '#platform/silent-log.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
+import { startBackups } from './cluster-backups.ts';
+
+const [minuteMs, dayMs] = [60_000, 86_400_000];
+
+/** Skips all but the last check of each day. */
+async function passDays(clock: SimulatedClock, days: number): Promise<void> {
+  for (let day = 0; day < days; day++) {
+    await clock.advance(minuteMs);
+    clock.jumpWall(dayMs - 5 * minuteMs);
+    await clock.advance(4 * minuteMs);
+  }
+}
+
+function createBed(t: TestContext, hasCommand = true) {
+  const clock = new SimulatedClock();
+  const disk = new Map([['mine.age', '']]);
+  const world = {
+    recipient: 'age1a' as string | undefined,
+    nodeIds: ['one'],
+    isTrusted: true,
+    fails: '',
+    hangs: false,
+    content: ['web 1'],
+    target: undefined as ClusterTarget | undefined,
+  };
+  const [written, copied, sent] = [[] as string[], [] as string[], [] as string[]];
+  let backup: Controller['backup'];
+  const step = (name: string, done: string[]) => async (file: string, signal: AbortSignal) => {
+    if (world.hangs) await clock.sleep(10 * dayMs, signal);
+    if (world.fails === name) throw new Error('no');
+    done.push(basename(file));
+    disk.set(basename(file), '');
+  };
+  const start = (): { close(): void } =>
+    startBackups({
+      clock,
+      log: silentLog,
+      files: {
+        list: () => Promise.resolve([...disk.keys()]),
+        read: (path) => Promise.resolve(disk.get(basename(path))),
+        write: (path, text) => Promise.resolve(void disk.set(basename(path), text)),
+        remove: (path) => Promise.resolve(void disk.delete(basename(path))),
+      },
+      clusterId: 'prod',
+      dir: '/backups',
+      keep: 3,
+      recipient: () => Promise.resolve(world.recipient),
+      basis: () =>
+        world.isTrusted ? { caIds: ['ca'], keyIds: ['key'], certificates: [], nodeIds: world.nodeIds, content: world.content } : undefined,
+      write: step('write', written),
+      ...(hasCommand && { copy: step('copy', copied) }),
+      send: step('send', sent),
+      target: () => world.target,
+      onStatus: (status) => (backup = status),
+    });
+  let running = start();
+  t.after(() => running.close());
+  const record = (): Controller => ({ controller_id: 'c', api: [], ca_ids: [], version: '1', ...(backup && { backup }) });
+  return {
+    clock,
+    world,
+    written,
+    copied,
+    sent,
+    doctor: () =>
+      checkBackups({ controllers: { value: [record()] } }, clock.now())
+        .map(({ result }) => result)
+        .join(),
+    record,
+    restart: () => {
+      running.close();
+      running = start();
+    },
+    kept: () => [...disk.keys()].filter((name) => name.endsWith('.age')).map((name) => name.replace(/Z-\w+\.age$/, '')),
+    problems: () => backupProblems([record()], clock.now()).map(({ code }) => code),
+  };
+}
+
+test('a backup is written and copied each day, also across a restart, and the last days are kept', async (t) => {
+  const { clock, copied, kept, problems, restart, written } = createBed(t);
+  await passDays(clock, 4);
+  restart();
+  await clock.advance(60 * minuteMs);
+  assert.equal(written.length, 5);
+  assert.deepEqual(copied, written);
+  assert.deepEqual(kept(), ['mine.age', 'prod-2026-01-03T000000', 'prod-2026-01-04T000000', 'prod-2026-01-05T000000']);
+  assert.deepEqual(problems(), []);
+});
+
+test('a new node or recovery key causes a backup within five minutes, which replaces only that of the same day', async (t) => {
+  const { clock, kept, world } = createBed(t);
+  await passDays(clock, 1);
+  for (const change of [{ nodeIds: ['one', 'two'] }, { recipient: 'age1b' }, { nodeIds: ['two'] }]) {
+    Object.assign(world, change);
+    await clock.advance(5 * minuteMs);
+  }
+  assert.deepEqual(kept(), ['mine.age', 'prod-2026-01-01T000000', 'prod-2026-01-02T001500']);
+});
+
+test('a target gets the backup at once, and within a minute after a change; doctor passes only then', async (t) => {
+  const { clock, doctor, sent, world } = createBed(t, false);
+  for (const [change, ms, expected] of [
+    [{}, minuteMs, [0, 'warn']],
+    [{ target: { name: 'far', version: 'wrong keys' }, fails: 'send' }, 5000, [0, 'warn']],
+    [{ target: { name: 'far', version: 'right keys' }, fails: '' }, 5000, [1, 'pass']],
+    [{}, 60 * minuteMs, [1, 'pass']],
+    [{ content: ['web 2'] }, minuteMs, [2, 'pass']],
+    [{ target: undefined }, 5000, [2, 'warn']],
+  ] as const) {
+    Object.assign(world, change);
+    await clock.advance(ms);
+    assert.deepEqual([sent.length, doctor()], expected, JSON.stringify(change));
+  }
+});
+
+test('a command that fails does not keep the backup from the target', async (t) => {
+  const { clock, doctor, sent, world } = createBed(t);
+  Object.assign(world, { target: { name: 'far', version: '1' }, fails: 'copy' });
+  await clock.advance(minuteMs);
+  assert.deepEqual([sent.length, doctor()], [1, 'warn']);
+});
+
+test('a step that fails or hangs is reported and repeated', async (t) => {
+  const { clock, copied, problems, record, world } = createBed(t);
+  for (const [change, failed] of [
+    [{ fails: 'write' }, 'write'],
+    [{ fails: 'copy' }, 'copy'],
+    [{ fails: '', hangs: true }, 'copy'],
+  ] as const) {
+    Object.assign(world, change);
+    await clock.advance(70 * minuteMs);
+    assert.deepEqual([record().backup?.failed, problems()], [failed, ['backup_failed']]);
+  }
+  world.hangs = false;
+  await clock.advance(70 * minuteMs);
+  assert.deepEqual([copied.length, problems()], [1, []]);
+});
+
+test('a store that is not trusted replaces no backup, and the last one is reported as old', async (t) => {
+  const { clock, problems, world, written } = createBed(t);
+  await clock.advance(minuteMs);
+  world.isTrusted = false;
+  clock.jumpWall(2 * dayMs);
+  await clock.advance(10 * minuteMs);
+  assert.deepEqual([written.length, problems()], [1, ['backup_old']]);
+});
+
+test('the first backup follows within seconds after the store was read', async (t) => {
+  const { clock, restart, world, written } = createBed(t);
+  await clock.advance(minuteMs);
+  Object.assign(world, { isTrusted: false, nodeIds: ['two'] });
+  restart();
+  await clock.advance(1000);
+  world.isTrusted = true;
+  await clock.advance(5000);
+  assert.equal(written.length, 2);
+});
+
+test('after the clock was set back, backups continue', async (t) => {
+  const { clock, written } = createBed(t);
+  await clock.advance(minuteMs);
+  clock.jumpWall(-30 * dayMs);
+  await clock.advance(5 * minuteMs);
+  assert.equal(written.length, 2);
+});
+
+test('without a recovery key nothing is written, and different keys are reported', async (t) => {
+  const { clock, record, world, written } = createBed(t);
+  world.recipient = undefined;
+  await clock.advance(minuteMs);
+  written.length = 0;
+  await passDays(clock, 1);
+  assert.deepEqual([written, record().backup], [[], undefined]);
+  const both = ['age1a', 'age1b'].map((recipient) => ({ ...record(), backup: { recipient } }));
+  assert.equal(backupProblems(both, 0)[0]?.code, 'recovery_keys_differ');
+});

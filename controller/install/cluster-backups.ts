@@ -1,0 +1,175 @@
+// Writes a backup of the cluster each day and after changes, keeps the last ones, and copies the newest one to a target and by a command.
+// Guarantees: a store that this controller does not trust replaces no backup. A failed step is repeated with the next check.
+import { join } from 'node:path';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Controller } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { timestamp } from '#model/core/time.ts';
+import { readBackupKeys } from '#pki/ca/recovery-file.ts';
+import { whyReadOnly } from '#plan/backups/settings.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import {
+  type Backup,
+  type BackupBasis,
+  backupName,
+  backupsIn,
+  type ClusterTarget,
+  isBackupDue,
+  restoredContent,
+  surplusBackups,
+} from '#plan/install/recovery/backups.ts';
+import { keysInUse } from '#plan/secrets/master-keys.ts';
+import type { Clock, Files, Log, Store } from '#platform/ports.ts';
+import { findBeside, runProgram } from '#platform/system/exec.ts';
+import { makeDirectory } from '#platform/system/files.ts';
+import { sendClusterBackup } from '#store/secrets/cluster-backups.ts';
+import type { Vault } from '#store/secrets/vault.ts';
+import type { ControllerSettings } from '#controller/config/config.ts';
+
+type Status = NonNullable<Controller['backup']>;
+
+/** Where backups are, and what creates and copies them. */
+export interface BackupSteps {
+  dir: string;
+  /** For how many days. */
+  keep: number;
+  /** Undefined if the cluster has no recovery key. */
+  recipient(): Promise<string | undefined>;
+  write(file: string, signal: AbortSignal): Promise<unknown>;
+  copy?: (file: string, signal: AbortSignal) => Promise<unknown>;
+  send(file: string, signal: AbortSignal, target: string): Promise<unknown>;
+}
+
+export interface BackupOptions extends BackupSteps {
+  clock: Clock;
+  files: Pick<Files, 'list' | 'read' | 'write' | 'remove'>;
+  log: Log;
+  clusterId: string;
+  /** Undefined while the store is unreachable or not trusted. */
+  basis(): Omit<BackupBasis, 'recipient'> | undefined;
+  /** Undefined unless this controller leads: several would lock each other out of the repository. */
+  target(): ClusterTarget | undefined;
+  onStatus(status: Status | undefined): void;
+}
+
+const everyMs = 300_000;
+const withTargetMs = 60_000;
+const tickMs = 5000;
+const longestStepMs = 3_600_000;
+
+export function startBackups(options: BackupOptions): { close(): void } {
+  const closed = new AbortController();
+  const repeat = async (): Promise<never> => {
+    for (;;) {
+      const [facts, target] = [options.basis(), options.target()];
+      const status = await check(options, facts, target, closed.signal);
+      options.onStatus(status);
+      const pauseMs = target && !status?.failed ? withTargetMs : everyMs;
+      // A new target, or new keys for one, get a backup at once. So does the store, once it can be read.
+      for (let leftMs = facts ? pauseMs : tickMs; leftMs > 0 && sameJson(target, options.target()); leftMs -= tickMs)
+        await options.clock.sleep(tickMs, closed.signal);
+    }
+  };
+  // The loop ends only when its sleep is aborted.
+  repeat().catch(() => undefined);
+  return { close: () => closed.abort() };
+}
+
+async function check(
+  options: BackupOptions,
+  facts: ReturnType<BackupOptions['basis']>,
+  target: ClusterTarget | undefined,
+  closed: AbortSignal,
+): Promise<Status | undefined> {
+  const { clock, clusterId, copy, dir, files, log } = options;
+  const list = async (): Promise<Backup[]> => backupsIn(await files.list(dir), clusterId, clock.now());
+  const run = async (step: BackupSteps['write'], name: string): Promise<void> => {
+    const late = new AbortController();
+    const timer = clock.after(longestStepMs, () => late.abort());
+    await step(join(dir, name), AbortSignal.any([closed, late.signal])).finally(() => timer.cancel());
+  };
+  const status: Status = {};
+  let step: Status['failed'] = 'write';
+  try {
+    const recipient = await options.recipient();
+    if (recipient === undefined) return undefined;
+    status.recipient = recipient;
+    // Without a node, `install` is still running.
+    const basis = facts?.nodeIds.length ? { ...facts, recipient } : undefined;
+    if (basis && isBackupDue(await list(), basis, clock.now())) {
+      const name = backupName(clusterId, clock.now(), basis);
+      await run((file, signal) => options.write(file, signal), name);
+      log.info({ file: join(dir, name) }, 'wrote a backup');
+    }
+    const backups = await list();
+    for (const { name } of surplusBackups(backups, options.keep)) await files.remove(join(dir, name));
+    const [newest] = backups;
+    if (!newest) return status;
+    status.at = timestamp(newest.atMs);
+    step = 'copy';
+    const copyOnce = async (note: string, text: string, act: BackupSteps['write']): Promise<void> => {
+      if ((await files.read(join(dir, note))) === text) return;
+      // Without the store, the checks are too frequent to repeat a command.
+      if (!facts) return void (status.failed = 'copy');
+      await run(act, newest.name);
+      await files.write(join(dir, note), text, 0o600);
+    };
+    const copies = [
+      ...(target ? [copyOnce('.sent', JSON.stringify([newest.name, target]), (...args) => options.send(...args, target.name))] : []),
+      ...(copy ? [copyOnce('.copied', newest.name, copy)] : []),
+    ];
+    // A failure of one must not prevent the other.
+    await Promise.allSettled(copies);
+    await Promise.all(copies);
+    return copies.length === 0 || status.failed ? status : { ...status, copied: target ? { target: target.name } : {} };
+  } catch (err) {
+    // The record has only the step: nodes read it, and the output of a command may contain secrets.
+    if (!closed.aborted) log.error({ err }, `could not ${step} the backup; retrying in five minutes`);
+    return { ...status, failed: step };
+  }
+}
+
+/** The basis of a backup in these records. A drill has none, so it writes and copies no backup. */
+export function basisIn(tables: ClusterTables, caIds: string[]): Omit<BackupBasis, 'recipient'> | undefined {
+  if (whyReadOnly(tables.meta?.record)) return undefined;
+  const { masterKeys, nodes, revoked } = tables;
+  const certificates = [...revoked].flatMap(([fingerprint, { record }]) => (record.reason === 'service_removed' ? [] : fingerprint));
+  const keyIds = masterKeys ? keysInUse(masterKeys.record) : [];
+  return { content: restoredContent(tables), caIds, keyIds, nodeIds: [...nodes.keys()], certificates };
+}
+
+/** Undefined without a CA or a state directory. Another process writes the file, so that the controller needs no memory for it. */
+export function backupStepsOf(
+  { api, backup = {}, cluster, state_dir: stateDir }: ControllerSettings,
+  { log, ...ports }: { store: Store; vault: Vault; log: Log },
+): BackupSteps | undefined {
+  if (!api || stateDir === undefined) return undefined;
+  const { copy_command: command, keep = 7 } = backup;
+  const dir = join(stateDir, 'backups');
+  const flags = Object.entries({
+    '--config': '/dev/null',
+    '--cluster': cluster.cluster_id,
+    '--endpoints': cluster.endpoints.join(),
+    '--ca-file': cluster.ca_file,
+    '--ca-dir': api.ca_dir,
+    '--passphrase-file': api.passphrase_file,
+  }).flatMap(([flag, value]) => (value === undefined ? [] : [flag, value]));
+  const env = { HOME: stateDir, XDG_STATE_HOME: stateDir };
+  return {
+    dir,
+    keep,
+    recipient: async () => (await readBackupKeys(api.ca_dir))?.recipient,
+    write: async (file, signal) => {
+      const ctl = await findBeside('photoncloud-ctl');
+      if (ctl === undefined)
+        throw new PhotonError('not_found', 'could not find photoncloud-ctl, neither beside this program nor in the PATH');
+      makeDirectory(dir);
+      return runProgram(process.execPath, [ctl, 'cluster', 'backup', file, ...flags], { env, signal });
+    },
+    ...(command !== undefined && { copy: (file, signal) => runProgram('sh', ['-c', command, 'copy_command', file], { env, signal }) }),
+    send: (file, signal, target) => {
+      const onKept = (err: unknown): void => log.warn({ err, target }, 'could not delete old backups of the cluster in the target');
+      return sendClusterBackup({ ...ports, clusterId: cluster.cluster_id, target, signal, daily: { keep, onKept } }, file);
+    },
+  };
+}

@@ -1,0 +1,179 @@
+// Answers operators who rotate, seal and unseal the master key, and controllers that lack it.
+// Guarantees: a key leaves this controller only for a client that has proved that it has the cluster's CA. Shares stay in memory. Each
+// request is in the audit before it has an effect.
+import { X509Certificate } from 'node:crypto';
+import type { TLSSocket } from 'node:tls';
+import { combine, split } from 'shamir-secret-sharing';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { MasterKeys } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { type MasterKey, masterKeyOf } from '#pki/ca/master-keys.ts';
+import { presentedLeaf } from '#pki/verify.ts';
+import { storeUser } from '#plan/access/access-roles.ts';
+import { refusalOf } from '#plan/access/authorize.ts';
+import type { Person } from '#plan/access/person.ts';
+import { isSealed, type KeyAnswer, type KeyRequest, keysInUse, lostKeys, neededKeys, startRotation } from '#plan/secrets/master-keys.ts';
+import { parseShare, type Share, shareCount, sharesNeeded, shareText } from '#plan/secrets/shares.ts';
+import type { Act } from '#store/audit/chain.ts';
+import type { Write } from '#store/commit.ts';
+import { ownKeyDeletions, readMasterKeys } from '#store/secrets/rotation.ts';
+import type { Refusals } from '#controller/certificates/handshake-refusals.ts';
+import { type Keyring, type KeyringOptions, keyTitle, lacksKey, noKey } from './keyring.ts';
+
+export interface KeyApiOptions extends KeyringOptions {
+  keyring: Keyring;
+  refusals: Refusals;
+}
+
+export class KeyApi {
+  readonly #options: KeyApiOptions;
+  /** By the id of their key, then by their number. */
+  readonly #shares = new Map<string, Map<string, Share>>();
+
+  constructor(options: KeyApiOptions) {
+    this.#options = options;
+  }
+
+  /** Only the key of a trusted CA can sign the name under which a controller has full access to the store. */
+  isController(socket: TLSSocket): boolean {
+    const { authorities, clock, clusterId } = this.#options;
+    return presentedLeaf(socket).some((der) => {
+      const leaf = new X509Certificate(der);
+      return (
+        leaf.subject.split('\n').includes(`CN=${storeUser(clusterId, { kind: 'controller' })}`) &&
+        clock.now() < leaf.validToDate.getTime() &&
+        authorities.trusted().some(({ issuing }) => leaf.verify(issuing.certificate.publicKey))
+      );
+    });
+  }
+
+  /** The caller must check `isController`. */
+  async keyOfPeer(id: string, remote: string): Promise<{ key: string }> {
+    const { key } = await this.#options.keyring.find(id);
+    await this.#commit([], { actor: 'controller', action: 'master_key_sent', subject: keyTitle(id), reason: `to ${remote}` });
+    return { key: key.toString('hex') };
+  }
+
+  async answer(person: Person, request: KeyRequest): Promise<KeyAnswer> {
+    const [user, refusal] = [person.name, refusalOf(person, { type: 'master-key' })];
+    if (refusal !== undefined) {
+      this.#options.refusals.note({ actor: user, action: 'master_key_refused', subject: 'master-keys', reason: request.action });
+      throw new PhotonError('api_denied', refusal);
+    }
+    const shares = (request.shares ?? []).map(parseShare);
+    switch (request.action) {
+      case 'split':
+        return this.#split(user, request);
+      case 'rotate':
+        return this.#rotate(user, request, request.shares ? await keyIn(shares) : masterKeyOf());
+      case 'replace-own':
+        return this.#replaceOwn(user);
+      case 'unseal':
+        return this.#unseal(user, shares);
+    }
+  }
+
+  /** Forgets the key: it returns only by its shares, which proves them. */
+  async #split(actor: string, request: KeyRequest): Promise<KeyAnswer> {
+    this.#checkRotation((await readMasterKeys(this.#options))?.record, request);
+    const { id: keyId, key } = masterKeyOf();
+    // The library refuses a Buffer.
+    const parts = await split(new Uint8Array(key), shareCount, sharesNeeded);
+    await this.#commit([], { actor, action: 'master_key_split', subject: keyTitle(keyId) });
+    return { key_id: keyId, shares: parts.map((part) => shareText({ keyId, data: Buffer.from(part).toString('hex') })) };
+  }
+
+  /** Returns the lost keys. */
+  #checkRotation(record: MasterKeys | undefined, { is_lost: isLost = false }: Pick<KeyRequest, 'is_lost'>): string[] {
+    const { isTrusted, keyring, known } = this.#options;
+    if (!isTrusted()) throw new PhotonError('store_foreign', 'the cluster is frozen', { next: 'See: photoncloud-ctl status' });
+    if (!record && !isLost) throw noKey();
+    if (!record) return [];
+    const lost = lostKeys(record, keyring.reported(), known.liveControllers());
+    if (lost[0] !== undefined && !isLost) throw lacksKey(record, lost[0]);
+    if (lost[0] === undefined && isLost)
+      throw new PhotonError('invalid_argument', 'the master key is not lost: a controller has it', { next: 'Omit --key-is-lost' });
+    return lost;
+  }
+
+  async #rotate(actor: string, request: KeyRequest, key: MasterKey): Promise<KeyAnswer> {
+    const { authorities, clusterId, keyring } = this.#options;
+    const { modRevision: expect = 0, record } = (await readMasterKeys(this.#options)) ?? {};
+    const seals = request.shares !== undefined;
+    // The answer of another controller was lost.
+    if (record && (record.next ?? record.current) === key.id) {
+      keyring.add(key);
+      return { key_id: key.id };
+    }
+    if (record && [...neededKeys(record), ...(record.retired ?? [])].includes(key.id))
+      throw new PhotonError('conflict', 'another rotation has replaced this key', { next: 'Run the command again' });
+    const lost = this.#checkRotation(record, request);
+    if (record && isSealed(record, record.current) && !seals && !request.to_disk)
+      throw new PhotonError('invalid_argument', 'the master key is in shares, and the new one would be on disk', {
+        next: 'For a new key with new shares: photoncloud-ctl cluster seal. To keep it on disk from now on, add --to-disk',
+      });
+    const next = startRotation(record, { id: key.id, isSealed: seals }, lost);
+    const own = request.is_lost ? await ownKeyDeletions(this.#options, keysInUse(next)) : [];
+    // First, so that the rotation continues after a restart.
+    if (!seals) await authorities.masterKeys.save(key);
+    keyring.add(key);
+    await this.#commit([{ key: keyOf(clusterId, 'master-keys'), expect, value: encodeRecord(next) }, ...own], {
+      actor,
+      action: seals ? 'master_key_sealed' : 'master_key_created',
+      subject: keyTitle(key.id),
+      ...(request.is_lost && { reason: 'the previous key is lost' }),
+    });
+    return { key_id: key.id };
+  }
+
+  /** Only after a rotation: before its end, the previous master key would encrypt the new keys. */
+  async #replaceOwn(actor: string): Promise<KeyAnswer> {
+    const { record } = (await readMasterKeys(this.#options)) ?? {};
+    this.#checkRotation(record, {});
+    if (record && neededKeys(record).length > 1)
+      throw new PhotonError('conflict', 'another rotation has started', { next: 'Run the command again' });
+    await this.#commit(await ownKeyDeletions(this.#options, []), { actor, action: 'master_key_own_keys_replaced', subject: 'master-keys' });
+    return {};
+  }
+
+  async #unseal(actor: string, shares: readonly Share[]): Promise<KeyAnswer> {
+    const { keyring } = this.#options;
+    const record = (await readMasterKeys(this.#options))?.record;
+    const sealed = record ? keysInUse(record).filter((id) => isSealed(record, id)) : [];
+    const foreign = shares.find(({ keyId }) => !sealed.includes(keyId));
+    if (foreign)
+      throw new PhotonError('invalid_argument', `this share belongs to the key ${foreign.keyId}, which the cluster does not use`, {
+        ...(sealed.length > 0 && { expected: sealed.map((id) => `share-${id}-…`).join(' or ') }),
+      });
+    for (const share of shares) {
+      const { data, keyId } = share;
+      if (keyring.get(keyId)) continue;
+      await this.#commit([], { actor, action: 'master_key_share_given', subject: keyTitle(keyId) });
+      const given = (this.#shares.get(keyId) ?? new Map<string, Share>()).set(data.slice(-2), share);
+      this.#shares.set(keyId, given);
+      if (given.size < sharesNeeded) continue;
+      this.#shares.delete(keyId);
+      keyring.add(await keyIn([...given.values()]));
+    }
+    for (const id of this.#shares.keys()) if (keyring.get(id) || !sealed.includes(id)) this.#shares.delete(id);
+    const needed = sealed.map((id) => (keyring.get(id) ? 0 : sharesNeeded - (this.#shares.get(id)?.size ?? 0)));
+    return { shares_needed: needed.reduce((sum, one) => sum + one, 0) };
+  }
+
+  async #commit(writes: readonly Write[], act: Omit<Act, 'result'>): Promise<void> {
+    const outcome = await this.#options.audit.commit({ writes }, [{ ...act, result: 'done' }]);
+    if (outcome.status === 'failed') throw outcome.error;
+    if (outcome.status !== 'done')
+      throw new PhotonError('conflict', 'another rotation has continued meanwhile', { next: 'Run the command again' });
+  }
+}
+
+async function keyIn(shares: readonly Share[]): Promise<MasterKey> {
+  const combined = await combine(shares.map(({ data }) => new Uint8Array(Buffer.from(data, 'hex')))).catch(() => []);
+  const key = masterKeyOf(Buffer.from(combined));
+  if (key.id === shares[0]?.keyId) return key;
+  throw new PhotonError('invalid_argument', 'the shares do not give their key: one of them is forged', {
+    next: `All were discarded. Give ${sharesNeeded} shares again, with another selection`,
+  });
+}

@@ -1,0 +1,206 @@
+// Gives secrets to people, and to the nodes of the instances that use them.
+// Guarantees: a node gets exactly the versions that one of its assignments, routes or orders names, as the store itself has it now, and the login
+// for its image. A person's reads, changes and refused requests are audited, and so is each internal certificate.
+import {
+  type BackupKeysAnswer,
+  type BackupKeysRequest,
+  type DigestsRequest,
+  type InstanceSecretsAnswer,
+  type InstanceSecretsRequest,
+  type PublicKeyRequest,
+  type LoginRequest,
+  type RouteSecretAnswer,
+  type RouteSecretRequest,
+  type SecretsAnswer,
+  type SecretsRequest,
+} from '#api/protocol.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Assignment, BackupRepository, VolumeOrder } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { imagesOfOrder } from '#model/volumes/orders.ts';
+import { internalCa, secretTitle } from '#model/secrets/secrets.ts';
+import type { StoreInspector } from '#ops/context.ts';
+import { secretsOf } from '#plan/secrets/access.ts';
+import { refusalOf } from '#plan/access/authorize.ts';
+import { hasRole, type Person } from '#plan/access/person.ts';
+import { readJoined } from '#store/assignments.ts';
+import { decryptContent, publicKeyOf } from '#store/secrets/age.ts';
+import { loginIn } from '#plan/secrets/logins.ts';
+import { type ImageUser, loginRefusal, routeRefusal } from '#plan/secrets/nodes.ts';
+import { blocksOf, deployerRate } from '#plan/secrets/space.ts';
+import { FailureLimit } from '#platform/net/rate-limit.ts';
+import type { Clock, ClusterLogin, Log, Store } from '#platform/ports.ts';
+import type { AuditChain } from '#store/audit/chain.ts';
+import { currentLogin } from '#store/secrets/logins.ts';
+import type { Vault } from '#store/secrets/vault.ts';
+import type { Refusals } from '#controller/certificates/handshake-refusals.ts';
+import { keepReserve } from '#controller/api/people/person-store.ts';
+import { checkLogin } from './registry-logins.ts';
+import { denied } from '#controller/certificates/sign.ts';
+import { digestsFor } from './tag-digests.ts';
+import type { Authority } from '#pki/ca/issue.ts';
+import { createRouteCa, issueForRoute, readRouteCa } from '#pki/ca/route-ca.ts';
+import { readCsr } from '#pki/x509/csr.ts';
+import { spiffeId } from '#pki/spiffe.ts';
+
+export interface SecretsApiOptions {
+  store: Store;
+  clock: Clock;
+  log: Log;
+  clusterId: string;
+  audit: AuditChain;
+  vault: Vault;
+  refusals: Refusals;
+  inspector?: StoreInspector;
+}
+
+export class SecretsApi {
+  readonly #options: SecretsApiOptions;
+  /** No node may push other acts out of the audit, whose length is limited. */
+  readonly #issued: FailureLimit;
+  readonly #written: FailureLimit;
+
+  constructor(options: SecretsApiOptions) {
+    this.#options = options;
+    this.#issued = new FailureLimit({ clock: options.clock, burst: 1000, refillMs: 10_000, maxAddresses: 4096 });
+    this.#written = new FailureLimit({ clock: options.clock, ...deployerRate, maxAddresses: 1 });
+  }
+
+  /** The caller must authenticate the node. Throws `api_denied`, and as `Vault.value`. */
+  async ofInstance(nodeId: string, request: InstanceSecretsRequest): Promise<InstanceSecretsAnswer> {
+    return this.#ofApp(await this.#assignment(nodeId, request));
+  }
+
+  /** As `ofInstance`. */
+  async ofOrder(nodeId: string, { order_id: id }: BackupKeysRequest): Promise<BackupKeysAnswer> {
+    const { app = {}, repository } = await this.orderOf(nodeId, id);
+    return { keys: { password: await this.#options.vault.repositoryPassword(repository.path) }, ...(await this.#ofApp(app)) };
+  }
+
+  /** Reads an order of the node that names a repository. Throws `api_denied`. */
+  async orderOf(nodeId: string, id: string): Promise<VolumeOrder & { repository: BackupRepository }> {
+    const { clusterId, store } = this.#options;
+    const [node, { kv }] = await Promise.all([
+      store.get(keyOf(clusterId, 'node', nodeId)),
+      store.get(keyOf(clusterId, 'volume-order', nodeId, id)),
+    ]);
+    const parsed = node.kv && kv && parseEntry(clusterId, kv);
+    const order = parsed?.ok && parsed.kind === 'volume-order' ? parsed.entry.record : undefined;
+    if (!order?.repository) throw denied(`the node ${nodeId} has no order ${id} with a repository`);
+    return { ...order, repository: order.repository };
+  }
+
+  async #ofApp(app: Pick<Assignment, 'run' | 'stack'>): Promise<InstanceSecretsAnswer> {
+    const { vault } = this.#options;
+    const used = secretsOf(app).flatMap(({ version, ...id }) => (version === undefined ? [] : [{ ...id, version }]));
+    const secrets: InstanceSecretsAnswer['secrets'] = [];
+    // One after another: the answers to hundreds of reads would arrive together, and block the event loop.
+    for (const id of used) secrets.push({ name: id.name, version: id.version, value: (await vault.value(id)).toString('base64') });
+    return { secrets };
+  }
+
+  /** As `ofInstance`. */
+  async loginOf(nodeId: string, { registry, ...request }: LoginRequest): Promise<ClusterLogin> {
+    const { vault } = this.#options;
+    const assignment = await ('order_id' in request ? this.#orderedImage(nodeId, request) : this.#assignment(nodeId, request));
+    const refusal = loginRefusal(assignment, registry);
+    if (refusal !== undefined) throw denied(refusal);
+    return currentLogin(vault, registry, assignment.stack);
+  }
+
+  /** The image that an order of the node names for a service. */
+  async #orderedImage(nodeId: string, { order_id: id, service }: { service: string; order_id: string }): Promise<ImageUser> {
+    const { clusterId, store } = this.#options;
+    const keys = [keyOf(clusterId, 'node', nodeId), keyOf(clusterId, 'volume-order', nodeId, id), keyOf(clusterId, 'service', service)];
+    const found = await Promise.all(keys.map((key) => store.get(key)));
+    const [node, order, owner] = found.map(({ kv }) => kv && parseEntry(clusterId, kv));
+    const images = node && order?.ok && order.kind === 'volume-order' ? imagesOfOrder(order.entry.record) : [];
+    const { image, image_digest: digest } = images.find((one) => one.service === service) ?? {};
+    if (image === undefined || !owner?.ok || owner.kind !== 'service')
+      throw denied(`the node ${nodeId} has no order ${id} with an image of ${service}`);
+    const { stack } = owner.entry.record;
+    return { service, instance_id: id, run: { image }, ...(digest && { image_digest: digest }), ...(stack && { stack }) };
+  }
+
+  async #assignment(nodeId: string, { instance_id: instance, service }: InstanceSecretsRequest): Promise<Assignment> {
+    const { clusterId, store } = this.#options;
+    const [node, parsed] = await Promise.all([
+      store.get(keyOf(clusterId, 'node', nodeId)),
+      readJoined(this.#options, keyOf(clusterId, 'assignment', nodeId, service, instance)),
+    ]);
+    if (node.kv && parsed?.ok && parsed.kind === 'assignment') return parsed.entry.record;
+    throw denied(`the instance ${service}/${instance} is not assigned to the node ${nodeId}`);
+  }
+
+  /** The caller must authenticate the node. Throws `api_denied`, and as `Vault.value`. */
+  async ofRoute(nodeId: string, asked: RouteSecretRequest): Promise<RouteSecretAnswer> {
+    const { audit, clock, clusterId, store, vault } = this.#options;
+    const read = async (kind: 'ingress' | 'liveness' | 'node') => (await store.get(keyOf(clusterId, kind, nodeId))).kv;
+    const [node, liveness, kv] = await Promise.all([read('node'), read('liveness'), read('ingress')]);
+    const parsed = kv && parseEntry(clusterId, kv);
+    const table = parsed?.ok && parsed.kind === 'ingress' ? parsed.entry.record : undefined;
+    const refusal = routeRefusal({ id: nodeId, exists: node !== undefined, isAlive: liveness !== undefined, table }, asked);
+    if (refusal !== undefined) throw denied(refusal);
+    if (!('host' in asked)) return { value: (await vault.value(asked)).toString('base64') };
+    const { csr_pem: csr, host } = asked;
+    if (this.#issued.fail(nodeId) === 'limited') throw denied(`the node ${nodeId} has asked for too many certificates`);
+    const certificate = issueForRoute(await this.#internalCa(), { host, publicKey: readCsr(csr).publicKey, now: clock.now() });
+    const actor = spiffeId({ clusterId, kind: 'node', name: nodeId });
+    const outcome = await audit.commit({ writes: [] }, [{ actor, action: 'certificate_issued', subject: `host/${host}`, result: 'done' }]);
+    if (outcome.status === 'failed') throw outcome.error;
+    return { value: Buffer.from(certificate).toString('base64') };
+  }
+
+  async #internalCa(): Promise<Authority> {
+    const { clock, clusterId, vault } = this.#options;
+    return readRouteCa(await vault.own(internalCa.name, () => createRouteCa(clusterId, clock.now())));
+  }
+
+  #charge(bytes: number): void {
+    for (let block = blocksOf(bytes); block > 0; block--)
+      if (this.#written.fail('deployer') === 'limited')
+        throw new PhotonError('too_many_requests', 'deployers have written or read too many secrets in a short time', {
+          next: 'Try again in a minute. See also: photoncloud-ctl audit list',
+        });
+  }
+
+  /** The caller must authenticate the person, and check the form of the request. */
+  async answer(person: Person, request: SecretsRequest | PublicKeyRequest | DigestsRequest): Promise<SecretsAnswer> {
+    const { refusals, vault } = this.#options;
+    if (request.action === 'public-key') return { public_key: await publicKeyOf(vault) };
+    if (request.action === 'digests') return { digests: await digestsFor(this.#options, person, request) };
+    const { action, is_encrypted: isEncrypted = false, name, scope, value = '', version } = request;
+    if (action === 'root') return { value: (await this.#internalCa()).certPem };
+    const content = { scope, name, value: Buffer.from(value, 'base64'), isEncrypted };
+    const [user, isOperator] = [person.name, hasRole(person, 'operator')];
+    const refusal = refusalOf(person, { type: 'secret', id: { scope, name }, isChange: ['create', 'set', 'delete'].includes(action) });
+    if (refusal !== undefined) {
+      refusals.note({ actor: user, action: 'secret_refused', subject: secretTitle(content), reason: action });
+      throw new PhotonError('api_denied', refusal, { where: secretTitle(content) });
+    }
+    // A read writes an audit record.
+    if (!isOperator && action !== 'version' && action !== 'fingerprints') this.#charge(content.value.length);
+    switch (action) {
+      case 'version':
+        return { version: (await vault.versionsOf([await decryptContent(vault, content)]))[0] ?? '' };
+      case 'fingerprints':
+        return vault.fingerprintsOf(content);
+      case 'create':
+      case 'set': {
+        await keepReserve(this.#options.inspector, person);
+        const plain = await decryptContent(vault, content);
+        const login = loginIn(plain);
+        const unchecked = login && (await checkLogin(isOperator, login.registry, plain.value));
+        return { ...(await vault.put(plain, user, action === 'create')), ...(unchecked !== undefined && { unchecked }) };
+      }
+      case 'read': {
+        const found = await vault.read({ scope, name }, version, user);
+        return { version: found.version, value: found.value.toString('base64') };
+      }
+      case 'delete':
+        await vault.delete(content, user);
+        return {};
+    }
+  }
+}

@@ -1,0 +1,213 @@
+// Runs several processes with the same services on the same ports, to use several cores. The kernel distributes connections among them
+// (SO_REUSEPORT); each has its own copy of the records, its own connections and its own balancing.
+// Guarantees: a service counts as served if every process serves it; an ended process is restarted; if this process ends or is killed, all
+// others end too, after their open streams.
+import { type ChildProcess, fork } from 'node:child_process';
+import { AggregatorRegistry, type Registry } from 'prom-client';
+import { contain } from '#platform/exceptions.ts';
+import type { Clock, Log } from '#platform/ports.ts';
+import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#model/network/sidecar-view.ts';
+import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
+import { countedTogether, type InboundCount, type ServedService } from './admin.ts';
+import type { MeshAgent } from './agent.ts';
+import { type Line, openLine } from '#mesh-agent/io/process-messages.ts';
+import { type Listening, listeningAt, reclaimPaths, workerVariable } from '#mesh-agent/io/listen.ts';
+import { listeningBefore, type Serving } from './handover.ts';
+
+/** Answers the parent process. Resolves `orphaned` when the parent has ended. */
+export function serveParent(agent: MeshAgent, registry: Registry): { orphaned: Promise<void>; parent: Line } {
+  const { promise: orphaned, resolve } = Promise.withResolvers<void>();
+  const parent = openLine(process, {
+    services: () => agent.services(),
+    connections: (service: string, instance: string | undefined) => agent.connections(service, instance),
+    live: (service: string) => agent.live(service),
+    endpoints: (service: string) => agent.endpoints(service),
+    policies: (service: string) => agent.policies(service),
+    takeRefusals: () => agent.takeRefusals(),
+    seenCalls: () => agent.seenCalls(),
+    reload: () => agent.reload(),
+    unready: () => agent.unready(),
+    metrics: () => registry.getMetricsAsJSON(),
+    hold: (isHeld: boolean) => agent.hold(isHeld),
+    hasBegun: () => agent.hasBegun(),
+    leave: (withinMs: number) => agent.leave(withinMs),
+    listeningAt,
+  });
+  process.once('disconnect', () => resolve());
+  return { orphaned, parent };
+}
+
+const againMs = 1000;
+
+interface WorkersOptions {
+  count: number;
+  log: Log;
+  clock: Clock;
+}
+
+interface Worker {
+  child: ChildProcess;
+  line: Line;
+}
+
+export class Workers implements Serving {
+  readonly #options: WorkersOptions;
+  readonly #count: number;
+  readonly #log: Log;
+  readonly #running = new Map<number, Worker>();
+  #stopping = false;
+
+  constructor(options: WorkersOptions) {
+    this.#options = options;
+    this.#count = options.count;
+    this.#log = options.log;
+  }
+
+  start(): void {
+    for (let index = 0; index < this.#count; index++) this.#start(index, (where) => listeningBefore(where, index));
+  }
+
+  async services(): Promise<ServedService[]> {
+    return servedByAll(await this.#ask<ServedService[]>('services'));
+  }
+
+  async connections(service: string, instance: string | undefined): Promise<InboundCount | undefined> {
+    return countedTogether(await this.#ask<InboundCount | undefined>('connections', service, instance));
+  }
+
+  async live(service: string): Promise<ConnectionView[]> {
+    return (await this.#ask<ConnectionView[]>('live', service)).flat();
+  }
+
+  async endpoints(service: string): Promise<EndpointsView> {
+    const all = await this.#ask<EndpointsView>('endpoints', service);
+    const known = all.find(({ exists }) => exists);
+    return { service, exists: known !== undefined, endpoints: known?.endpoints ?? [], ways: all.flatMap(({ ways }) => ways) };
+  }
+
+  async policies(service: string): Promise<PoliciesView> {
+    const all = await this.#ask<PoliciesView>('policies', service);
+    const pairs = new Map(all.flatMap((one) => one.pairs.map((pair) => [JSON.stringify(pair), pair])));
+    return { pairs: [...pairs.values()], policies: all[0]?.policies ?? [], stale_ms: Math.max(0, ...all.map((one) => one.stale_ms)) };
+  }
+
+  async takeRefusals(): Promise<Refusal[]> {
+    return (await this.#ask<Refusal[]>('takeRefusals')).flat();
+  }
+
+  async seenCalls(): Promise<CallView[]> {
+    return (await this.#ask<CallView[]>('seenCalls')).flat();
+  }
+
+  async reload(): Promise<ServedService[]> {
+    return servedByAll(await this.#ask<ServedService[]>('reload'));
+  }
+
+  async unready(): Promise<string | undefined> {
+    const all = await this.#ask<string | undefined>('unready');
+    const missing = this.#count - all.length;
+    const problems = new Set([
+      ...all.filter((one) => one !== undefined),
+      ...(missing > 0 ? [`${missing} of ${this.#count} processes are not running`] : []),
+    ]);
+    return problems.size === 0 ? undefined : [...problems].join('\n');
+  }
+
+  /** The sum of all processes, in the Prometheus format. */
+  async metrics(): Promise<string> {
+    return AggregatorRegistry.aggregate(await this.#ask<object[]>('metrics')).metrics();
+  }
+
+  async hold(isHeld: boolean): Promise<void> {
+    if (!isHeld) await reclaimPaths();
+    await this.#ask('hold', isHeld);
+  }
+
+  async hasBegun(): Promise<boolean> {
+    const all = await this.#ask<boolean>('hasBegun');
+    return all.length === this.#count && all.every((one) => one);
+  }
+
+  async leave(withinMs: number): Promise<void> {
+    await this.#ask('leave', withinMs);
+  }
+
+  /** The admin socket and the health port belong to this process itself. */
+  async listeningAt(where: string, worker: number): Promise<Listening> {
+    return listeningAt(where) ?? ((await this.#running.get(worker)?.line.ask('listeningAt', where))?.answer as Listening);
+  }
+
+  /** Resolves when all have ended. */
+  async stop(): Promise<void> {
+    this.#stopping = true;
+    await Promise.all(
+      [...this.#running.values()].map(({ child }) => new Promise<void>((resolve) => child.once('exit', () => resolve()).kill('SIGINT'))),
+    );
+  }
+
+  #start(index: number, listeningAt: (where: string) => Promise<Listening>): void {
+    const [, program = ''] = process.argv;
+    const child = fork(program, process.argv.slice(2), { env: { ...process.env, [workerVariable]: String(index) } });
+    const line = openLine(child, { listeningAt });
+    this.#running.set(index, { child, line });
+    // A process that could not be forked has no exit event.
+    child.on('error', (error) => (child.pid === undefined ? this.#ended(index, { err: error }) : undefined));
+    child.once('exit', (code, signal) => this.#ended(index, { code, signal }));
+  }
+
+  #ended(index: number, how: object): void {
+    this.#running.delete(index);
+    if (this.#stopping) return;
+    this.#startLater(index);
+    this.#log.error({ worker: index, ...how }, 'a process of the mesh agent ended and will be restarted');
+  }
+
+  #startLater(index: number): void {
+    const start = (): void => (this.#stopping ? undefined : this.#start(index, (where) => this.#listeningBeside(where)));
+    this.#options.clock.after(againMs, contain('worker', { destroy: () => this.#startLater(index) }, start));
+  }
+
+  /**
+   * The listening socket of another worker. A restarted one could not always open its own: sockets share a port only with those of the same
+   * user, and the existing ones may be from a sidecar that ran as root.
+   */
+  async #listeningBeside(where: string): Promise<Listening> {
+    for (const { line } of this.#running.values()) {
+      const found = (await line.ask('listeningAt', where))?.answer as Listening;
+      if (found !== undefined) return found;
+    }
+    return undefined;
+  }
+
+  /** The answers of all running processes that can answer. */
+  async #ask<T>(question: string, ...args: unknown[]): Promise<T[]> {
+    const answers = await Promise.all([...this.#running.values()].map(({ line }) => line.ask(question, ...args)));
+    return answers.flatMap((one) => (one ? [one.answer as T] : []));
+  }
+}
+
+/** A configuration, certificate or instance is in effect once every process has it. */
+function servedByAll(all: readonly ServedService[][]): ServedService[] {
+  const names = new Set(all.flatMap((services) => services.map(({ service }) => service)));
+  return [...names]
+    .sort((a, b) => (a < b ? -1 : 1))
+    .map((service) => {
+      const each = all.map((services) => services.find((one) => one.service === service));
+      const common = (of: 'instances' | 'trusts'): string[] =>
+        (each[0]?.[of] ?? []).filter((value) => each.every((one) => one?.[of].includes(value)));
+      const same = (of: 'config_digest' | 'fingerprint_sha256'): string => {
+        const value = each[0]?.[of] ?? '';
+        return each.every((one) => one?.[of] === value) ? value : '';
+      };
+      return {
+        service,
+        config_digest: same('config_digest'),
+        instances: common('instances'),
+        fingerprint_sha256: same('fingerprint_sha256'),
+        trusts: common('trusts'),
+        problems: [...new Set(each.flatMap((one) => one?.problems ?? []))],
+        taken: [...new Set(each.flatMap((one) => one?.taken ?? []))],
+        closed_streams: each.find((one) => one?.closed_streams)?.closed_streams,
+      };
+    });
+}

@@ -1,0 +1,159 @@
+// Copies all keys of a store, as bytes, into another one.
+// Guarantees: reads one revision, in pages, so that a store may be larger than memory; skips keys with a lease, which are only valid with
+// their owner; a copy can be read back and compared. Programs do not trust a cluster that was copied only in part.
+// Callers must: prevent other writes to the target.
+import { createHash, type Hash } from 'node:crypto';
+import { PhotonError } from '#model/core/errors.ts';
+import { compareLateRecords, isWrittenLast, kindOf, type LateRecord } from '#plan/store/migration.ts';
+import { EtcdConnection } from './connection.ts';
+import { revisionNumber } from './convert.ts';
+import type { StoreOptions } from '#store/options.ts';
+import { readPages } from './pages.ts';
+
+/** A key with its value, as bytes: a copy must not change invalid UTF-8. */
+export interface Item {
+  key: Buffer;
+  value: Buffer;
+  /** Creation revision, for kinds whose age matters. */
+  created?: number;
+}
+
+/** Identifies a set of keys and values. */
+export interface Sum {
+  count: number;
+  /** SHA-256 of all keys and values in order, in hex. */
+  digest: string;
+}
+
+/** Few, as the size of the values is unknown. */
+const firstKeys = 20;
+/** etcd accepts 128 operations and 1.5 MiB per transaction. */
+const maxPuts = 100;
+const maxBytes = 1_000_000;
+const zero = Buffer.from([0]);
+const readMs = { attemptMs: 5_000, totalMs: 10_000 };
+const writeMs = { attemptMs: 15_000, totalMs: 60_000 };
+
+/** Computes a `Sum`. The order of the items matters; their creation revisions do not. */
+export class Summing {
+  readonly #hash: Hash = createHash('sha256');
+  #count = 0;
+
+  add({ key, value }: Item): void {
+    const lengths = Buffer.alloc(8);
+    lengths.writeUInt32BE(key.length);
+    lengths.writeUInt32BE(value.length, 4);
+    this.#hash.update(lengths).update(key).update(value);
+    this.#count++;
+  }
+
+  sum(): Sum {
+    return { count: this.#count, digest: this.#hash.copy().digest('hex') };
+  }
+}
+
+/** Reads or writes all keys of one store, over a connection of its own. The caller must call `close`. */
+export class Transfer {
+  readonly #connection: EtcdConnection;
+  readonly #where: string;
+
+  constructor(options: StoreOptions) {
+    this.#connection = new EtcdConnection(options);
+    this.#where = options.endpoints.join(', ');
+  }
+
+  close(): void {
+    this.#connection.close();
+  }
+
+  /** All keys at `revision` (0: the newest), in order, page by page. */
+  async *read(revision = 0): AsyncGenerator<{ items: Item[]; leased: number; revision: number }> {
+    const options = { what: 'read all keys', where: this.#where, firstKeys, ...(revision > 0 && { revision }) };
+    for await (const page of readPages(this.#connection, { key: zero, range_end: zero }, options)) {
+      const items = page.kvs
+        .filter(({ lease }) => lease === '0')
+        .map(({ key, value, create_revision }) =>
+          isWrittenLast(kindOf(key.toString())) ? { key, value, created: revisionNumber(create_revision) } : { key, value },
+        );
+      yield { items, leased: page.kvs.length - items.length, revision: page.revision };
+    }
+  }
+
+  /** The newest revision. */
+  async revision(): Promise<number> {
+    const answer = await this.#connection.call({ what: 'read the revision', where: this.#where, ...readMs }, (client, limit) =>
+      client.kv.range({ key: zero, count_only: true }, limit),
+    );
+    return revisionNumber(answer.header.revision);
+  }
+
+  async isEmpty(): Promise<boolean> {
+    const found = await this.#connection.call({ what: 'check for existing keys', where: this.#where, ...readMs }, (client, limit) =>
+      client.kv.range({ key: zero, range_end: zero, limit: 1, keys_only: true }, limit),
+    );
+    return found.kvs.length === 0;
+  }
+
+  /** The value of a key. */
+  async get(key: Buffer): Promise<Buffer | undefined> {
+    const { kvs } = await this.#connection.call({ what: 'read a key', where: this.#where, ...readMs }, (client, limit) =>
+      client.kv.range({ key }, limit),
+    );
+    return kvs[0]?.value;
+  }
+
+  /** Writes all items; returns their checksum and the revision after the last write. */
+  async write(items: AsyncIterable<Item>): Promise<{ sum: Sum; revision: number }> {
+    const summing = new Summing();
+    const late: (Item & LateRecord)[] = [];
+    let waiting: Item[] = [];
+    let bytes = 0;
+    for await (const item of items) {
+      summing.add(item);
+      const kind = kindOf(item.key.toString());
+      if (isWrittenLast(kind)) {
+        late.push({ ...item, kind });
+        continue;
+      }
+      const size = item.key.length + item.value.length;
+      if (waiting.length >= maxPuts || bytes + size > maxBytes) {
+        await this.#put(waiting);
+        waiting = [];
+        bytes = 0;
+      }
+      waiting.push(item);
+      bytes += size;
+    }
+    let revision = await this.#put(waiting);
+    // Keys written in one transaction have the same age. Clusters come last, so that no program writes to an incomplete one.
+    const clusters = late.filter(({ kind }) => kind === 'cluster');
+    for (const item of late.sort(compareLateRecords)) if (item.kind !== 'cluster') revision = await this.#put([item]);
+    for (let at = 0; at < clusters.length; at += maxPuts) revision = await this.#put(clusters.slice(at, at + maxPuts));
+    return { sum: summing.sum(), revision };
+  }
+
+  async #put(items: readonly Item[]): Promise<number> {
+    const success = items.map(({ key, value }) => ({ request_put: { key, value } }));
+    const { header } = await this.#connection.call({ what: 'write keys', where: this.#where, ...writeMs }, (client, limit) =>
+      client.kv.txn({ success }, limit),
+    );
+    return revisionNumber(header.revision);
+  }
+
+  /** Checksum of all keys at a revision. */
+  async sum(revision: number): Promise<Sum> {
+    const summing = new Summing();
+    for await (const { items } of this.read(revision)) for (const item of items) summing.add(item);
+    return summing.sum();
+  }
+}
+
+/** Throws if the target does not contain what was written. */
+export function compareSums(expected: Sum, found: Sum, where: string): void {
+  if (expected.count === found.count && expected.digest === found.digest) return;
+  throw new PhotonError('store_foreign', `the store contains ${found.count} keys with digest ${found.digest.slice(0, 12)}`, {
+    where,
+    expected: `${expected.count} keys with digest ${expected.digest.slice(0, 12)}`,
+    next: 'Another program writes to this store, or it was not empty. Stop that program, and use an empty store',
+  });
+}

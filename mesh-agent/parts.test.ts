@@ -11,7 +11,8 @@ import type { PhotonError } from '#model/core/errors.ts';
 import { parseServiceConfig } from './config/config.ts';
 import { ConfigSource } from './config/config-watch.ts';
 import { classify, detect } from './io/protocol-detect.ts';
-import { connectTarget, destinationOf, type Scope, serviceOfHost } from './outbound/destination.ts';
+import { connectTarget, destinationOf } from './outbound/destination.ts';
+import { type HostScope, serviceOfHost } from '#mesh-agent/names/host-names.ts';
 
 const base = `[cluster]
 cluster_id = "demo"
@@ -82,7 +83,7 @@ describe('configuration', () => {
 });
 
 describe('names', () => {
-  const scope = (clusterId: string, own: Record<string, string> = {}): Scope => ({ clusterId, own: new Map(Object.entries(own)) });
+  const scope = (clusterId: string, own: Record<string, string> = {}): HostScope => ({ clusterId, own: new Map(Object.entries(own)) });
 
   it('prefers those of the own stack', () => {
     const shop = scope('demo', { db: 'shop-db', 'realtime-dev.shop': 'shop-realtime' });

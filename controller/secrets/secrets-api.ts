@@ -35,7 +35,7 @@ import type { AuditChain } from '#store/audit/chain.ts';
 import { currentLogin } from '#store/secrets/logins.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import type { Refusals } from '#controller/certificates/handshake-refusals.ts';
-import { keepReserve } from '#controller/api/people/person-store.ts';
+import { keepReserve } from '#controller/store/reserve.ts';
 import { checkLogin } from './registry-logins.ts';
 import { denied } from '#controller/certificates/sign.ts';
 import { digestsFor } from './tag-digests.ts';

@@ -1,7 +1,7 @@
 // Decides what a name means: a service of this cluster, nothing, or a name for the resolvers of the machine.
 import type { Answer } from 'dns-packet';
 import { trialHost } from '#model/network/trial.ts';
-import { serviceOfHost } from '#mesh-agent/outbound/destination.ts';
+import { serviceOfHost } from './host-names.ts';
 import { type AddressTable, noStack, type StackNames } from './address-table.ts';
 import { answerTo, parseQuery, type Query, rcodes } from './dns-message.ts';
 

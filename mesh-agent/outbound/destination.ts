@@ -2,31 +2,11 @@
 // Guarantees: accepts only names of this cluster: `creditservice`, `creditservice.mesh`, `creditservice.{cluster}.mesh`. The names of the
 // caller's stack have precedence. An underscore is like a hyphen, because services of compose files may be called `my_db`.
 import { isIP } from 'node:net';
-import type { CalledPort } from '#model/core/address.ts';
-import { CallFailure } from '#mesh-agent/io/call-failure.ts';
 import { serviceHeader } from '#mesh-agent/http1/reserved-headers.ts';
+import { CallFailure } from '#mesh-agent/io/call-failure.ts';
 import type { StackNames } from '#mesh-agent/names/address-table.ts';
-
-const label = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/;
-
-/** What host names mean to a caller. */
-export interface Scope {
-  clusterId: string;
-  /** Those of its stack. */
-  own: StackNames;
-}
-
-/** Service of a host name, or undefined if it is not a name of this cluster. */
-export function serviceOfHost(host: string, { clusterId, own }: Scope): string | undefined {
-  const name = host.toLowerCase().replaceAll('_', '-').replace(/\.$/, '');
-  for (const suffix of [`.${clusterId}.mesh`, '.mesh', '']) {
-    const service = name.endsWith(suffix) ? name.slice(0, name.length - suffix.length) : '';
-    const inStack = own.get(service);
-    if (inStack !== undefined) return inStack;
-    if (label.test(service)) return service;
-  }
-  return undefined;
-}
+import { type HostScope, serviceOfHost } from '#mesh-agent/names/host-names.ts';
+import type { CalledPort } from '#model/core/address.ts';
 
 export interface Destination extends CalledPort {
   /** In origin form. */
@@ -42,7 +22,7 @@ export interface Addressed {
 }
 
 /** Reads the absolute form, the header, or Host, in this order. Throws CallFailure bad_request or unknown_service. */
-export function destinationOf({ target, fields }: Addressed, scope: Scope): Destination {
+export function destinationOf({ target, fields }: Addressed, scope: HostScope): Destination {
   const named = fields.get(serviceHeader);
   const absolute = target.startsWith('/') || target === '*' ? undefined : parseAbsolute(target);
   const host = absolute?.host ?? fields.get('host') ?? '';
@@ -63,7 +43,7 @@ const resolved = new WeakMap<StackNames, Map<string, Resolved>>();
 const maxResolved = 1024;
 const maxResolvedLength = 256;
 
-function resolve(named: string | undefined, host: string, scope: Scope, usualPort: number | undefined): Resolved {
+function resolve(named: string | undefined, host: string, scope: HostScope, usualPort: number | undefined): Resolved {
   const service = serviceOfHost(named ?? hostnameOf(host), scope);
   if (service === undefined) {
     const found = named ?? (hostnameOf(host) || 'no host');
@@ -97,7 +77,7 @@ function portIn(host: string): number | undefined {
 }
 
 /** The target of `CONNECT name:port`. Throws CallFailure. */
-export function connectTarget(authority: string, scope: Scope): CalledPort {
+export function connectTarget(authority: string, scope: HostScope): CalledPort {
   const found = /^([^:\s]+):([0-9]{1,5})$/.exec(authority);
   const service = found?.[1] === undefined ? undefined : serviceOfHost(found[1], scope);
   if (!found) throw new CallFailure('bad_request', 'CONNECT needs name:port, such as creditservice:80');

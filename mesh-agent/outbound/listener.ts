@@ -23,7 +23,8 @@ import type { Http2Request } from '#mesh-agent/http2/request.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
 import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
 import type { StackNames } from '#mesh-agent/names/address-table.ts';
-import { connectTarget, type Destination, destinationOf, type Scope } from './destination.ts';
+import { connectTarget, type Destination, destinationOf } from './destination.ts';
+import type { HostScope } from '#mesh-agent/names/host-names.ts';
 import { ownInRequests } from '#mesh-agent/http1/reserved-headers.ts';
 import { type Joined, resetStream, splice } from '#mesh-agent/io/splice.ts';
 import { beginTrace, traceField } from '#mesh-agent/telemetry/trace-context.ts';
@@ -236,7 +237,7 @@ export class Outbound {
     call.target = await this.#options.calls.nameOf(called);
   }
 
-  async #scope(): Promise<Scope> {
+  async #scope(): Promise<HostScope> {
     const { clusterId, stackNames } = this.#options;
     return { clusterId, own: await stackNames() };
   }

@@ -1,6 +1,7 @@
 // The store and the audit, as one person may use them. The controller is root in the store, so these are all that an operation gets.
 // Guarantees: a record that the person may not read is absent, also in watches and in the result of a failed transaction, and no guard can
 // test it. A write is decided on the very revision that it replaces. Each act has the person as its actor.
+import { keepReserve } from '#controller/store/reserve.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { clusterPrefix, deployerPrefix, parseKey } from '#model/core/keys.ts';
 import type { OpContext, StackView } from '#ops/context.ts';
@@ -27,16 +28,6 @@ export function limitOfActs(clock: Clock): FailureLimit {
 
 /** A large record counts as several acts: controllers keep it in memory, and the store has it for all stacks. */
 const bytesPerAct = 4096;
-
-/** The store can't keep its reserve from deployers here, because it sees only the controller. Throws `store_full`. */
-export async function keepReserve(inspector: OpContext['inspector'], person: Person): Promise<void> {
-  if (hasRole(person, 'operator')) return;
-  const space = await inspector?.state().catch(() => undefined);
-  if (space?.isAlmostFull)
-    throw new PhotonError('store_full', 'the store is almost full: the rest is reserved for controllers and operators', {
-      next: 'Delete what you do not need, and ask an operator to make room: photoncloud-ctl doctor store',
-    });
-}
 
 export const seeRoles = 'To see your roles: photoncloud-ctl auth whoami';
 

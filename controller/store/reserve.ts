@@ -1,0 +1,14 @@
+// Keeps the store's last space for controllers and operators.
+import { PhotonError } from '#model/core/errors.ts';
+import type { OpContext } from '#ops/context.ts';
+import { hasRole, type Person } from '#plan/access/person.ts';
+
+/** The store can't keep its reserve from deployers here, because it sees only the controller. Throws `store_full`. */
+export async function keepReserve(inspector: OpContext['inspector'], person: Person): Promise<void> {
+  if (hasRole(person, 'operator')) return;
+  const space = await inspector?.state().catch(() => undefined);
+  if (space?.isAlmostFull)
+    throw new PhotonError('store_full', 'the store is almost full: the rest is reserved for controllers and operators', {
+      next: 'Delete what you do not need, and ask an operator to make room: photoncloud-ctl doctor store',
+    });
+}

@@ -20,7 +20,7 @@ import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { VolumeReport } from '#api/protocol.ts';
 import { askAddresses, askBackupKeys, askLogin, createSigner, reportPush, reportVolume, type SignerOptions } from '#api/signer-client.ts';
 import { reachRepository } from '#api/repository-client.ts';
-import { known } from '#ops/doctor/known.ts';
+import { known } from '#ops/store/known.ts';
 import { createAgent } from '#agent/loops/agent.ts';
 import { caddyAdminAddress, createCaddyAdmin } from '#agent/ingress/caddy.ts';
 import { clean } from './clean.ts';

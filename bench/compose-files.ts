@@ -5,7 +5,7 @@ import { globSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, dirname, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { readLocal } from '#cli/compose-bundle.ts';
+import { readLocal } from '#cli/stacks/compose-bundle.ts';
 import { inputOf, packBundle } from '#compose/bundle.ts';
 import { convertCompose } from '#compose/convert.ts';
 import type { Effect, Finding } from '#compose/file/findings.ts';

@@ -1,6 +1,6 @@
 // Input that a program parses on its event loop: the records of a large cluster, and the costliest input of an attacker.
 import assert from 'node:assert/strict';
-import { safe } from '#cli/commands/logs/print.ts';
+import { safe } from '#cli/logs/print.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { schemaOf } from '#model/validation/schema.ts';

@@ -4,13 +4,13 @@ import { globSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { parseAllDocuments } from 'yaml';
-import { readLocal } from '#cli/compose-bundle.ts';
+import { readLocal } from '#cli/stacks/compose-bundle.ts';
 import { packBundle } from '#compose/bundle.ts';
 import { describeFinding } from '#compose/file/findings.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { type Consent, GrantNeeded } from '#ops/grants/requests.ts';
+import { type Consent, GrantNeeded } from '#ops/write/grant-requests.ts';
 import * as ops from '#ops/index.ts';
-import type { Written } from '#ops/records/written.ts';
+import type { Written } from '#ops/store/written.ts';
 import { imagesOf, MemoryAgents, putAlive } from '#ops/testing/agents.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';
 

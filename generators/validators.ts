@@ -9,7 +9,7 @@ import { formats } from '#model/validation/formats.ts';
 
 const root = join(import.meta.dirname, '..');
 /** Directories whose config-schema.ts exports the schema of a configuration as `schema`. */
-const configs = ['agent/config', 'controller/config', 'mesh-agent/config', 'src/cli'];
+const configs = ['agent/config', 'controller/config', 'mesh-agent/config', 'src/cli/core'];
 
 /** Modules that ajv's code needs at run time, and how ours import them. */
 const runtime: Record<string, { call: string; from: string; import: string }> = {

@@ -8,7 +8,7 @@ import { type GoneInstance, type LogItem, type LogQuery, ownPrograms } from '#ap
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import type { Driver } from '#agent/core/driver.ts';
 import type { LogFiles } from '#agent/processes/log-file.ts';
-import { LogArchive } from '#agent/explain/logs/log-archive.ts';
+import { LogArchive } from '#agent/logs/log-archive.ts';
 import type { LogRequest, LogSource } from './logs.ts';
 
 /** Name of the agent's own output among those of processes. */

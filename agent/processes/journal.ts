@@ -5,7 +5,7 @@ import { spawn } from 'node:child_process';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { timestamp } from '#model/core/time.ts';
-import { LineSplitter } from '#plan/explain/logs/lines.ts';
+import { LineSplitter } from '#plan/logs/lines.ts';
 import type { Clock, Output } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { defaultPath } from './launch.ts';

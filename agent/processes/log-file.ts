@@ -10,7 +10,7 @@ import { KeyedMutex } from '#platform/keyed-mutex.ts';
 import type { Clock } from '#platform/ports.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
-import { LineSplitter, type SplitLine } from '#plan/explain/logs/lines.ts';
+import { LineSplitter, type SplitLine } from '#plan/logs/lines.ts';
 
 const mostBytes = 16 * 2 ** 20;
 const chunkBytes = 65_536;

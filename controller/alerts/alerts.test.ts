@@ -3,7 +3,7 @@ import { test, type TestContext } from 'node:test';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { covers, keyOf } from '#model/core/keys.ts';
-import { addAlertChannel, deleteAlertChannel, testAlertChannel } from '#ops/alerts.ts';
+import { addAlertChannel, deleteAlertChannel, testAlertChannel } from '#ops/explain/alerts.ts';
 import { collect, opContext, putAs, settle } from '#ops/testing/context.ts';
 import { vaultOf } from '#ops/testing/secrets.ts';
 import type { Alert } from '#plan/explain/problems/alerts.ts';

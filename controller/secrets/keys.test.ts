@@ -15,7 +15,7 @@ import type { MasterKeys, SecretValue } from '#model/core/generated.ts';
 import { keyOf, prefixOf, secretsPrefix } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { type KeysContext, rotateKey, splitNewKey, unsealKey } from '#ops/secrets/master-key.ts';
-import { clusterStatus } from '#ops/status.ts';
+import { clusterStatus } from '#ops/explain/status.ts';
 import { collect, putAs } from '#ops/testing/context.ts';
 import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { openCaDirectory } from '#pki/ca/ca-directory.ts';

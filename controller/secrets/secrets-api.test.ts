@@ -17,7 +17,7 @@ import { deployerPrefix, keyOf, prefixOf } from '#model/core/keys.ts';
 import { schemaOf } from '#model/validation/schema.ts';
 import { largestSecretBytes } from '#model/secrets/secrets.ts';
 import { timestamp } from '#model/core/time.ts';
-import { type Secrets, withSecrets } from '#ops/secrets/context.ts';
+import { type Secrets, withSecrets } from '#ops/core/secret-values.ts';
 import { opContext } from '#ops/testing/context.ts';
 import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { type CaDirectory, openCaDirectory } from '#pki/ca/ca-directory.ts';

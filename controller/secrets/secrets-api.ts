@@ -20,7 +20,7 @@ import type { Assignment, BackupRepository, VolumeOrder } from '#model/core/gene
 import { keyOf } from '#model/core/keys.ts';
 import { imagesOfOrder } from '#model/volumes/orders.ts';
 import { internalCa, secretTitle } from '#model/secrets/secrets.ts';
-import type { StoreInspector } from '#ops/context.ts';
+import type { StoreInspector } from '#ops/core/context.ts';
 import { secretsOf } from '#plan/secrets/access.ts';
 import { refusalOf } from '#plan/access/authorize.ts';
 import { hasRole, type Person } from '#plan/access/person.ts';

@@ -3,7 +3,7 @@ import type { ClusterSection } from '#platform/config.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { Log, Store } from '#platform/ports.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
-import type { StoreInspector } from '#ops/context.ts';
+import type { StoreInspector } from '#ops/core/context.ts';
 import { openStoreAccess } from '#store/etcd/access.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { logContact, storeOptions } from '#store/options.ts';

@@ -1,6 +1,6 @@
 // Keeps the store's last space for controllers and operators.
 import { PhotonError } from '#model/core/errors.ts';
-import type { OpContext } from '#ops/context.ts';
+import type { OpContext } from '#ops/core/context.ts';
 import { hasRole, type Person } from '#plan/access/person.ts';
 
 /** The store can't keep its reserve from deployers here, because it sees only the controller. Throws `store_full`. */

@@ -17,7 +17,7 @@ import { createScratch, freePort, patienceMs, type Program, processesNaming, typ
 import { isObject } from '#model/core/json.ts';
 import { presentedRoot } from '#api/find-root.ts';
 import { readLogin } from '#cli/api/logins.ts';
-import { resolveSettings } from '#cli/options.ts';
+import { resolveSettings } from '#cli/core/options.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';

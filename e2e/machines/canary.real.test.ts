@@ -4,7 +4,7 @@ import { after, afterEach, before, type TestContext, test } from 'node:test';
 import { checkAccessible, startBrowser } from '#e2e/harness/browser.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { call, failures, probing, readyInstances, steadyCalls } from '#e2e/scenarios/support.ts';
-import type { CanaryCalls } from '#ops/agents/canary.ts';
+import type { CanaryCalls } from '#ops/explain/canary.ts';
 import { type InstalledCluster, installCluster, type Person } from './cluster.ts';
 import { busyboxImage } from './images.ts';
 

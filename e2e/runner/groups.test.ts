@@ -9,7 +9,7 @@ const group = (...files: string[]): Group[] => groupsOf(files, (file) => (file.i
 const filesOf = (...files: string[]): string[][] => group(...files).map((one) => one.files);
 
 test('unit tests of a folder share a process', () => {
-  const files = ['agent/a.test.ts', 'agent/state/b.test.ts'];
+  const files = ['agent/a.test.ts', 'agent/store/b.test.ts'];
   assert.deepEqual(filesOf(...files), [files]);
 });
 

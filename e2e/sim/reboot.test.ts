@@ -1,7 +1,7 @@
 // `node reboot` in the simulation, with the real operation, agents and controllers.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { previewReboot, startReboot, waitRebooted } from '#ops/nodes/reboot.ts';
+import { previewReboot, startReboot, waitRebooted } from '#ops/reboots/reboot.ts';
 import { collect } from '#ops/testing/context.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { openAuditChain } from '#store/audit/chain.ts';

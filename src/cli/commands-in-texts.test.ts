@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { globSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { findKind } from '#ops/records/kinds.ts';
+import { findKind } from '#ops/store/kinds.ts';
 import { runHere } from '#cli/testing/run.ts';
 
 /** The usage line of a command: `photoncloud-ctl node uncordon [options] <node>`. */

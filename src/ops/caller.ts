@@ -1,6 +1,6 @@
 // What an operation needs of its caller's machine. A controller asks the caller for it, and never uses its own.
-import type { ImagesContext } from './agents/images.ts';
-import type { DoctorContext } from './doctor/diagnose.ts';
+import type { ImagesContext } from '#ops/images/push.ts';
+import type { DoctorContext } from '#ops/explain/doctor/diagnose.ts';
 import type { OneOffContext } from './jobs/one-off.ts';
 import type { StackContext } from './stacks/directories.ts';
 

@@ -3,13 +3,13 @@
 // Its docstring ends with `@role ROLE[ for stacks][, changes][, secret]`: see `OperationRule`.
 
 // Writing records
-export { applyDocuments, diffDocuments, putRecord } from './apply/apply.ts';
-export { readForEdit, writeEdit } from './apply/edit.ts';
-export { deleteRecords } from './records/delete.ts';
-export { bindVolume } from './records/bind-volume.ts';
-export { cancelMove, chooseVolume, copyVolume, listMoves, moveVolume, waitMove } from './moves.ts';
-export { startEmpty } from './records/start-empty.ts';
-export { releaseVolumes } from './records/release-volumes.ts';
+export { applyDocuments, diffDocuments, putRecord } from '#ops/records/apply.ts';
+export { readForEdit, writeEdit } from '#ops/records/edit.ts';
+export { deleteRecords } from '#ops/write/delete.ts';
+export { bindVolume } from '#ops/volumes/bind.ts';
+export { cancelMove, chooseVolume, copyVolume, listMoves, moveVolume, waitMove } from '#ops/moves/moves.ts';
+export { startEmpty } from '#ops/volumes/start-empty.ts';
+export { releaseVolumes } from '#ops/volumes/release.ts';
 
 // Grants
 export { addGrant, listGrants, readForRevocation, revokeGrant } from './grants/grants.ts';
@@ -18,7 +18,7 @@ export { addGrant, listGrants, readForRevocation, revokeGrant } from './grants/g
 export { deleteSecret, listSecrets, readPublicKey, secretHistory, setSecret, showSecret } from './secrets/secrets.ts';
 
 // Registry logins
-export { listLogins, loginRegistry, logoutRegistry } from './registries.ts';
+export { listLogins, loginRegistry, logoutRegistry } from '#ops/images/registries.ts';
 
 // Tokens, sessions and passkeys
 export {
@@ -30,31 +30,31 @@ export {
   listPasskeys,
   listSessions,
   revokeApiToken,
-} from './credentials.ts';
+} from '#ops/access/credentials.ts';
 
 // Reading records
-export { followEvents, listEvents } from './events.ts';
-export { describeRecords } from './records/describe.ts';
+export { followEvents, listEvents } from '#ops/explain/events.ts';
+export { describeRecords } from '#ops/explain/describe.ts';
 export { getRecords, listRecords } from './records/get.ts';
-export { completeName } from './records/short-names.ts';
+export { completeName } from '#ops/store/short-names.ts';
 export { watchRecords } from './records/watch.ts';
 
 // Explaining
-export { diagnoseCluster } from './doctor/diagnose.ts';
-export { clusterStatus, listProblems } from './status.ts';
-export { explainSubject } from './why.ts';
+export { diagnoseCluster } from '#ops/explain/doctor/diagnose.ts';
+export { clusterStatus, listProblems } from '#ops/explain/status.ts';
+export { explainSubject } from '#ops/explain/why.ts';
 
 // Backups of volumes
 export { includeInBackups } from './backups/coverage.ts';
 export { listBackups, readBackupAccess, runBackup, waitBackup } from './backups/backups.ts';
-export { restoreBackup, restoreRevision } from './backups/restore.ts';
+export { restoreBackup, restoreRevision } from '#ops/moves/restore.ts';
 export { addBackupTarget, listBackupTargets, removeBackupTarget } from './backups/targets.ts';
 
 // Alerts
-export { addAlertChannel, deleteAlertChannel, listAlertChannels, testAlertChannel } from './alerts.ts';
+export { addAlertChannel, deleteAlertChannel, listAlertChannels, testAlertChannel } from '#ops/explain/alerts.ts';
 
 // Rollouts
-export { compareCanary } from './agents/canary.ts';
+export { compareCanary } from '#ops/explain/canary.ts';
 export {
   compareRevisions,
   pauseRollout,
@@ -64,9 +64,9 @@ export {
   rolloutHistory,
   rolloutStatus,
   undoRollout,
-} from './rollouts.ts';
-export { scaleServices } from './scale.ts';
-export { waitGone, waitServices } from './wait/services.ts';
+} from '#ops/apps/rollouts.ts';
+export { scaleServices } from '#ops/apps/scale.ts';
+export { waitGone, waitServices } from '#ops/apps/wait/services.ts';
 
 // Jobs and stacks
 export { listJobs, listRuns } from './jobs/list.ts';
@@ -91,38 +91,38 @@ export { renewCertificates, revokeCertificates } from './certificates/revoke.ts'
 export { verifyCertificate } from './certificates/verify.ts';
 export { deleteNode, leaveNode } from './nodes/delete.ts';
 export { cordonNode, drainNode, resumeNode, uncordonNode, waitDrained } from './nodes/intent.ts';
-export { cancelRebalance, previewRebalance, startRebalance, waitRebalanced } from './nodes/rebalance.ts';
-export { cancelReboot, previewReboot, startReboot, waitRebooted } from './nodes/reboot.ts';
-export { addDevice, deleteDevice } from './nodes/devices.ts';
+export { cancelRebalance, previewRebalance, startRebalance, waitRebalanced } from '#ops/moves/rebalance.ts';
+export { cancelReboot, previewReboot, startReboot, waitRebooted } from '#ops/reboots/reboot.ts';
+export { addDevice, deleteDevice } from '#ops/network/devices.ts';
 export { labelNode } from './nodes/labels.ts';
 export { createToken, revokeToken } from './nodes/tokens.ts';
 export { approveMachine, listPendingMachines, rejectMachine } from './nodes/waiting-machines.ts';
-export { listHostCertificates, readInternalRoot } from './tls.ts';
+export { listHostCertificates, readInternalRoot } from '#ops/ingress/tls.ts';
 
 // The master key
 export { rotateKey, splitNewKey, unsealKey } from './secrets/master-key.ts';
 
 // Recovery
-export { confirmRestore, readRestore, setNodeAddress } from './restore.ts';
+export { confirmRestore, readRestore, setNodeAddress } from '#ops/install/restore.ts';
 
 // Upgrades
-export { finishUpgrade, readUpgradeState } from './upgrade.ts';
+export { finishUpgrade, readUpgradeState } from '#ops/install/upgrade.ts';
 
 // Roles
-export { canI, whoAmI } from './auth.ts';
+export { canI, whoAmI } from '#ops/access/auth.ts';
 
 // Policies and audit
-export { listAudit, verifyAudit } from './audit/read.ts';
-export { listCalls } from './policies/calls.ts';
-export { explainPolicy } from './policies/explain.ts';
-export { suggestMissingPolicies } from './policies/suggestions.ts';
+export { listAudit, verifyAudit } from '#ops/access/audit.ts';
+export { listCalls } from '#ops/network/calls.ts';
+export { explainPolicy } from '#ops/network/explain.ts';
+export { suggestMissingPolicies } from '#ops/network/suggestions.ts';
 
 // Through agents
-export { findDebugInstance, findRunningInstances } from './agents/debug.ts';
-export { pushImage } from './agents/images.ts';
-export { readFailedOutput, readLastOutput } from './agents/logs/last-output.ts';
-export { readLogs } from './agents/logs/read.ts';
-export { findTunnelDestination } from './agents/tunnels.ts';
-export { listUsage, usageHistory, watchUsage } from './agents/usage.ts';
-export { deleteVolume } from './agents/volumes/delete.ts';
-export { listVolumes, showVolume } from './agents/volumes/read.ts';
+export { findDebugInstance, findRunningInstances } from '#ops/apps/debug.ts';
+export { pushImage } from '#ops/images/push.ts';
+export { readFailedOutput, readLastOutput } from '#ops/explain/last-output.ts';
+export { readLogs } from '#ops/logs/read.ts';
+export { findTunnelDestination } from '#ops/network/tunnels.ts';
+export { listUsage, usageHistory, watchUsage } from '#ops/explain/usage.ts';
+export { deleteVolume } from '#ops/volumes/delete.ts';
+export { listVolumes, showVolume } from '#ops/volumes/read.ts';

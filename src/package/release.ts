@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import { copyFile, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { nativeName, programs } from '#build.ts';
-import { scripts } from '#cli/commands/completion/scripts.ts';
+import { scripts } from '#cli/completion/scripts.ts';
 import type { Architecture, ReleaseInfo } from '#model/install/installation.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import type { Release } from '#platform/system/release.ts';

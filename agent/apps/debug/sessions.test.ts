@@ -6,7 +6,7 @@ import { after, before, beforeEach, test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { noFunctions } from '#agent/testing/no-functions.ts';
 import { type AgentApi, openAgentApi } from '#agent/api/server.ts';
-import { converse } from '#cli/commands/debug/index.ts';
+import { converse } from '#cli/apps/debug.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import type { NodePolicy } from '#model/core/generated.ts';

@@ -11,7 +11,7 @@ import Docker from 'dockerode';
 import { type AgentApi, openAgentApi } from '#agent/api/server.ts';
 import { debugLabel, labelNames } from './container-spec.ts';
 import { createDockerEngine } from './engine.ts';
-import { converse } from '#cli/commands/debug/index.ts';
+import { converse } from '#cli/apps/debug.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';

@@ -6,7 +6,7 @@ import { copyCommand, copyProbe } from '#agent/apps/debug/copy-command.ts';
 import type { DebugRun } from '#agent/apps/debug/sessions.ts';
 import { type CopyRequest, type DebugRequest, outputStreams } from '#api/debug-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { FrameSplitter } from '#plan/explain/logs/docker-frames.ts';
+import { FrameSplitter } from '#plan/logs/docker-frames.ts';
 import type { Clock } from '#platform/ports.ts';
 import { engineError, refusalOf } from './errors.ts';
 

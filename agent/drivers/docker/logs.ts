@@ -6,7 +6,7 @@ import type { Clock } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { containerName } from '#model/apps/unit-names.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
-import { DockerFrames, positionOf, sinceFor } from '#plan/explain/logs/docker-frames.ts';
+import { DockerFrames, positionOf, sinceFor } from '#plan/logs/docker-frames.ts';
 import { dockerClient, type EngineSocket } from './client.ts';
 import { isAttached, labelsOf } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';

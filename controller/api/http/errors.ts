@@ -4,7 +4,7 @@ import { STATUS_CODES } from 'node:http';
 import type { FastifyRequest } from 'fastify';
 import type { ApiError } from '#api/people-protocol.ts';
 import { asPhotonError, type ErrorClass, type ErrorCode, PhotonError } from '#model/core/errors.ts';
-import { GrantNeeded } from '#ops/grants/requests.ts';
+import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import type { Log } from '#platform/ports.ts';
 
 /** An error whose status does not follow from its code. */

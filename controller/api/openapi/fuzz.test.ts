@@ -13,7 +13,7 @@ import { kinds } from '#model/core/kinds.ts';
 import fc from '#model/testing/fast-check.ts';
 import { formats } from '#model/validation/formats.ts';
 import { schemaOf } from '#model/validation/schema.ts';
-import { allKinds } from '#ops/records/kinds.ts';
+import { allKinds } from '#ops/store/kinds.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { openApi } from './document.ts';
 import { type ApiSchema, json, type Route } from './routes.ts';

@@ -5,7 +5,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { type ChangeNotice, changesPath } from '#api/people-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { clusterPrefix, keyOf, parseKey } from '#model/core/keys.ts';
-import { kindOf } from '#ops/records/kinds.ts';
+import { kindOf } from '#ops/store/kinds.ts';
 import type { WatchEvent } from '#platform/ports.ts';
 import { withSharedWatch } from '#store/shared-watch.ts';
 import { contextFor } from './context.ts';

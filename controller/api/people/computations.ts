@@ -30,7 +30,7 @@ export class Computations {
     return this.#inTurn(`run ${person}`, signal, async () => runWithin(this.#longestMs, work));
   }
 
-  /** Runs a parser of src/ops/parsers.ts in the worker. Throws what the parser throws, and as `run`. */
+  /** Runs a parser of src/ops/write/parsers.ts in the worker. Throws what the parser throws, and as `run`. */
   parse(person: string, signal: AbortSignal, name: string, input: unknown[]): Promise<unknown> {
     return this.#inTurn(`run ${person}`, signal, () => this.#worker.run({ name, input, mostMs: this.#longestMs }));
   }

@@ -5,7 +5,7 @@ import { after, before, describe, test } from 'node:test';
 import { changesPath, loginPaths, operationPath, sessionKeyHeader, sessionKeyProtocol } from '#api/people-protocol.ts';
 import { sweep } from '#controller/access/expired-tokens.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
-import type { CredentialSummary } from '#ops/credentials.ts';
+import type { CredentialSummary } from '#ops/access/credentials.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { startTestApi, type TestApi, type TestRequest } from './testing/api.ts';
 import { audited, browserOf, halvesOf, linkOf, post, sessionOf } from './testing/logins.ts';

@@ -7,7 +7,7 @@ import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type Account, type OidcProvider, startOidcProvider } from '#e2e/harness/servers/oidc-provider.ts';
 import { keyOf } from '#model/core/keys.ts';
-import type { CredentialSummary } from '#ops/credentials.ts';
+import type { CredentialSummary } from '#ops/access/credentials.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { startTestApi, type TestApi } from './testing/api.ts';
 import { audited, browserOf, halvesOf, post, sessionOf } from './testing/logins.ts';

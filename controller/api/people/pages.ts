@@ -2,7 +2,7 @@
 // Guarantees: all pages of a list show the store at one revision, from any controller.
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
-import type { OpContext } from '#ops/context.ts';
+import type { OpContext } from '#ops/core/context.ts';
 import type { Store } from '#platform/ports.ts';
 import { overriding } from '#store/overriding.ts';
 

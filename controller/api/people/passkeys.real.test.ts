@@ -5,7 +5,7 @@ import { type Browser, chromium, type Page } from 'playwright-core';
 import { loginPaths } from '#api/people-protocol.ts';
 import { startsRealPart } from '#e2e/harness/real-parts.ts';
 import { patienceMs } from '#e2e/harness/scratch.ts';
-import type { CredentialSummary } from '#ops/credentials.ts';
+import type { CredentialSummary } from '#ops/access/credentials.ts';
 import { startTestApi, type TestApi, type TestRequest } from './testing/api.ts';
 import { browserOf, halvesOf, post, sessionOf } from './testing/logins.ts';
 

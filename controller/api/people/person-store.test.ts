@@ -6,8 +6,8 @@ import { clusterPrefix, deployerPrefix, idFields, keyOf, reportsPrefix, secretsP
 import { type Kind, type KindInfo, kinds } from '#model/core/kinds.ts';
 import { explain } from '#model/explain/reasons.ts';
 import * as ops from '#ops/index.ts';
-import { readValid } from '#ops/records/change.ts';
-import { testWrite } from '#ops/records/write-access.ts';
+import { readValid } from '#ops/store/change.ts';
+import { testWrite } from '#ops/store/write-access.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';
 import { isAllowed, type PersonRole, personRoles, storeRoles } from '#plan/access/access-roles.ts';
 import type { RoleBinding } from '#plan/access/person.ts';

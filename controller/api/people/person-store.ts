@@ -4,8 +4,8 @@
 import { keepReserve } from '#controller/store/reserve.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { clusterPrefix, deployerPrefix, parseKey } from '#model/core/keys.ts';
-import type { OpContext, StackView } from '#ops/context.ts';
-import { nameOf } from '#ops/records/kinds.ts';
+import type { OpContext, StackView } from '#ops/core/context.ts';
+import { nameOf } from '#ops/store/kinds.ts';
 import { type AccessFacts, redactionOf, refusalOf, scopeOf } from '#plan/access/authorize.ts';
 import { hasRole, type Person, roleIn, stacksWith } from '#plan/access/person.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';

@@ -4,7 +4,7 @@ import type { FastifyInstance } from 'fastify';
 import { type Answer, answerPath, largestChunk, type OperationLine, type Question } from '#api/people-protocol.ts';
 import { errorCodes, PhotonError } from '#model/core/errors.ts';
 import { isObject } from '#model/core/json.ts';
-import type { PlacedInstance } from '#ops/agents/context.ts';
+import type { PlacedInstance } from '#ops/core/agents.ts';
 import type { CallerPorts } from '#ops/caller.ts';
 import type { RouteAnswer } from '#plan/explain/doctor/ingress.ts';
 import { isImageId } from '#plan/images/reference.ts';

@@ -8,7 +8,7 @@ import { after, before, test } from 'node:test';
 import { Command } from '@commander-js/extra-typings';
 import { answerPath, mediaTypes, operationPath, portsHeader, type Question } from '#api/people-protocol.ts';
 import { Answers } from '#cli/api/answers.ts';
-import { addEditCommand } from '#cli/commands/edit.ts';
+import { addEditCommand } from '#cli/records/edit.ts';
 import { testContext } from '#cli/testing/context.ts';
 import { runHere } from '#cli/testing/run.ts';
 import type { ComposeBundle } from '#compose/bundle.ts';

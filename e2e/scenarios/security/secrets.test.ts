@@ -13,7 +13,7 @@ import { first } from '#e2e/scenarios/killing.ts';
 import { apply, eventually, instances, nodesActive, nodesOf, probing, readyInstances, rollOut } from '#e2e/scenarios/support.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { secretsPrefix } from '#model/core/keys.ts';
-import { allKinds } from '#ops/records/kinds.ts';
+import { allKinds } from '#ops/store/kinds.ts';
 import { secureStore } from './securing.ts';
 import { denied, held, rootsOf, storeAs } from './stolen.ts';
 

@@ -5,7 +5,7 @@ import type { WebSocket } from 'ws';
 import { type Answer, largestChunk, type Question } from '#api/people-protocol.ts';
 import type { ComposeBundle } from '#compose/bundle.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { Channels } from '#ops/agents/context.ts';
+import type { Channels } from '#ops/core/agents.ts';
 import type { CallerPorts } from '#ops/caller.ts';
 import type { OperationName } from '#ops/types.ts';
 

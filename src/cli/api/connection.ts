@@ -8,7 +8,7 @@ import { urlToHttpOptions } from 'node:url';
 import { unreachable } from '#api/client.ts';
 import { type ApiError, mediaTypes } from '#api/people-protocol.ts';
 import { errorCodes, PhotonError } from '#model/core/errors.ts';
-import { type AccessRequest, GrantNeeded } from '#ops/grants/requests.ts';
+import { type AccessRequest, GrantNeeded } from '#ops/write/grant-requests.ts';
 import { openResponse, readBody } from '#platform/net/http-request.ts';
 import { asFileError } from '#platform/system/files.ts';
 import { systemClock } from '#platform/time/clock.ts';

@@ -3,7 +3,7 @@
 import { dirname, join } from 'node:path';
 import { PhotonError } from '#model/core/errors.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { type Environment, type GlobalFlags, ownConfigFile, resolveSettings } from '#cli/options.ts';
+import { type Environment, type GlobalFlags, ownConfigFile, resolveSettings } from '#cli/core/options.ts';
 
 export type Credential = { token: string } | { cert_file: string; key_file: string };
 

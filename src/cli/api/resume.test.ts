@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { JobRun } from '#model/core/generated.ts';
-import type { EventDocument } from '#ops/events.ts';
+import type { EventDocument } from '#ops/explain/events.ts';
 import { testContext } from '#cli/testing/context.ts';
 import { resumptions as rows } from './resume.ts';
 

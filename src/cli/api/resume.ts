@@ -4,7 +4,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { newOutput } from '#plan/jobs/progress.ts';
 import type { RecordChange } from '#ops/records/watch.ts';
 import type { InputOf, OperationName, ProgressOf, ResultOf } from '#ops/types.ts';
-import type { Context } from '#cli/context.ts';
+import type { Context } from '#cli/core/context.ts';
 
 /** The state of one call. */
 export interface Resumption<Input, Progress, Result> {

@@ -1,8 +1,8 @@
 // The error rates of a rollout with canaries, for `rollout status` and `why`.
 import { asPhotonError } from '#model/core/errors.ts';
-import type { CanaryCalls } from '#ops/agents/canary.ts';
+import type { CanaryCalls } from '#ops/explain/canary.ts';
 import { describeCalls } from '#plan/explain/usage/calls.ts';
-import type { Context } from '#cli/context.ts';
+import type { Context } from '#cli/core/context.ts';
 
 /** Never rejects: the rest of the answer is useful without the figures. */
 export async function readCanaryCalls({ ops }: Context, service: string): Promise<{ calls?: CanaryCalls; lines: string[] }> {

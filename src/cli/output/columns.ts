@@ -16,7 +16,7 @@ import { age } from '#model/core/duration.ts';
 import type { Problem } from '#model/core/problem.ts';
 import { routeText } from '#model/ingress/routes.ts';
 import type { ListedRecord } from '#ops/records/get.ts';
-import { recordOfDocument } from '#ops/records/read.ts';
+import { recordOfDocument } from '#ops/store/read.ts';
 import { type Cell, cut, type Tone } from './table.ts';
 
 /** Data from other records that a table shows. */

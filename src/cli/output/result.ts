@@ -1,7 +1,7 @@
 // Prints the results of operations. The only place that knows the output formats: JSON and YAML are the result itself.
 import { stringify } from 'yaml';
-import type { Changed } from '#ops/records/change.ts';
-import type { Context, StoreContext } from '#cli/context.ts';
+import type { Changed } from '#ops/store/change.ts';
+import type { Context, StoreContext } from '#cli/core/context.ts';
 import { visible } from './table.ts';
 
 /** Prints a result as JSON or YAML, or calls `print` to show it to people. Await the call if `print` is asynchronous. */

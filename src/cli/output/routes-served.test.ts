@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf } from '#model/core/keys.ts';
 import { explain } from '#model/explain/reasons.ts';
-import { parseManifests } from '#ops/apply/manifest.ts';
+import { parseManifests } from '#ops/write/manifest.ts';
 import { type TestContext, testContext } from '#cli/testing/context.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
 import { showWait } from './wait.ts';
-import { waitServices } from '#ops/wait/services.ts';
-import { planChanges } from '#ops/apply/write.ts';
+import { waitServices } from '#ops/apps/wait/services.ts';
+import { planChanges } from '#ops/write/write.ts';
 
 const service = (name: string, host = 'shop.example') => ({
   name,

@@ -2,10 +2,10 @@
 import { describeFinding } from '#compose/file/findings.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { PlannedChange } from '#ops/apply/change.ts';
+import type { PlannedChange } from '#ops/write/change.ts';
 import type { StackEvent } from '#ops/stacks/events.ts';
 import type { ServiceState } from '#ops/stacks/state.ts';
-import type { Terminal } from '#cli/context.ts';
+import type { Terminal } from '#cli/core/context.ts';
 import { follow } from './result.ts';
 import { visible } from './table.ts';
 import { printChanges, printDeleteWarnings, printDone, printWriteErrors } from './written.ts';

@@ -4,8 +4,8 @@ import { lastFailedRuns } from '#model/jobs/failed-runs.ts';
 import { parseKey } from '#model/core/keys.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import type { ListedRecord } from '#ops/records/get.ts';
-import { recordOfDocument } from '#ops/records/read.ts';
-import type { Context, Terminal } from '#cli/context.ts';
+import { recordOfDocument } from '#ops/store/read.ts';
+import type { Context, Terminal } from '#cli/core/context.ts';
 import { type TableRecord, tableOf, type View } from './columns.ts';
 import { type Cell, renderTable } from './table.ts';
 

@@ -4,7 +4,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { type TestContext, testContext } from '#cli/testing/context.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
 import { showWait } from './wait.ts';
-import { waitGone, waitServices } from '#ops/wait/services.ts';
+import { waitGone, waitServices } from '#ops/apps/wait/services.ts';
 
 const serviceKey = keyOf('demo', 'service', 'web');
 const statusKey = keyOf('demo', 'service-status', 'web');

@@ -3,10 +3,10 @@ import type { Clock } from '#platform/ports.ts';
 import { age } from '#model/core/duration.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import { adviceOn } from '#model/explain/advice.ts';
-import type { StoreEvent } from '#ops/stream.ts';
+import type { StoreEvent } from '#ops/core/stream.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
-import type { Wait, WaitResult } from '#ops/wait/rows.ts';
-import type { Context, Terminal } from '#cli/context.ts';
+import type { Wait, WaitResult } from '#ops/store/wait-rows.ts';
+import type { Context, Terminal } from '#cli/core/context.ts';
 import { follow, progressContext } from './result.ts';
 import { cut, paint, visible } from './table.ts';
 

@@ -1,12 +1,12 @@
 // Prints the results of writes and deletions, and previews of changes.
 import { count } from '#model/core/count.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
-import type { PlannedChange, Verdict } from '#ops/apply/change.ts';
-import type { Preview } from '#ops/apply/preview.ts';
-import { describeDifference } from '#ops/records/differences.ts';
-import type { Written } from '#ops/records/written.ts';
-import type { Context, Terminal } from '#cli/context.ts';
-import { printRequests } from '#cli/host-access.ts';
+import type { PlannedChange, Verdict } from '#ops/write/change.ts';
+import type { Preview } from '#ops/write/preview.ts';
+import { describeDifference } from '#ops/store/differences.ts';
+import type { Written } from '#ops/store/written.ts';
+import type { Context, Terminal } from '#cli/core/context.ts';
+import { printRequests } from './host-access.ts';
 import { printResult } from './result.ts';
 import { paint, type Tone, visible } from './table.ts';
 

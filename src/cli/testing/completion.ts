@@ -9,7 +9,7 @@ import { programFile } from '#e2e/harness/programs.ts';
 import { startStore } from '#e2e/harness/etcd.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { openEtcd } from '#store/etcd/client.ts';
-import { scripts } from '#cli/commands/completion/scripts.ts';
+import { scripts } from '#cli/completion/scripts.ts';
 
 /** The built program: completion runs it for each tab, and it starts much faster than its sources. */
 const ctl = programFile('ctl');

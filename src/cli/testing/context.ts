@@ -3,8 +3,8 @@ import { Readable, Writable } from 'node:stream';
 import * as operations from '#ops/index.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { opContext, type TestOpContext } from '#ops/testing/context.ts';
-import type { DirectContext } from '#cli/context.ts';
-import { directOperations } from '#cli/operations.ts';
+import type { DirectContext } from '#cli/core/context.ts';
+import { directOperations } from '#cli/core/operations.ts';
 import { execute } from '#cli/program.ts';
 
 export interface TestContext extends DirectContext, TestOpContext {

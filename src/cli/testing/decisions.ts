@@ -7,7 +7,7 @@ import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/
 import { memoryOfRecords } from '#plan/explain/why/why.ts';
 import { progressOf } from '#plan/apps/rollouts/progress.ts';
 import { drainProgress } from '#ops/nodes/drain-progress.ts';
-import { exitCodeOfRun } from '#cli/commands/job.ts';
+import { exitCodeOfRun } from '#cli/jobs/job.ts';
 import { runProgress } from '#plan/jobs/progress.ts';
 import { ctl, testContext } from './context.ts';
 import { putAs } from '#ops/testing/context.ts';

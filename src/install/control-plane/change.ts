@@ -7,7 +7,7 @@ import { count } from '#model/core/count.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Controller } from '#model/core/generated.ts';
 import { etcdPaths } from '#model/install/installation.ts';
-import { entryOf, listKind } from '#ops/records/read.ts';
+import { entryOf, listKind } from '#ops/store/read.ts';
 import {
   checkVersions,
   clientUrl,
@@ -22,7 +22,7 @@ import {
 import { listMembers } from '#store/etcd/members.ts';
 import { insist } from '#install/machine/admin.ts';
 import { printTroubles } from '#install/machine/machine.ts';
-import type { DirectContext } from '#cli/context.ts';
+import type { DirectContext } from '#cli/core/context.ts';
 import type { Destinations } from '#install/ssh/destinations.ts';
 import { printResult } from '#cli/output/result.ts';
 import { renderTable, visible } from '#cli/output/table.ts';

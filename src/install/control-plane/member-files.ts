@@ -19,7 +19,7 @@ import { changeMachine, requireRelease } from '#install/machine/machine.ts';
 import { type Administrator, asAdministrator } from '#install/store/admin.ts';
 import type { StoreCa } from '#install/store/certificates.ts';
 import { writeMemberFiles } from '#install/store/members.ts';
-import type { DirectContext } from '#cli/context.ts';
+import type { DirectContext } from '#cli/core/context.ts';
 
 export const etcd = unitPrograms['photoncloud-etcd'];
 export const controller = unitPrograms['photoncloud-controller'];

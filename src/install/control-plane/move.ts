@@ -21,7 +21,7 @@ import { readState } from '#store/etcd/members.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { insist } from '#install/machine/admin.ts';
 import { copyBetween } from '#install/store/export-import.ts';
-import type { DirectContext } from '#cli/context.ts';
+import type { DirectContext } from '#cli/core/context.ts';
 import { etcd, idsOf, settingsOf, withStore, writeCertificates, writeEtcdSettings } from './member-files.ts';
 
 const embedded = unitPrograms['photoncloud-chainfire'];

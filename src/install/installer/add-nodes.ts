@@ -4,10 +4,10 @@ import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
 import { installPaths } from '#model/install/installation.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { findJoinTarget, type NewNodeOptions, refuseIgnoredOptions } from '#ops/nodes/join-target.ts';
+import { findJoinTarget, type NewNodeOptions, refuseIgnoredOptions } from '#ops/certificates/join-target.ts';
 import { createToken, revokeToken } from '#ops/nodes/tokens.ts';
-import { readMeta } from '#ops/policies/meta.ts';
-import { entryOf, listKind } from '#ops/records/read.ts';
+import { readMeta } from '#ops/network/meta.ts';
+import { entryOf, listKind } from '#ops/store/read.ts';
 import type { Trouble } from '#plan/explain/doctor/finding.ts';
 import {
   describeScript,
@@ -20,11 +20,11 @@ import {
 import { checkFit, checkMeshFit } from '#plan/install/upgrade/upgrade.ts';
 import { ownRelease, type Release } from '#platform/system/release.ts';
 import { insist } from '#install/machine/admin.ts';
-import type { DirectContext } from '#cli/context.ts';
+import type { DirectContext } from '#cli/core/context.ts';
 import { rememberDestination, rememberedDestination } from '#install/ssh/destinations.ts';
 import { copyRelease, withReleases } from '#install/ssh/releases.ts';
 import { checkDestination, openShell, quote, type RootShell } from '#install/ssh/shell.ts';
-import type { Environment } from '#cli/options.ts';
+import type { Environment } from '#cli/core/options.ts';
 import { printResult } from '#cli/output/result.ts';
 import { visible } from '#cli/output/table.ts';
 

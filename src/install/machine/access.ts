@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { installPaths } from '#model/install/installation.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { saveCredentials } from '#install/store/client-config.ts';
-import type { Environment } from '#cli/options.ts';
+import type { Environment } from '#cli/core/options.ts';
 import { runAsAdmin } from './admin.ts';
-import type { InstallHost } from '#cli/commands/install/command.ts';
+import type { InstallHost } from '#cli/install/install.ts';
 import { outputOf } from './facts.ts';
 
 export interface SudoUser {

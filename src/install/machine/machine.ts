@@ -9,9 +9,9 @@ import { runProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { linkRelease, ownRelease, type Release } from '#platform/system/release.ts';
 import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
-import type { Terminal } from '#cli/context.ts';
+import type { Terminal } from '#cli/core/context.ts';
 import { paint, visible } from '#cli/output/table.ts';
-import type { InstallHost } from '#cli/commands/install/command.ts';
+import type { InstallHost } from '#cli/install/install.ts';
 import { askDocker, readMachine } from './facts.ts';
 
 const byHand = 'docs/install.md#install-by-hand';

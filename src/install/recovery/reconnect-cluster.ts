@@ -1,18 +1,18 @@
 // cluster reconnect: points the first machine's programs, then all nodes, at its address.
 // Guarantees: stops no app. One failed node does not stop the others, and the command can be repeated.
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
-import { confirmRestore, readRestore, setNodeAddress } from '#ops/restore.ts';
+import { confirmRestore, readRestore, setNodeAddress } from '#ops/install/restore.ts';
 import { clientUrl } from '#plan/install/control-plane.ts';
 import { type NodeState, readNodeState, restoreRisks } from '#plan/install/recovery/restore.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { changeSettings } from '#install/machine/settings.ts';
-import type { DirectContext } from '#cli/context.ts';
+import type { DirectContext } from '#cli/core/context.ts';
 import { openNodeShell } from '#install/ssh/destinations.ts';
 import { checkDestination, openShell, quote, type RootShell } from '#install/ssh/shell.ts';
-import type { Environment } from '#cli/options.ts';
+import type { Environment } from '#cli/core/options.ts';
 import { printResult } from '#cli/output/result.ts';
 import { visible } from '#cli/output/table.ts';
-import { listKind } from '#ops/records/read.ts';
+import { listKind } from '#ops/store/read.ts';
 import { recordsOf } from '#plan/core/entries.ts';
 
 interface ReconnectOptions {

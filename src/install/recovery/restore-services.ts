@@ -8,15 +8,15 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import { installPaths } from '#model/install/installation.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { commitAudited, retryOnConflict } from '#ops/audit/commit.ts';
+import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
 import type { NewBackupTarget } from '#ops/backups/targets.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
-import { createMove, moveRows } from '#ops/moves.ts';
-import { changeRecord } from '#ops/records/change.ts';
-import { readSnapshot } from '#ops/records/snapshot.ts';
+import { createMove, moveRows } from '#ops/moves/moves.ts';
+import { changeRecord } from '#ops/store/change.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
-import { type Row, type Rows, waitRows } from '#ops/wait/rows.ts';
-import { serviceRows } from '#ops/wait/services.ts';
+import { type Row, type Rows, waitRows } from '#ops/store/wait-rows.ts';
+import { serviceRows } from '#ops/apps/wait/services.ts';
 import { createContext } from '#plan/core/cluster/context.ts';
 import { isFaulty, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
@@ -34,11 +34,11 @@ import {
   withMissingPaths,
 } from '#plan/install/recovery/total-loss.ts';
 import { deleteNodeKeys } from '#store/node-keys.ts';
-import type { DirectContext } from '#cli/context.ts';
+import type { DirectContext } from '#cli/core/context.ts';
 import { visible } from '#cli/output/table.ts';
 import { showWait } from '#cli/output/wait.ts';
 import { adminEnvironment, insist } from '#install/machine/admin.ts';
-import type { InstallHost } from '#cli/commands/install/command.ts';
+import type { InstallHost } from '#cli/install/install.ts';
 import { type FoundBackup, readUnfinished, runningAmong, saveUnfinished, type Unfinished } from './restore.ts';
 
 const servicesMs = 600_000;

@@ -5,7 +5,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { type Environment, stateDirectory } from '#cli/options.ts';
+import { type Environment, stateDirectory } from '#cli/core/options.ts';
 import { openShell, type RootShell, type ShellContext } from './shell.ts';
 
 export interface Destinations {

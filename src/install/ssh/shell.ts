@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { runProgram } from '#platform/system/exec.ts';
-import type { Terminal } from '#cli/context.ts';
+import type { Terminal } from '#cli/core/context.ts';
 import { visible } from '#cli/output/table.ts';
 
 export interface RootShell {

@@ -7,8 +7,8 @@ import { openStoreAccess, type StoreAccess } from '#store/etcd/access.ts';
 import { refuseNewerCluster } from '#store/format-guard.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { saveCredentials } from './client-config.ts';
-import type { DirectContext } from '#cli/context.ts';
-import { entryOf, readOne } from '#ops/records/read.ts';
+import type { DirectContext } from '#cli/core/context.ts';
+import { entryOf, readOne } from '#ops/store/read.ts';
 import { type CaSource, StoreCa } from './certificates.ts';
 import { commonCa, type Member, readMember } from './members.ts';
 

@@ -9,7 +9,7 @@ import { isChainAhead, kindOf, withRaisedEpoch } from '#plan/store/migration.ts'
 import type { SavedUsers } from '#plan/access/user-changes.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { compareSums, type Item, type Sum, Transfer } from '#store/etcd/copy.ts';
-import type { StoreContext } from '#cli/context.ts';
+import type { StoreContext } from '#cli/core/context.ts';
 import {
   type ExportFacts,
   isDirectory,

@@ -5,7 +5,7 @@ import { diskFiles } from '#platform/system/files.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { storeFiles, storeFilesDir } from '#plan/store/store-tls.ts';
 import { Machine } from './processes.ts';
-import type { DirectContext } from '#cli/context.ts';
+import type { DirectContext } from '#cli/core/context.ts';
 import { type CaSource, StoreCa } from './certificates.ts';
 import { writeMemberFiles } from './members.ts';
 

@@ -5,7 +5,7 @@ import { readPassphrase } from '#pki/ca/passphrase.ts';
 import { type ClusterSection, readTable } from '#platform/config.ts';
 import { asAdministrator } from '#install/store/admin.ts';
 import { exportStore } from '#install/store/export-import.ts';
-import type { DirectContext } from '#cli/context.ts';
+import type { DirectContext } from '#cli/core/context.ts';
 
 const readSettings = (): Promise<{ cluster?: ClusterSection; api?: { passphrase_file?: string } }> =>
   readTable(unitPrograms['photoncloud-controller'].settings);

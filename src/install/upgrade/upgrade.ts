@@ -5,16 +5,16 @@ import { count } from '#model/core/count.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import { installPaths, type ReleaseInfo } from '#model/install/installation.ts';
 import { timestamp } from '#model/core/time.ts';
-import { readMeta } from '#ops/policies/meta.ts';
-import { finishUpgrade, readUpgradeState } from '#ops/upgrade.ts';
+import { readMeta } from '#ops/network/meta.ts';
+import { finishUpgrade, readUpgradeState } from '#ops/install/upgrade.ts';
 import * as plan from '#plan/install/upgrade/upgrade.ts';
 import { version } from '#platform/version.ts';
 import { insist } from '#install/machine/admin.ts';
-import type { DirectContext } from '#cli/context.ts';
+import type { DirectContext } from '#cli/core/context.ts';
 import { openNodeShell } from '#install/ssh/destinations.ts';
 import { copyRelease, withReleases } from '#install/ssh/releases.ts';
 import type { RootShell } from '#install/ssh/shell.ts';
-import type { Environment } from '#cli/options.ts';
+import type { Environment } from '#cli/core/options.ts';
 import { printResult } from '#cli/output/result.ts';
 
 interface Run extends DirectContext {

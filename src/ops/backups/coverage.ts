@@ -1,10 +1,10 @@
 // Includes data in backups, or excludes it. The choice is in the cluster's record, so that it survives each deployment.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
-import type { OpContext } from '#ops/context.ts';
-import { changeRecord } from '#ops/records/change.ts';
-import { checkExists } from '#ops/records/read.ts';
-import { readSnapshot } from '#ops/records/snapshot.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { changeRecord } from '#ops/store/change.ts';
+import { checkExists } from '#ops/store/read.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
 import { backupSettingsOf, coverageOf, isSingleFile, networkDataOf } from '#plan/backups/settings.ts';
 import { dataOf } from '#plan/backups/subject.ts';
 

@@ -7,11 +7,11 @@ import type { CertificateAuthorities, Controller } from '#model/core/generated.t
 import { keyOf } from '#model/core/keys.ts';
 import type { Explained } from '#model/explain/reasons.ts';
 import { timestamp } from '#model/core/time.ts';
-import { changeOf, commitAudited } from '#ops/audit/commit.ts';
-import type { OpContext } from '#ops/context.ts';
-import { readValid, validated } from '#ops/records/change.ts';
-import { entryOf, listKind } from '#ops/records/read.ts';
-import { readSnapshot } from '#ops/records/snapshot.ts';
+import { changeOf, commitAudited } from '#ops/store/audited-commit.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { readValid, validated } from '#ops/store/change.ts';
+import { entryOf, listKind } from '#ops/store/read.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
 import { type GenerationFacts, recordsOf } from '#pki/ca/authority-record.ts';
 import { evaluateRotation, type Rotation } from '#plan/certificates/ca-rotation.ts';
 import { createContext } from '#plan/core/cluster/context.ts';

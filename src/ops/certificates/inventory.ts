@@ -4,11 +4,11 @@ import type { CertificateAuthorities } from '#model/core/generated.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { certificateInventory, type CertificateRecords, type InventoryEntry } from '#plan/certificates/inventory.ts';
-import type { OpContext } from '#ops/context.ts';
-import { checkExists, entryOf, listKind, readOne } from '#ops/records/read.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { checkExists, entryOf, listKind, readOne } from '#ops/store/read.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { isIssuing } from '#plan/certificates/ca-record.ts';
-import { stream, type WarningEvent } from '#ops/stream.ts';
+import { stream, type WarningEvent } from '#ops/core/stream.ts';
 
 /** Reads all certificate records. Skips invalid ones, with a warning. */
 export async function readCertificateRecords(context: OpContext, emit: (event: WarningEvent) => void): Promise<CertificateRecords> {

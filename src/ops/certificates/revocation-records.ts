@@ -4,8 +4,8 @@ import type { RevokedCertificate } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import type { Write } from '#store/commit.ts';
-import type { OpContext } from '#ops/context.ts';
-import { entryOf, readOne } from '#ops/records/read.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { entryOf, readOne } from '#ops/store/read.ts';
 
 /** Skips certificates with an existing revocation that is at least as early and as strict. */
 export async function revocationWrites(context: OpContext, revoked: readonly RevokedCertificate[]): Promise<Write[]> {

@@ -8,16 +8,16 @@ import { timestamp } from '#model/core/time.ts';
 import type { CertificateRecords } from '#plan/certificates/inventory.ts';
 import { type IssuanceRecords, type Revocation, revocationsOf } from '#plan/certificates/revocation.ts';
 import type { Write } from '#store/commit.ts';
-import { commitAudited, retryOnConflict } from '#ops/audit/commit.ts';
-import type { OpContext } from '#ops/context.ts';
+import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
+import type { OpContext } from '#ops/core/context.ts';
 import { readCertificateRecords } from './inventory.ts';
-import { findJoinTarget } from '#ops/nodes/join-target.ts';
-import { readOne } from '#ops/records/read.ts';
+import { findJoinTarget } from './join-target.ts';
+import { readOne } from '#ops/store/read.ts';
 import { revocationWrites } from './revocation-records.ts';
 import { count } from '#model/core/count.ts';
-import { validated } from '#ops/records/change.ts';
-import { idOf } from '#ops/records/kinds.ts';
-import { stream, type WarningEvent } from '#ops/stream.ts';
+import { validated } from '#ops/store/change.ts';
+import { idOf } from '#ops/store/kinds.ts';
+import { stream, type WarningEvent } from '#ops/core/stream.ts';
 
 /** Selects certificates by holder, by node, or by the first digits of a fingerprint. */
 export interface CertificateSelector {

@@ -5,11 +5,11 @@ import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
 import { askForTrustedRoots } from '#api/find-root.ts';
 import { trustAnchors, verifyPeer } from '#pki/verify.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';
-import type { OpContext } from '#ops/context.ts';
+import type { OpContext } from '#ops/core/context.ts';
 import { readCertificateRecords } from './inventory.ts';
-import { entryOf, listKind } from '#ops/records/read.ts';
+import { entryOf, listKind } from '#ops/store/read.ts';
 import { timestamp } from '#model/core/time.ts';
-import { stream, type WarningEvent } from '#ops/stream.ts';
+import { stream, type WarningEvent } from '#ops/core/stream.ts';
 
 /** A peer's verdict on a certificate. `reason` is a code, and `message` its sentence. */
 export type CertificateVerdict = { fingerprint_sha256: string; spiffe_id?: string } & (

@@ -4,13 +4,13 @@
 import { PhotonError } from '#model/core/errors.ts';
 import type { MTLSPolicy, Service } from '#model/core/generated.ts';
 import { type SecretContent, type SecretId, secretKey } from '#model/secrets/secrets.ts';
-import { manifestOf } from '#ops/apply/manifest.ts';
-import type { OpContext } from '#ops/context.ts';
+import { manifestOf } from '#ops/write/manifest.ts';
+import type { OpContext } from '#ops/core/context.ts';
 import { ensureRun } from '#ops/jobs/runs.ts';
-import { checkChange, readValid } from '#ops/records/change.ts';
-import { readOne, readServices } from '#ops/records/read.ts';
+import { checkChange, readValid } from '#ops/store/change.ts';
+import { readOne, readServices } from '#ops/store/read.ts';
 import { planSecrets, writeSecrets } from '#ops/secrets/change.ts';
-import { type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
+import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { hasRole } from '#plan/access/person.ts';
 import {
   type Database,

@@ -5,16 +5,16 @@ import { prefixOf } from '#model/core/keys.ts';
 import { count } from '#model/core/count.ts';
 import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
 import { type SecretId, stackOfScope } from '#model/secrets/secrets.ts';
-import type { Consent } from '#ops/grants/requests.ts';
+import type { Consent } from '#ops/write/grant-requests.ts';
 import { isOver } from '#plan/jobs/progress.ts';
 import { ensureRun, runRows, runsOf } from '#ops/jobs/runs.ts';
-import { readValid } from '#ops/records/change.ts';
-import { readServices } from '#ops/records/read.ts';
-import { restartService } from '#ops/rollouts.ts';
-import type { SecretsContext } from '#ops/secrets/context.ts';
+import { readValid } from '#ops/store/change.ts';
+import { readServices } from '#ops/store/read.ts';
+import { restartService } from '#ops/apps/rollouts.ts';
+import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { setSecret } from '#ops/secrets/secrets.ts';
-import type { Rows } from '#ops/wait/rows.ts';
-import { serviceRows } from '#ops/wait/services.ts';
+import type { Rows } from '#ops/store/wait-rows.ts';
+import { serviceRows } from '#ops/apps/wait/services.ts';
 import {
   type Database,
   databasesOn,

@@ -3,13 +3,13 @@
 import { PhotonError } from '#model/core/errors.ts';
 import type { Resources, ServiceStatus, Volume } from '#model/core/generated.ts';
 import type { SecretId } from '#model/secrets/secrets.ts';
-import { manifestOf } from '#ops/apply/manifest.ts';
-import type { OpContext } from '#ops/context.ts';
-import { type Changed, changeRecord, readValid, validated } from '#ops/records/change.ts';
-import { checkExists, entryOf, idsOfFound, listKind, readOne, readServices } from '#ops/records/read.ts';
-import type { Written } from '#ops/records/written.ts';
+import { manifestOf } from '#ops/write/manifest.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { type Changed, changeRecord, readValid, validated } from '#ops/store/change.ts';
+import { checkExists, entryOf, idsOfFound, listKind, readOne, readServices } from '#ops/store/read.ts';
+import type { Written } from '#ops/store/written.ts';
 import { planSecrets, writeSecrets } from '#ops/secrets/change.ts';
-import { type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
+import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import {
   adminSecretOf,
   allowedStacksOf,

@@ -1,13 +1,13 @@
 // The steps of the operations that change a database server. Each can be repeated.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
-import { manifestOf } from '#ops/apply/manifest.ts';
-import { planChanges, writeChanges } from '#ops/apply/write.ts';
-import type { OpContext } from '#ops/context.ts';
+import { manifestOf } from '#ops/write/manifest.ts';
+import { planChanges, writeChanges } from '#ops/write/write.ts';
+import type { OpContext } from '#ops/core/context.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
-import type { Written } from '#ops/records/written.ts';
+import type { Written } from '#ops/store/written.ts';
 import type { MessageEvent } from '#ops/stacks/events.ts';
-import { type Rows, waitRows } from '#ops/wait/rows.ts';
+import { type Rows, waitRows } from '#ops/store/wait-rows.ts';
 
 export type Steps<Result> = AsyncGenerator<MessageEvent, Result>;
 

@@ -2,18 +2,18 @@
 import type { Grant } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { planChanges, writeChanges } from '#ops/apply/write.ts';
-import type { OpContext } from '#ops/context.ts';
-import { readValid } from '#ops/records/change.ts';
-import { deleteFound } from '#ops/records/delete.ts';
-import { nameOf } from '#ops/records/kinds.ts';
-import { checkExists, entryOf, type Found, idsOfFound, listKind, notFound, readOne } from '#ops/records/read.ts';
-import { testWrite } from '#ops/records/write-access.ts';
-import type { Written } from '#ops/records/written.ts';
+import { planChanges, writeChanges } from '#ops/write/write.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { readValid } from '#ops/store/change.ts';
+import { deleteFound } from '#ops/write/delete.ts';
+import { nameOf } from '#ops/store/kinds.ts';
+import { checkExists, entryOf, type Found, idsOfFound, listKind, notFound, readOne } from '#ops/store/read.ts';
+import { testWrite } from '#ops/store/write-access.ts';
+import type { Written } from '#ops/store/written.ts';
 import { requestedWorkload } from '#plan/apps/services/grant-changes.ts';
 import { type GrantGap, requestGap, runGap, workloadOfAssignment } from '#plan/grants/grants.ts';
-import { GrantRecords } from './records.ts';
-import type { Consent } from './requests.ts';
+import { GrantRecords } from '#ops/write/grant-records.ts';
+import type { Consent } from '#ops/write/grant-requests.ts';
 import { reservedBy } from '#plan/grants/reserved.ts';
 
 /** A grant, and what uses it. Of an invalid record, only `service` is known. */

@@ -6,9 +6,9 @@ import type { JobRun } from '#model/core/generated.ts';
 import { nextStep } from '#model/explain/advice.ts';
 import { editCommand } from '#model/core/commands.ts';
 import type { Mirror } from '#store/mirror.ts';
-import type { OpContext } from '#ops/context.ts';
-import { findKind, parseIds } from '#ops/records/kinds.ts';
-import { entryOf, type Found, findRecords, idsOfFound, listKind } from '#ops/records/read.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { findKind, parseIds } from '#ops/store/kinds.ts';
+import { entryOf, type Found, findRecords, idsOfFound, listKind } from '#ops/store/read.ts';
 
 /** Sorts by the creation of the records; invalid ones come last. */
 export function newestFirst(found: readonly Found[]): Found[] {

@@ -1,9 +1,9 @@
 // Lists jobs and their runs.
 import { PhotonError } from '#model/core/errors.ts';
 import type { JobRun, Service, ServiceStatus } from '#model/core/generated.ts';
-import type { OpContext } from '#ops/context.ts';
-import { readValid } from '#ops/records/change.ts';
-import { checkExists, entryOf, idsOfFound, listKind, printable } from '#ops/records/read.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { readValid } from '#ops/store/change.ts';
+import { checkExists, entryOf, idsOfFound, listKind, printable } from '#ops/store/read.ts';
 import { newestFirst } from './find-run.ts';
 import { isOver } from '#plan/jobs/progress.ts';
 import type { RunDocument } from './runs.ts';

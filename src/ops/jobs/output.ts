@@ -5,9 +5,9 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { JobOutput, JobRun } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
-import type { OpContext } from '#ops/context.ts';
-import { documentOf, listKind, reportedPrefixes } from '#ops/records/read.ts';
-import { type StoreEvent, stream, withMirror } from '#ops/stream.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { documentOf, listKind, reportedPrefixes } from '#ops/store/read.ts';
+import { type StoreEvent, stream, withMirror } from '#ops/core/stream.ts';
 import { latestRunOf, runIn } from './find-run.ts';
 import { isOver, newOutput } from '#plan/jobs/progress.ts';
 

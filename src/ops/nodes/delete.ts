@@ -11,14 +11,14 @@ import { tokenState } from '#plan/nodes/admission.ts';
 import { nodeDeleted, revocationsOf } from '#plan/certificates/revocation.ts';
 import type { Write } from '#store/commit.ts';
 import { deleteNodeKeys } from '#store/node-keys.ts';
-import { commitAudited, type OwnAct, retryOnConflict } from '#ops/audit/commit.ts';
-import type { OpContext } from '#ops/context.ts';
-import { entryOf, type Found, listKind, notFound, readOne } from '#ops/records/read.ts';
+import { commitAudited, type OwnAct, retryOnConflict } from '#ops/store/audited-commit.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { entryOf, type Found, listKind, notFound, readOne } from '#ops/store/read.ts';
 import { revocationWrites } from '#ops/certificates/revocation-records.ts';
-import { refuseNodeInUse } from '#ops/records/node-in-use.ts';
+import { refuseNodeInUse } from '#ops/write/node-in-use.ts';
 import { type DrainStarted, startDrain, waitDrained } from './intent.ts';
-import { idOf } from '#ops/records/kinds.ts';
-import type { WaitEvent, WaitResult } from '#ops/wait/rows.ts';
+import { idOf } from '#ops/store/kinds.ts';
+import type { WaitEvent, WaitResult } from '#ops/store/wait-rows.ts';
 
 /** Writes in one transaction; leaves room for their audit records. */
 const mostAtOnce = 100;

@@ -5,7 +5,7 @@ import { intentOf, nodeStateOf } from '#model/nodes/defaults.ts';
 import { emptyText, holderOf, type LeftOver, leftOnNodes } from '#plan/placement/drain.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { hasEnded, movesOf, viewMove } from '#plan/volumes/move-record.ts';
-import { shareOf } from '#ops/moves.ts';
+import { shareOf } from '#ops/moves/moves.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import { count } from '#model/core/count.ts';
 

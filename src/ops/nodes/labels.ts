@@ -1,8 +1,8 @@
 // Changes the labels of a node, by which services choose their machines.
 import { PhotonError } from '#model/core/errors.ts';
-import type { OpContext } from '#ops/context.ts';
-import { type Changed, changeRecord } from '#ops/records/change.ts';
-import { idOf } from '#ops/records/kinds.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { type Changed, changeRecord } from '#ops/store/change.ts';
+import { idOf } from '#ops/store/kinds.ts';
 
 /** The input of `labelNode`. */
 export interface LabelInput {

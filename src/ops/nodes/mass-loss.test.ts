@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf } from '#model/core/keys.ts';
 import { explain } from '#model/explain/reasons.ts';
-import { restartService } from '#ops/rollouts.ts';
+import { restartService } from '#ops/apps/rollouts.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';
 import { deleteNode, leaveNode } from './delete.ts';
 import { drainNode } from './intent.ts';

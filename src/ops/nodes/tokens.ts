@@ -5,11 +5,11 @@ import { sha256Hex } from '#model/core/digest.ts';
 import type { JoinToken } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
-import { commitAudited, retryOnConflict } from '#ops/audit/commit.ts';
-import { type Changed, readValid, validated } from '#ops/records/change.ts';
-import type { OpContext } from '#ops/context.ts';
-import { findJoinTarget, grantFields, type NewNodeOptions, readClaimedNode, refuseIgnoredOptions } from './join-target.ts';
-import { idOf } from '#ops/records/kinds.ts';
+import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
+import { type Changed, readValid, validated } from '#ops/store/change.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { findJoinTarget, grantFields, type NewNodeOptions, readClaimedNode, refuseIgnoredOptions } from '#ops/certificates/join-target.ts';
+import { idOf } from '#ops/store/kinds.ts';
 import { longestDurationMs } from '#model/core/duration.ts';
 
 /** What a new token allows. */

@@ -7,12 +7,12 @@ import { timestamp } from '#model/core/time.ts';
 import { type JoinRefusal, checkNodeId, nodeIdOf, nodeOfMachine } from '#plan/nodes/admission.ts';
 import { isMachine } from '#plan/nodes/waiting-machines.ts';
 import type { Write } from '#store/commit.ts';
-import { commitAudited, retryOnConflict } from '#ops/audit/commit.ts';
-import { type Changed, readValid, validated } from '#ops/records/change.ts';
-import type { OpContext } from '#ops/context.ts';
-import { grantFields, type NewNodeOptions, readClaimedNode, refuseIgnoredOptions } from './join-target.ts';
-import { entryOf, listKind, printable } from '#ops/records/read.ts';
-import { idOf } from '#ops/records/kinds.ts';
+import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
+import { type Changed, readValid, validated } from '#ops/store/change.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { grantFields, type NewNodeOptions, readClaimedNode, refuseIgnoredOptions } from '#ops/certificates/join-target.ts';
+import { entryOf, listKind, printable } from '#ops/store/read.ts';
+import { idOf } from '#ops/store/kinds.ts';
 
 /**
  * The documents of the machines that can still join: undecided ones, and approved ones that have not joined yet. `match`: only machines

@@ -3,9 +3,9 @@ import type { Service } from '#model/core/generated.ts';
 import { idFields } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import type { UnknownField } from '#model/core/problem.ts';
-import type { OpContext } from '#ops/context.ts';
-import { isJobName, kindOf, parseIds } from './kinds.ts';
-import { checkExists, entryOf, findRecords, type Found, idsOfFound, kindOfFound, listKind, printable } from './read.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { isJobName, kindOf, parseIds } from '#ops/store/kinds.ts';
+import { checkExists, entryOf, findRecords, type Found, idsOfFound, kindOfFound, listKind, printable } from '#ops/store/read.ts';
 
 /** `kind`: a name or alias of a kind. Each of `ids` is a whole id, or its first parts; without any, all records are selected. */
 export interface Selection {

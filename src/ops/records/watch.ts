@@ -2,12 +2,12 @@
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { idFields, keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
-import type { OpContext } from '#ops/context.ts';
-import { type StoreEvent, stream, withMirror } from '#ops/stream.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { type StoreEvent, stream, withMirror } from '#ops/core/stream.ts';
 import type { Change } from '#store/follow.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { listed, type ListedRecord, type Selection } from './get.ts';
-import { documentKind, kindOf, parseIds } from './kinds.ts';
+import { documentKind, kindOf, parseIds } from '#ops/store/kinds.ts';
 
 /** Turns the first content of a mirror, and then each set of changes, into events. */
 interface EventSource<E> {

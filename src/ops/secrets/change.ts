@@ -12,21 +12,21 @@ import {
   secretTitle,
   type SecretVersionId,
 } from '#model/secrets/secrets.ts';
-import { type Change, type PlannedChange, subjectOf } from '#ops/apply/change.ts';
-import type { Manifest } from '#ops/apply/manifest.ts';
-import { type Preview, previewChanges } from '#ops/apply/preview.ts';
-import { planChanges, writeChanges } from '#ops/apply/write.ts';
-import type { OpContext } from '#ops/context.ts';
-import { confirmedGrants } from '#ops/grants/plan.ts';
-import type { Consent } from '#ops/grants/requests.ts';
-import { differences } from '#ops/records/differences.ts';
-import { nameOf } from '#ops/records/kinds.ts';
-import { entryOf, listKind, readOne } from '#ops/records/read.ts';
-import type { Written } from '#ops/records/written.ts';
+import { type Change, type PlannedChange, subjectOf } from '#ops/write/change.ts';
+import type { Manifest } from '#ops/write/manifest.ts';
+import { type Preview, previewChanges } from '#ops/write/preview.ts';
+import { planChanges, writeChanges } from '#ops/write/write.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { confirmedGrants } from '#ops/write/grants.ts';
+import type { Consent } from '#ops/write/grant-requests.ts';
+import { differences } from '#ops/store/differences.ts';
+import { nameOf } from '#ops/store/kinds.ts';
+import { entryOf, listKind, readOne } from '#ops/store/read.ts';
+import type { Written } from '#ops/store/written.ts';
 import { secretsOf } from '#plan/secrets/access.ts';
 import { withVersions } from '#plan/secrets/versions.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
-import type { Secrets } from './context.ts';
+import type { Secrets } from '#ops/core/secret-values.ts';
 
 /** What `writeSecrets` writes. */
 export interface SecretsPlan {

@@ -1,9 +1,9 @@
 // Rotates, seals and unseals the master key. Controllers do the work, and finish it also if the caller ends.
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Controller } from '#model/core/generated.ts';
-import type { OpContext } from '#ops/context.ts';
-import { readValid } from '#ops/records/change.ts';
-import { entryOf, listKind } from '#ops/records/read.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { readValid } from '#ops/store/change.ts';
+import { entryOf, listKind } from '#ops/store/read.ts';
 import { type KeyAnswer, type KeyRequest, rotationStep } from '#plan/secrets/master-keys.ts';
 import { parseShare } from '#plan/secrets/shares.ts';
 

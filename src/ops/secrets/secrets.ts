@@ -14,15 +14,15 @@ import {
   secretTitle,
   stackOfScope,
 } from '#model/secrets/secrets.ts';
-import type { OpContext } from '#ops/context.ts';
-import type { Consent } from '#ops/grants/requests.ts';
-import { readValid } from '#ops/records/change.ts';
-import { checkExists, entryOf, listKind, readOne } from '#ops/records/read.ts';
-import type { Written } from '#ops/records/written.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import type { Consent } from '#ops/write/grant-requests.ts';
+import { readValid } from '#ops/store/change.ts';
+import { checkExists, entryOf, listKind, readOne } from '#ops/store/read.ts';
+import type { Written } from '#ops/store/written.ts';
 import { routeSecretsOf, secretsOf } from '#plan/secrets/access.ts';
 import { findUsers } from '#store/secrets/uses.ts';
 import { planSecrets, recordOfSecret, writeSecrets } from './change.ts';
-import { type SecretsContext, withSecrets } from './context.ts';
+import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 
 /** The input of `setSecret`. */
 export interface SetInput extends SecretName, Consent {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Node, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { GrantNeeded } from '#ops/grants/requests.ts';
+import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { imagesOf, MemoryAgents, putAlive } from '#ops/testing/agents.ts';
 import { collect, opContext, putAs, settle } from '#ops/testing/context.ts';
 import { noDirectories } from '#ops/testing/directories.ts';

@@ -6,7 +6,7 @@ import { sha256Hex } from '#model/core/digest.ts';
 import type { Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { validateRecord } from '#model/validation/validate.ts';
-import { GrantNeeded } from '#ops/grants/requests.ts';
+import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';
 import { deleteStack } from './delete.ts';

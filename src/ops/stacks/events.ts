@@ -1,8 +1,8 @@
 // The progress of operations on stacks.
 import type { Finding } from '#compose/file/findings.ts';
-import type { ImageEvent } from '#ops/agents/images.ts';
-import type { PlannedChange } from '#ops/apply/change.ts';
-import type { Written } from '#ops/records/written.ts';
+import type { ImageEvent } from '#ops/images/push.ts';
+import type { PlannedChange } from '#ops/write/change.ts';
+import type { Written } from '#ops/store/written.ts';
 
 /** `warning`: a problem that the operator may have to fix. `note`: a fact or a next step. */
 export interface MessageEvent {

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { GrantNeeded } from '#ops/grants/requests.ts';
+import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';
 import { noDirectories } from '#ops/testing/directories.ts';

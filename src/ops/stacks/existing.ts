@@ -4,7 +4,7 @@ import PQueue from 'p-queue';
 import { driverOfRun } from '#model/core/drivers.ts';
 import { asPhotonError, type PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
-import { type Agents, type AgentsContext, withAgents, withTimeLimit } from '#ops/agents/context.ts';
+import { type Agents, type AgentsContext, withAgents, withTimeLimit } from '#ops/core/agents.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { lacksDriver } from '#plan/placement/filters.ts';
 import { decideExisting, type Existing, type ExistingFacts, hasRun, ignoring, refusal, searchFor } from '#plan/stacks/existing.ts';

@@ -3,9 +3,9 @@
 import { revisionOf } from '#model/apps/revision.ts';
 import type { Service } from '#model/core/generated.ts';
 import { volumePrefixOf } from '#model/volumes/slot-volumes.ts';
-import type { Change } from '#ops/apply/change.ts';
-import { readInstances, unusedDataNote } from '#ops/apply/warnings.ts';
-import type { OpContext } from '#ops/context.ts';
+import type { Change } from '#ops/write/change.ts';
+import { readInstances, unusedDataNote } from '#ops/write/warnings.ts';
+import type { OpContext } from '#ops/core/context.ts';
 import { type ExistingFacts, ignoring, refusal } from '#plan/stacks/existing.ts';
 import { isHandedOver, leftByPath, leftByRename, leftByUpdate } from '#plan/volumes/left-behind.ts';
 

@@ -1,7 +1,7 @@
 // Shows the state of stacks.
 import type { Service } from '#model/core/generated.ts';
-import type { OpContext } from '#ops/context.ts';
-import { entryOf, listKind } from '#ops/records/read.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { entryOf, listKind } from '#ops/store/read.ts';
 import type { MessageEvent } from './events.ts';
 import { findStack, servicesByStack } from './records.ts';
 import { readStates, type ServiceState } from './state.ts';

@@ -2,10 +2,10 @@
 // Guarantees: a service that is to be updated never stays as it is because its registry did not answer.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
-import { type Change, subjectOf } from '#ops/apply/change.ts';
-import type { Manifest } from '#ops/apply/manifest.ts';
-import { GrantRecords } from '#ops/grants/records.ts';
-import { type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
+import { type Change, subjectOf } from '#ops/write/change.ts';
+import type { Manifest } from '#ops/write/manifest.ts';
+import { GrantRecords } from '#ops/write/grant-records.ts';
+import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceTag } from '#plan/secrets/logins.ts';

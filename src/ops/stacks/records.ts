@@ -2,8 +2,8 @@
 import { PhotonError } from '#model/core/errors.ts';
 import type { MTLSPolicy, Service } from '#model/core/generated.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
-import type { OpContext } from '#ops/context.ts';
-import { checkExists, entryOf, type Found, idsOfFound, listKind } from '#ops/records/read.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { checkExists, entryOf, type Found, idsOfFound, listKind } from '#ops/store/read.ts';
 import type { MessageEvent } from './events.ts';
 
 /** The valid records of one stack. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf } from '#model/core/keys.ts';
-import { listKind } from '#ops/records/read.ts';
+import { listKind } from '#ops/store/read.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';
 import { noDirectories } from '#ops/testing/directories.ts';

@@ -2,9 +2,9 @@
 // Guarantees: writes nothing. `--prune` is no exception, because it deletes the previous service after the new one is written.
 import { replicasOf } from '#model/apps/defaults.ts';
 import type { Service } from '#model/core/generated.ts';
-import type { Change } from '#ops/apply/change.ts';
-import { readInstances } from '#ops/apply/warnings.ts';
-import type { OpContext } from '#ops/context.ts';
+import type { Change } from '#ops/write/change.ts';
+import { readInstances } from '#ops/write/warnings.ts';
+import type { OpContext } from '#ops/core/context.ts';
 import { refusal } from '#plan/stacks/existing.ts';
 import { mayRun } from '#plan/stacks/places.ts';
 import { writtenByOthers } from '#plan/volumes/second-writers.ts';

@@ -11,11 +11,11 @@ import {
   type SecretContent,
   type SecretVersionId,
 } from '#model/secrets/secrets.ts';
-import type { OpContext } from '#ops/context.ts';
-import { entryOf, type Found, idsOfFound, listKind } from '#ops/records/read.ts';
-import type { Written } from '#ops/records/written.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { entryOf, type Found, idsOfFound, listKind } from '#ops/store/read.ts';
+import type { Written } from '#ops/store/written.ts';
 import { recordOfSecret } from '#ops/secrets/change.ts';
-import { type Secrets, type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
+import { type Secrets, type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { keepsData } from '#plan/secrets/users.ts';
 import { findUsers } from '#store/secrets/uses.ts';
 import type { MessageEvent } from './events.ts';

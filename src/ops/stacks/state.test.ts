@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf } from '#model/core/keys.ts';
-import { listKind } from '#ops/records/read.ts';
+import { listKind } from '#ops/store/read.ts';
 import { opContext, putAs } from '#ops/testing/context.ts';
 import { readStates } from './state.ts';
 

@@ -9,9 +9,9 @@ import { isOneOff } from '#plan/jobs/one-off.ts';
 import { describePublished } from '#plan/stacks/published.ts';
 import { obstaclesOf, progressOf } from '#plan/apps/rollouts/progress.ts';
 import { runProgress } from '#plan/jobs/progress.ts';
-import { readEndpoints } from '#ops/nodes/endpoints.ts';
-import type { OpContext } from '#ops/context.ts';
-import { entryOf, type Found, idsOfFound, listKind } from '#ops/records/read.ts';
+import { readEndpoints } from '#ops/network/endpoints.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { entryOf, type Found, idsOfFound, listKind } from '#ops/store/read.ts';
 
 /** The state of one service or job. */
 export interface ServiceState {

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { seededRandom } from '#platform/random.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';
-import type { OpContext } from '#ops/context.ts';
-import type { SecretsContext } from '#ops/secrets/context.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { openAuditChain } from '#store/audit/chain.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';

@@ -1,7 +1,7 @@
 // Plays the controller for operations on databases: ends each run, and reports each service as ready.
 import type { JobRun, ServiceStatus } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { entryOf, idsOfFound, listKind } from '#ops/records/read.ts';
+import { entryOf, idsOfFound, listKind } from '#ops/store/read.ts';
 import { collect, putAs, type TestOpContext } from './context.ts';
 
 /** Runs the operation to its end. The runs of jobs, and the rollouts of services, that match `failing` fail. */

@@ -1,6 +1,6 @@
 // The port `Secrets` over a real vault, without a controller.
-import type { OpContext } from '#ops/context.ts';
-import type { SecretsContext } from '#ops/secrets/context.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { masterKeyOf } from '#pki/ca/master-keys.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import { decryptContent, publicKeyOf } from '#store/secrets/age.ts';

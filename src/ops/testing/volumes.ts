@@ -1,7 +1,7 @@
 // A cluster with volumes of all sorts.
 import type { Service, Volume } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
-import type { OpContext } from '#ops/context.ts';
+import type { OpContext } from '#ops/core/context.ts';
 import { MemoryAgents } from './agents.ts';
 import { putAs } from './context.ts';
 

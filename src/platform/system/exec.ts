@@ -5,7 +5,7 @@ import { access, realpath } from 'node:fs/promises';
 import { delimiter, dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { PhotonError } from '#model/core/errors.ts';
-import { LineSplitter } from '#plan/explain/logs/lines.ts';
+import { LineSplitter } from '#plan/logs/lines.ts';
 
 /** Path of a program: in this program's own directory, or else in PATH. */
 export async function findBeside(name: string): Promise<string | undefined> {

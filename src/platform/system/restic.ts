@@ -7,7 +7,7 @@ import { stat } from 'node:fs/promises';
 import { PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository } from '#model/core/generated.ts';
 import { resticLocation } from '#plan/backups/repository.ts';
-import { LineSplitter } from '#plan/explain/logs/lines.ts';
+import { LineSplitter } from '#plan/logs/lines.ts';
 import { type RestServer, withRestLocation } from '#platform/net/rest-relay.ts';
 import type { Clock } from '#platform/ports.ts';
 import { systemClock } from '#platform/time/clock.ts';

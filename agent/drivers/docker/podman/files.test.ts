@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
-import { DockerFrames } from '#plan/explain/logs/docker-frames.ts';
+import { DockerFrames } from '#plan/logs/docker-frames.ts';
 import { directoryIn } from './fill.ts';
 import { type LogsQuery, openLogFile } from './logs.ts';
 

@@ -3,7 +3,7 @@
 // Guarantees: a line has the same time for each reader, which no other line has. Keeps at most one chunk of the file in memory.
 import { type FileHandle, open, stat } from 'node:fs/promises';
 import { addAbortSignal, Readable } from 'node:stream';
-import { positionOf } from '#plan/explain/logs/docker-frames.ts';
+import { positionOf } from '#plan/logs/docker-frames.ts';
 import { systemClock } from '#platform/time/clock.ts';
 
 export interface LogsQuery {

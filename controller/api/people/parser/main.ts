@@ -1,7 +1,7 @@
 // The worker: runs parsers for the controller that has started it, and exits with it.
 // Guarantees: each request gets one answer of a limited size, unless the process runs out of memory.
 import { asPhotonError } from '#model/core/errors.ts';
-import { type ParserName, parsers } from '#ops/parsers.ts';
+import { type ParserName, parsers } from '#ops/write/parsers.ts';
 import { runWithin, tooCostly } from './time-limit.ts';
 import type { ParseAnswer, ParseRequest } from './protocol.ts';
 

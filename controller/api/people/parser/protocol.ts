@@ -5,7 +5,7 @@ import type { ErrorCode, ErrorDetails } from '#model/core/errors.ts';
 export const workerArgument = 'parser-worker';
 
 export interface ParseRequest {
-  /** A parser of src/ops/parsers.ts, and its arguments. */
+  /** A parser of src/ops/write/parsers.ts, and its arguments. */
   name: string;
   input: unknown[];
   /** Of processor time. */

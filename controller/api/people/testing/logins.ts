@@ -5,7 +5,7 @@ import { loginPaths, sessionKeyHeader } from '#api/people-protocol.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import type { AuditRecord } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
-import type { CredentialSummary } from '#ops/credentials.ts';
+import type { CredentialSummary } from '#ops/access/credentials.ts';
 import type { TestApi, TestRequest } from './api.ts';
 
 type SessionHeaders = Record<'cookie' | typeof sessionKeyHeader, string>;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { readValid } from '#ops/records/change.ts';
+import { readValid } from '#ops/store/change.ts';
 import { MemoryAgents, putWebOn } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { CredentialsContext } from '#ops/credentials.ts';
+import type { CredentialsContext } from '#ops/access/credentials.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
 import { Credentials } from '#store/access/credentials.ts';

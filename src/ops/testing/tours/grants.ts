@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { keyOf } from '#model/core/keys.ts';
-import { GrantNeeded } from '#ops/grants/requests.ts';
+import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { putAs } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { keyOf } from '#model/core/keys.ts';
-import { readValid } from '#ops/records/change.ts';
+import { readValid } from '#ops/store/change.ts';
 import { MemoryAgents, putWebOn } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';

@@ -1,0 +1,173 @@
+// Keeps the output of instances that are gone, as compressed files, limited by age and size.
+// Guarantees: never delays the removal of an instance for long, and never fills the disk. The positions of lines stay the same, so that a
+// follower continues in the archive. Output of an incomplete write is ignored.
+// The caller must: call `keep` before the output is deleted.
+import { createReadStream, createWriteStream } from 'node:fs';
+import { readdir, rename, rm, stat, statfs } from 'node:fs/promises';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { pipeline } from 'node:stream/promises';
+import { constants, createGunzip, createGzip } from 'node:zlib';
+import PQueue from 'p-queue';
+import type { Clock, Log } from '#platform/ports.ts';
+import { makeDirectory } from '#platform/system/files.ts';
+import { Slices } from '#platform/time/time-slices.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import type { GoneInstance, LogItem, LogQuery } from '#api/agent-protocol.ts';
+import { isBefore } from '#plan/logs/docker-frames.ts';
+import { type ArchivedFile, filesToDelete } from '#plan/logs/archive.ts';
+
+export interface LogArchiveOptions {
+  dir: string;
+  keepMs: number;
+  keepBytes: number;
+  clock: Clock;
+  log: Log;
+}
+
+/** Reads the current output of an instance; undefined if there is none. */
+type Reader = (query: LogQuery, signal: AbortSignal) => Promise<AsyncIterable<LogItem[]> | undefined>;
+
+const patienceMs = 30_000;
+const batchLines = 200;
+/** `SERVICE~INSTANCE~ENDED.gz`, with the end in ms since 1970. */
+const namePattern = /^([a-z0-9-]+)~([a-z0-9-]+)~(\d+)\.gz$/;
+const incompletePattern = /~(\d+)\.gz\.tmp$/;
+
+export class LogArchive {
+  readonly #options: LogArchiveOptions;
+  /** Many instances may end at once, and compression needs processor time. */
+  readonly #turns = new PQueue({ concurrency: 2 });
+  readonly #slices = new Slices();
+
+  constructor(options: LogArchiveOptions) {
+    this.#options = options;
+  }
+
+  /** Never rejects. Without space or time, the output is lost. */
+  async keep(service: string, instanceId: string, read: Reader): Promise<void> {
+    const { clock, dir, keepBytes, log } = this.#options;
+    if (keepBytes === 0) return;
+    const late = new AbortController();
+    const timer = clock.after(patienceMs, () => late.abort());
+    const path = join(dir, `${service}~${instanceId}~${clock.now()}.gz`);
+    try {
+      await this.#turns.add(() => this.#write(path, read, late.signal), { signal: late.signal });
+    } catch (thrown) {
+      log.warn({ err: thrown, instance: instanceId }, 'could not keep the output of an instance that is gone');
+      await rm(`${path}.tmp`, { force: true }).catch(() => undefined);
+    } finally {
+      timer.cancel();
+    }
+  }
+
+  /** Undefined if the archive has no output of this instance. */
+  async read(service: string, instanceId: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
+    const files = (await this.#files())
+      .filter((file) => file.service === service && file.instanceId === instanceId)
+      .sort((a, b) => a.endedMs - b.endedMs);
+    return files.length === 0 ? undefined : this.#items(files, query, signal);
+  }
+
+  /** The instances in the archive with this name, or of the service with this name. */
+  async list(name: string): Promise<GoneInstance[]> {
+    const found = (await this.#files()).filter(({ instanceId, service }) => service === name || instanceId === name);
+    const latest = new Map(found.sort((a, b) => a.endedMs - b.endedMs).map((one) => [one.instanceId, one]));
+    return [...latest.values()].map(({ endedMs, instanceId, service }) => ({
+      service,
+      instance_id: instanceId,
+      ended_at: timestamp(endedMs),
+    }));
+  }
+
+  /** Deletes what is too old, or too much for the settings or the disk. */
+  async prune(): Promise<void> {
+    const { clock, dir, keepBytes, keepMs } = this.#options;
+    await this.#removeAbandoned();
+    const files = await this.#files();
+    if (files.length === 0) return;
+    const { bavail, blocks, bsize } = await statfs(dir);
+    const disk = { freeBytes: bavail * bsize, bytes: blocks * bsize };
+    for (const { path } of filesToDelete(files, { nowMs: clock.now(), keepMs, keepBytes, disk })) await rm(path, { force: true });
+  }
+
+  /** Incomplete files of an agent that ended. */
+  async #removeAbandoned(): Promise<void> {
+    const { clock, dir } = this.#options;
+    for (const name of await readdir(dir).catch(() => [])) {
+      const [, began] = incompletePattern.exec(name) ?? [];
+      if (began !== undefined && clock.now() - Number(began) > 2 * patienceMs) await rm(join(dir, name), { force: true });
+    }
+  }
+
+  async #write(path: string, read: Reader, signal: AbortSignal): Promise<void> {
+    const output = await read({ follow: false }, signal);
+    if (!output) return;
+    const slices = this.#slices;
+    const lines = async function* (): AsyncGenerator<string> {
+      for await (const items of output) yield await slices.run(() => items.map((item) => `${JSON.stringify(item)}\n`).join(''));
+    };
+    makeDirectory(this.#options.dir);
+    await pipeline(lines, createGzip({ level: constants.Z_BEST_SPEED }), createWriteStream(`${path}.tmp`, { mode: 0o600 }), { signal });
+    await rename(`${path}.tmp`, path);
+    await this.prune();
+  }
+
+  async *#items(files: readonly ArchivedFile[], { after, sinceMs = 0, tail }: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
+    const matches = (item: LogItem): boolean => !('time' in item) || (parseTimestamp(item.time) ?? 0) >= sinceMs;
+    let first = 0;
+    if (after !== undefined || tail !== undefined) {
+      let [count, earlier] = [0, 0];
+      let known: number | undefined;
+      for await (const items of this.#read(files, signal))
+        for (const item of items) {
+          if (matches(item)) count++;
+          if (after === undefined || !('at' in item)) continue;
+          if (item.at === after) known = count;
+          else if (isBefore(item.at, after)) earlier = count;
+        }
+      // A container's line can have another position if the reader began in the middle of the output.
+      first = Math.max(known ?? earlier, tail === undefined ? 0 : count - tail);
+    }
+    for await (const items of this.#read(files, signal)) {
+      const selected = items.filter(matches);
+      const shown = selected.slice(first);
+      first = Math.max(0, first - selected.length);
+      if (shown.length > 0) yield shown;
+    }
+  }
+
+  async *#read(files: readonly ArchivedFile[], signal: AbortSignal): AsyncGenerator<LogItem[]> {
+    for (const { path } of files) {
+      const source = createReadStream(path);
+      const text = source.pipe(createGunzip());
+      source.on('error', (error) => text.destroy(error));
+      let batch: LogItem[] = [];
+      try {
+        for await (const line of createInterface({ input: text, crlfDelay: Number.POSITIVE_INFINITY })) {
+          batch.push(JSON.parse(line) as LogItem);
+          if (batch.length < batchLines) continue;
+          if (signal.aborted) return;
+          yield batch;
+          batch = [];
+        }
+        yield batch;
+      } finally {
+        source.destroy();
+        text.destroy();
+      }
+    }
+  }
+
+  async #files(): Promise<ArchivedFile[]> {
+    const names = await readdir(this.#options.dir).catch(() => []);
+    const found = names.map(async (name) => {
+      const [, service, instanceId, ended] = namePattern.exec(name) ?? [];
+      if (service === undefined || instanceId === undefined) return [];
+      const path = join(this.#options.dir, name);
+      const size = (await stat(path).catch(() => undefined))?.size;
+      return size === undefined ? [] : [{ path, service, instanceId, endedMs: Number(ended), bytes: size }];
+    });
+    return (await Promise.all(found)).flat();
+  }
+}

@@ -1,0 +1,34 @@
+// auth whoami|can-i: shows the caller's name and roles, and whether they allow an operation.
+import type { Command } from '@commander-js/extra-typings';
+import { exitCodes } from '#model/core/errors.ts';
+import type { Action } from '#cli/core/command.ts';
+import { printResult } from '#cli/output/result.ts';
+import { renderTable, visible } from '#cli/output/table.ts';
+
+export function addAuthCommands(program: Command, action: Action): void {
+  const group = program.command('auth').description('show your roles, and what they allow');
+  group
+    .command('whoami')
+    .description('show your name in the audit, and your roles')
+    .action(
+      action(async (context) => {
+        const { terminal } = context;
+        printResult(context, await context.ops.whoAmI(), ({ name, roles }) => {
+          const rows = roles.map(({ role, stack = '(all)' }) => [name, role, stack].map((text) => ({ text })));
+          terminal.out(renderTable(['NAME', 'ROLE', 'STACK'], rows, terminal.colour));
+        });
+        return exitCodes.done;
+      }),
+    );
+  group
+    .command('can-i <operation>')
+    .description('check whether your roles allow an operation of the API, such as deploy-stack; exit with 1 if not')
+    .option('--stack <stack>', 'for this stack')
+    .action(
+      action(async (context, operation, { stack }) => {
+        const answer = await context.ops.canI({ operation, stack });
+        printResult(context, answer, ({ reason }) => context.terminal.out(reason === undefined ? 'yes\n' : `no: ${visible(reason)}\n`));
+        return answer.allowed ? exitCodes.done : exitCodes.failed;
+      }),
+    );
+}

@@ -1,0 +1,104 @@
+// dashboard, token …, session …, passkey …: the commands that let people and pipelines log in to the API.
+import { spawn } from 'node:child_process';
+import { join } from 'node:path';
+import { type Command, Option } from '@commander-js/extra-typings';
+import { exitCodes } from '#model/core/errors.ts';
+import type { CredentialSummary } from '#ops/access/credentials.ts';
+import { personRoles } from '#plan/access/access-roles.ts';
+import { describeRoles } from '#plan/access/credentials.ts';
+import { diskFiles, makeDirectory } from '#platform/system/files.ts';
+import { type Action, collect, durationFlag } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { type Environment, stateDirectory } from '#cli/core/options.ts';
+import { printResult } from '#cli/output/result.ts';
+import { renderTable, visible } from '#cli/output/table.ts';
+
+const groups = {
+  token: { about: 'manage API tokens for pipelines', list: 'listApiTokens', verb: 'revoke', end: 'revokeApiToken', done: 'revoked' },
+  session: { about: 'manage the sessions of people', list: 'listSessions', verb: 'end', end: 'endSession', done: 'ended' },
+  passkey: { about: 'manage passkeys', list: 'listPasskeys', verb: 'delete', end: 'deletePasskey', done: 'deleted' },
+} as const;
+
+export function addCredentialCommands(program: Command, action: Action, env: Environment): void {
+  program
+    .command('dashboard')
+    .description('print and open a link that logs a browser in once, with your roles')
+    .action(action((context) => dashboard(context, env)));
+  for (const [name, { about, done, end, list, verb }] of Object.entries(groups)) {
+    const group = program.command(name).description(about);
+    if (name === 'token') addCreateCommand(group, action);
+    group
+      .command('list')
+      .description(`list your ${name}s; for an operator, all`)
+      .action(action(async (context) => printList(context, await context.ops[list]())));
+    group
+      .command(`${verb} <id>`)
+      .description(`${verb} a ${name}, and the logins that came from it`)
+      .action(
+        action(async (context, id) => {
+          printResult(context, await context.ops[end]({ id }), () => context.terminal.out(`${name} ${id} ${done}\n`));
+          return exitCodes.done;
+        }),
+      );
+  }
+}
+
+function addCreateCommand(group: Command, action: Action): void {
+  group
+    .command('create')
+    .description('create a token, and print it once')
+    .addOption(new Option('--role <role>', 'its role').choices(personRoles).makeOptionMandatory())
+    .option('--stack <stack>', 'only for this stack; may be repeated (default: the whole cluster)', collect)
+    .addOption(durationFlag('--ttl <duration>', 'how long the token is valid', '90d'))
+    .option('--name <text>', 'its purpose, for the list')
+    .action(
+      action(async (context, { name, role, stack: stacks, ttl: ttlMs }) => {
+        const { terminal } = context;
+        printResult(context, await context.ops.createApiToken({ name, role, stacks, ttlMs }), ({ expires_at: end, id, roles, token }) => {
+          terminal.err(`token ${id} is ${describeRoles(roles)} until ${end}. It is shown only now:\n`);
+          terminal.out(`${token}\n`);
+        });
+        return exitCodes.done;
+      }),
+    );
+}
+
+function printList(context: Context, all: CredentialSummary[]): number {
+  const { terminal } = context;
+  printResult(context, all, () => {
+    const rows = all.map((one) =>
+      [one.id, one.created_by ?? one.user, describeRoles(one.roles), one.name ?? '', one.expires_at].map((text) => ({ text })),
+    );
+    terminal.out(renderTable(['ID', 'PERSON', 'ROLES', 'NAME', 'EXPIRES'], rows, terminal.colour));
+  });
+  return exitCodes.done;
+}
+
+async function dashboard(context: Context, env: Environment): Promise<number> {
+  const { terminal } = context;
+  await printResult(context, await context.ops.createLoginLink(), async ({ expires_at: end, url }) => {
+    terminal.err(`This link logs in once, until ${end}:\n`);
+    terminal.out(`${visible(url)}\n`);
+    if (terminal.interactive && (env['DISPLAY'] || env['WAYLAND_DISPLAY'])) await openInBrowser(url, env);
+  });
+  return exitCodes.done;
+}
+
+/** Other users can read the arguments of a process, so the browser gets a private file that leads to the link. */
+async function openInBrowser(url: string, env: Environment): Promise<void> {
+  if (!/^https:\/\/[\w.:[\]-]+\/login#\w+$/.test(url)) return;
+  const directory = stateDirectory(env);
+  const file = join(directory, 'login.html');
+  makeDirectory(directory);
+  await diskFiles.write(file, `<!doctype html><meta http-equiv="refresh" content="0; url=${url}">\n`, 0o600);
+  // The link is printed, so a missing opener is no error.
+  spawn('xdg-open', [file], { stdio: 'ignore', detached: true })
+    .on('error', () => undefined)
+    .unref();
+}
+
+/** For the end of `install` and `dev`, which succeed without a link too. `mayPrint`: false if a log would keep it. */
+export async function linkToPrint(mayPrint: boolean, create: () => Promise<{ url: string }>): Promise<string> {
+  const link = mayPrint ? await create().catch(() => undefined) : undefined;
+  return link?.url ?? 'to get a link, run photoncloud-ctl dashboard';
+}

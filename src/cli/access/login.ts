@@ -1,0 +1,80 @@
+// login URL, logout, and context list|use|delete: chooses the cluster whose API commands use.
+import type { Command } from '@commander-js/extra-typings';
+import { PhotonError } from '#model/core/errors.ts';
+import { chooseApi, currentContext, deleteLogin, direct, listContexts, readLogin, saveLogin, useContext } from '#cli/api/logins.ts';
+import type { Context } from '#cli/core/context.ts';
+import type { Environment, GlobalFlags } from '#cli/core/options.ts';
+import { printResult } from '#cli/output/result.ts';
+import { renderTable } from '#cli/output/table.ts';
+
+export interface LoginHost extends Pick<Context, 'signal' | 'terminal'> {
+  env: Environment;
+  stdin: () => Promise<Uint8Array>;
+}
+
+/** `ran` gets the exit code. */
+export function addLoginCommands(program: Command<[], GlobalFlags>, host: LoginHost, ran: (code: number) => void): void {
+  const { env, terminal } = host;
+  program
+    .command('login <url>')
+    .description("log in to a controller's API, and use it from now on; --context names the login")
+    .option('--token-file <file>', 'file with an API token, or - for stdin (PHOTONCLOUD_TOKEN)')
+    .option('--ca-fingerprint <sha256>', "fingerprint of the cluster's root CA (PHOTONCLOUD_CA_FINGERPRINT)")
+    .action(async (url, options) => ran(await (await import('#cli/api/log-in.ts')).logIn(url, { ...program.opts(), ...options }, host)));
+  program
+    .command('logout')
+    .description('end the session of the current context, and delete its credential from this machine')
+    .action(async () => {
+      const chosen = await chooseApi(program.opts(), env);
+      if (!chosen || 'url' in chosen)
+        throw new PhotonError('invalid_argument', 'no context is in use', { next: 'Name one with --context NAME' });
+      const login = await readLogin(env, chosen.context);
+      await (await import('#cli/api/log-in.ts')).endSessionOf(login, program.opts(), host);
+      await saveLogin(env, chosen.context, { ...login, credential: undefined });
+      terminal.out(`logged out of ${login.url}\n`);
+    });
+  const contexts = program.command('context').description('choose between the clusters that you have logged in to');
+  contexts
+    .command('list')
+    .description('list the contexts')
+    .action(() => list(host, program.opts()));
+  contexts
+    .command('use <context>')
+    .description(`use this context from now on; ${direct} is the store of the configuration file`)
+    .action(async (name) => {
+      if (name !== direct) await readLogin(env, name);
+      await useContext(env, name);
+      terminal.out(`commands now use ${name === direct ? 'the store directly' : `the context ${name}`}\n`);
+    });
+  contexts
+    .command('delete <context>')
+    .description('delete a context with its credential')
+    .action(async (name) => {
+      await readLogin(env, name);
+      await deleteLogin(env, name);
+      const wasCurrent = (await currentContext(env)) === name;
+      if (wasCurrent) await useContext(env, direct);
+      terminal.out(`context ${name} deleted${wasCurrent ? '; commands now use the store directly' : ''}\n`);
+    });
+}
+
+async function list({ env, terminal }: LoginHost, { output = 'table' }: GlobalFlags): Promise<void> {
+  const current = await currentContext(env);
+  const contexts = await Promise.all(
+    (await listContexts(env)).map(async (name) => {
+      const { cluster_id: cluster, credential, url } = await readLogin(env, name);
+      return {
+        name,
+        current: name === current,
+        cluster,
+        url,
+        credential: credential ? ('token' in credential ? 'token' : 'certificate') : 'none',
+      };
+    }),
+  );
+  printResult({ output, terminal }, contexts, () => {
+    const rows = contexts.map((one) => [one.name, one.current ? '*' : '', one.cluster, one.url, one.credential].map((text) => ({ text })));
+    if (rows.length === 0) terminal.err('there is no context; to create one: photoncloud-ctl login URL\n');
+    else terminal.out(renderTable(['NAME', 'CURRENT', 'CLUSTER', 'URL', 'CREDENTIAL'], rows, terminal.colour));
+  });
+}

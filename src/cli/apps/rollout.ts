@@ -1,0 +1,146 @@
+// rollout status|history|pause|resume|promote|undo|restart SERVICE: controls the rollouts of a service.
+import type { Command } from '@commander-js/extra-typings';
+import { exitCodes } from '#model/core/errors.ts';
+import { adviceOn } from '#model/explain/advice.ts';
+import type { Changed } from '#ops/store/change.ts';
+import type { Undone } from '#ops/apps/rollouts.ts';
+import { type Target, targetOf } from '#plan/apps/rollouts/progress.ts';
+import { type Action, idArgument, onService, waitFlag } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { allowFlag, type GrantFlags, withConsent } from '#cli/output/host-access.ts';
+import { describeDifference } from '#ops/store/differences.ts';
+import { readCanaryCalls } from '#cli/output/canary.ts';
+import { ageOf, programOf, stateCell } from '#cli/output/columns.ts';
+import { printResult, printsData } from '#cli/output/result.ts';
+import { renderTable, visible } from '#cli/output/table.ts';
+import { showWaitWithOutput } from '#cli/logs/last-output.ts';
+
+export function addRolloutCommands(program: Command, anyAction: Action): void {
+  const action = onService(anyAction);
+  const rollout = program.command('rollout').description('show and control rollouts');
+  const command = (name: string, description: string) =>
+    rollout.command(name).description(description).addArgument(idArgument('service', '<service>'));
+  command('status', 'show the progress of a rollout; exit code 1 if it failed')
+    .addOption(waitFlag())
+    .action(action((context, service, { wait }) => status(context, service, wait)));
+  command('history', 'list the revisions of a service, newest first').action(action((context, service) => history(context, service)));
+  command('pause', 'pause a rollout').action(
+    action(async (context, service) =>
+      finish(context, await context.ops.pauseRollout({ service }), { done: 'paused', already: 'is paused already' }),
+    ),
+  );
+  command('resume', 'resume a paused rollout')
+    .addOption(waitFlag())
+    .action(
+      action(async (context, service, { wait }) =>
+        finish(context, await context.ops.resumeRollout({ service }), { done: 'resumed', already: 'is not paused' }, wait),
+      ),
+    );
+  command('promote', 'replace all instances with the revision of the canaries')
+    .addOption(waitFlag())
+    .action(
+      action(async (context, service, { wait }) =>
+        finish(context, await context.ops.promoteRollout({ service }), { done: 'promoted', already: 'is promoted already' }, wait),
+      ),
+    );
+  command('undo', 'return to the previous revision')
+    .option('--to-revision <revision>', 'return to this revision instead: a number or id from rollout history')
+    .addOption(allowFlag())
+    .addOption(waitFlag())
+    .action(action((context, service, { toRevision, wait, ...flags }) => undo(context, service, flags, toRevision, wait)));
+  command('restart', 'replace all instances without changing the service')
+    .addOption(waitFlag())
+    .action(
+      action(async (context, service, { wait }) =>
+        finish(context, await context.ops.restartService({ service }), { done: 'restarting', already: 'was restarted meanwhile' }, wait),
+      ),
+    );
+}
+
+function waitFor(context: Context, targets: readonly Target[], timeoutMs: number): Promise<number> {
+  return showWaitWithOutput(context, context.ops.waitServices({ targets, timeoutMs }), timeoutMs);
+}
+
+/** Prints one line for each changed service, and waits for them all if `timeoutMs` is given. */
+export async function finishChanges<R extends Changed>(
+  context: Context,
+  result: R | R[],
+  describe: (one: R) => string,
+  timeoutMs?: number,
+): Promise<number> {
+  const all = Array.isArray(result) ? result : [result];
+  printResult(context, result, () => context.terminal.out(all.map((one) => `${one.kind}/${one.id} ${describe(one)}\n`).join('')));
+  return timeoutMs === undefined ? exitCodes.done : waitFor(context, all.map(targetOf), timeoutMs);
+}
+
+function finish(context: Context, result: Changed, texts: { done: string; already: string }, waitMs?: number): Promise<number> {
+  return finishChanges(context, result, ({ changed }) => (changed ? texts.done : texts.already), waitMs);
+}
+
+async function undo(context: Context, service: string, flags: GrantFlags, toRevision?: string, waitMs?: number): Promise<number> {
+  const result = await withConsent(context, { ...flags, isStored: true }, (consent) =>
+    context.ops.undoRollout({ service, toRevision, ...consent }),
+  );
+  return finishChanges(context, result, describeUndone, waitMs);
+}
+
+/** The text after the name of the service. */
+export function describeUndone({ changed, differences, grant, id, resumed, secrets, target }: Undone): string {
+  const about = `revision ${target.number ?? ''} (${target.revision}), ${programOf(target.spec.run)}`;
+  if (!changed) return `is at ${about} already`;
+  const failed = target.failed ? '; its last rollout failed, and is tried again' : '';
+  return [
+    `returns to ${about}${failed}${resumed ? '; the paused rollout continues' : ''}`,
+    ...differences.map((one) => `    ${visible(describeDifference(one))}`),
+    ...secrets.map((one) => `    uses version ${one.version} of the secret ${one.name}${one.is_current ? '' : ', not the current one'}`),
+    ...(grant ? [`grant/${id} ${grant}`] : []),
+  ].join('\n');
+}
+
+async function history(context: Context, service: string): Promise<number> {
+  const { clock, output, terminal } = context;
+  printResult(context, await context.ops.rolloutHistory({ service }), (revisions) => {
+    const wide = output === 'wide';
+    const header = ['NUMBER', 'REVISION', 'RUNS', 'RESTART', 'AGE', ...(wide ? ['DIGEST'] : []), 'NOTE'];
+    const rows = revisions.map((record) => [
+      { text: String(record.number ?? '') },
+      { text: record.revision },
+      { text: programOf(record.spec.run) + (record.followed ? ` (${record.image_digest?.split('@sha256:')[1]?.slice(0, 12)})` : '') },
+      { text: String(record.spec.restart ?? '') },
+      { text: ageOf(record.created_at, clock.now()) },
+      ...(wide ? [{ text: record.image_digest ?? '' }] : []),
+      record.failed ? ({ text: 'failed', tone: 'bad' } as const) : { text: record.current ? 'current' : '' },
+    ]);
+    terminal.out(renderTable(header, rows, terminal.colour));
+  });
+  return exitCodes.done;
+}
+
+async function status(context: Context, service: string, waitMs?: number): Promise<number> {
+  const { clock, terminal } = context;
+  const result = await context.ops.rolloutStatus({ service });
+  if (waitMs !== undefined) {
+    const code = await waitFor(context, [targetOf({ ...result, id: service })], waitMs);
+    // People have already seen the last state.
+    if (printsData(context)) printResult(context, await context.ops.rolloutStatus({ service }), () => undefined);
+    return code;
+  }
+  const { calls, lines = [] } = result.rollout?.canary ? await readCanaryCalls(context, service) : {};
+  printResult(context, { ...result, ...(calls && { calls }) }, ({ rollout, ready, desired, updated, observed, obstacle }) => {
+    if (!rollout) return terminal.out(`${service}: waiting for a controller\n`);
+    const from = rollout.from_revision === undefined ? '' : `${rollout.from_revision} → `;
+    const row = [
+      { text: service },
+      rollout.canary ? ({ text: 'canary', tone: 'warn' } as const) : stateCell(rollout.state),
+      { text: `${from}${rollout.revision}` },
+      { text: `${ready}/${desired}` },
+      { text: String(updated) },
+      { text: ageOf(rollout.since, clock.now()) },
+      { text: [rollout.message, obstacle].filter(Boolean).join('; ') || (observed ? '' : 'waiting for a controller') },
+    ];
+    terminal.out(renderTable(['SERVICE', 'ROLLOUT', 'REVISION', 'READY', 'UPDATED', 'SINCE', 'MESSAGE'], [row], terminal.colour));
+    const next = rollout.canary?.ready_at === undefined ? [] : [`next: ${adviceOn('canary_waiting', { service })}`];
+    terminal.out([...lines, ...next].map((line) => `${visible(line)}\n`).join(''));
+  });
+  return result.rollout?.state === 'failed' || result.rollout?.state === 'rolled_back' ? exitCodes.failed : exitCodes.done;
+}

@@ -1,0 +1,113 @@
+// backup run|verify|list|access: backs up the volumes of services, and shows their backups.
+import type { Command } from '@commander-js/extra-typings';
+import { changingFilesNote, contentWords } from '#model/backups/words.ts';
+import { bytesText } from '#model/core/bytes.ts';
+import { exitCodes } from '#model/core/errors.ts';
+import type { BackupRun, ListedBackups } from '#ops/backups/backups.ts';
+import { forEverMs } from '#ops/jobs/runs.ts';
+import type { Action } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { backupCells } from '#cli/output/backups.ts';
+import { ageOf } from '#cli/output/columns.ts';
+import { printResult } from '#cli/output/result.ts';
+import { paint, renderTable, visible } from '#cli/output/table.ts';
+import { showWait } from '#cli/output/wait.ts';
+import { addRestoreCommand } from './restore.ts';
+import { addTargetCommands } from './target.ts';
+
+export function addBackupCommands(program: Command, action: Action, stdin: () => Promise<Uint8Array>): void {
+  const group = program.command('backup').description('back up, verify and restore the volumes of services');
+  addTargetCommands(group, action, stdin);
+  group
+    .command('run <service>')
+    .description('back up SERVICE or SERVICE/SLOT now, and wait for the result')
+    .action(action((context, slots) => run(context, { slots })));
+  group
+    .command('verify <service> [id]')
+    .description('restore a backup to a scratch volume and check it; by default the newest one')
+    .action(action((context, slots, snapshot) => run(context, { slots, snapshot, task: 'verify' })));
+  addRestoreCommand(group, action);
+  group
+    .command('include <name>')
+    .description('back up a bind mount or an excluded volume, or all those of a service')
+    .action(action((context, name) => include(context, name, true)));
+  group
+    .command('exclude <name>')
+    .description('acknowledge that a volume or bind mount, or all those of a service, need no backup')
+    .action(action((context, name) => include(context, name, false)));
+  group
+    .command('list [service]')
+    .description('list the slots that have backups, or the backups of one service')
+    .action(action((context, slots) => list(context, slots)));
+  group
+    .command('access <service>')
+    .description('print the repository of SERVICE/SLOT and its password, as variables for restic')
+    .option('--target <name>', 'in this target; by default that of the newest backup')
+    .action(
+      action(async (context, slots, { target }) => {
+        printResult(context, await context.ops.readBackupAccess({ slots, target }), ({ password, repository }) =>
+          context.terminal.out(`RESTIC_REPOSITORY=${repository}\nRESTIC_PASSWORD=${password}\n`),
+        );
+        return exitCodes.done;
+      }),
+    );
+}
+
+async function run(context: Context, input: BackupRun): Promise<number> {
+  const requested = await context.ops.runBackup(input);
+  printResult(context, requested, () => undefined);
+  return showWait(context, context.ops.waitBackup(requested), forEverMs);
+}
+
+async function include(context: Context, name: string, isIncluded: boolean): Promise<number> {
+  printResult(context, await context.ops.includeInBackups({ name, isIncluded }), ({ sources }) => {
+    for (const source of sources)
+      context.terminal.out(`${visible(source)} is ${isIncluded ? 'included in' : 'excluded from'} future backups\n`);
+  });
+  return exitCodes.done;
+}
+
+async function list(context: Context, slots: string | undefined): Promise<number> {
+  const { colour, err, out } = context.terminal;
+  printResult(context, await context.ops.listBackups({ slots }), (found) => {
+    const [head = [], ...rows] = (slots === undefined ? slotTable : snapshotTable)(found, context.clock.now());
+    out(
+      renderTable(
+        head,
+        rows.map((row) => row.map((text) => ({ text }))),
+        colour,
+      ),
+    );
+    err(changingFilesNote(found));
+    for (const problem of found.flatMap((one) => one.problems)) err(`${paint(visible(problem), 'warn', colour)}\n`);
+  });
+  return exitCodes.done;
+}
+
+function slotTable(found: readonly ListedBackups[], nowMs: number): string[][] {
+  return [
+    ['SLOT', 'NODE', 'BACKUPS', 'LAST', 'CONTENT', 'CHECKED', 'NEXT'],
+    ...found.map((one) => [
+      `${one.service}/${one.slot}`,
+      one.node_id,
+      String(one.snapshots.length),
+      ...backupCells(one, nowMs),
+      one.running ? `${one.running.task} runs` : (one.obstacle ?? one.due_at ?? ''),
+    ]),
+  ];
+}
+
+function snapshotTable(found: readonly ListedBackups[], nowMs: number): string[][] {
+  const rows = found.flatMap(({ service, slot, snapshots }) =>
+    snapshots.map(({ at, bytes, content = 'files', found_at: foundAt, id, readable_at: readableAt, target, verified_at: verifiedAt }) => [
+      id,
+      `${service}/${slot}`,
+      foundAt === undefined ? at : `${at} (unconfirmed)`,
+      contentWords[content],
+      bytesText(bytes),
+      target,
+      readableAt === undefined ? 'no' : `${verifiedAt === undefined ? 'readable' : 'verified'} ${ageOf(readableAt, nowMs)} ago`,
+    ]),
+  );
+  return [['ID', 'SLOT', 'TIME', 'CONTENT', 'SIZE', 'TARGET', 'CHECKED'], ...rows];
+}

@@ -1,0 +1,81 @@
+// backup target add|list|remove: manages the places for backups. Keys never come from arguments.
+import type { Command } from '@commander-js/extra-typings';
+import { exitCodes } from '#model/core/errors.ts';
+import { type NewStorage, storageOf } from '#plan/backups/targets.ts';
+import { type Action, idArgument, wholeNumber } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { printResult } from '#cli/output/result.ts';
+import { renderTable, visible } from '#cli/output/table.ts';
+
+const staysOnNode =
+  '\nUnless all nodes mount this directory, backups stay on the node that made them, also if the data moves.\nA directory is no protection against an intruder: root on a node can delete its backups. Use S3 or SFTP for that.';
+
+export function addTargetCommands(parent: Command, action: Action, stdin: () => Promise<Uint8Array>): void {
+  const group = parent.command('target').description('manage the places for backups');
+  group
+    .command('add')
+    .description('add or replace a target; read the two keys of S3, or the private key for SFTP, from stdin')
+    .argument('<name>')
+    .argument('<location>', 'https://HOST/BUCKET for S3, sftp://USER@HOST/PATH, or a directory of each node')
+    .option('--region <region>', 'region of the bucket')
+    .option('--host-key <key>', 'public key of the SFTP server, such as "ssh-ed25519 AAAA…"')
+    .option('--min-retention <days>', 'keep the first backup of so many days, whatever a service says; 7 for a new target', wholeNumber)
+    .option('--force', 'change the location of a target that has backups, after you have copied them', false)
+    .action(
+      action(async (context, name, location, { force, hostKey, minRetention, region }) => {
+        const given = { location, hostKey, region };
+        const keys = await readKeys(context, given, async () => new TextDecoder().decode(await stdin()));
+        const added = await context.ops.addBackupTarget({ name, force, minRetentionDays: minRetention, ...given, ...keys });
+        const note = storageOf(given).type === 'directory' ? staysOnNode : '';
+        if (added.excluded.length > 0)
+          context.terminal.err(
+            `warning: still excluded from backups: ${visible(added.excluded.join(', '))}. To change that: photoncloud-ctl backup include NAME\n`,
+          );
+        return done(
+          context,
+          added,
+          `saved, but not tested. Volumes are backed up daily unless they opt out. To test it: photoncloud-ctl backup run SERVICE${note}`,
+        );
+      }),
+    );
+  group
+    .command('list')
+    .description('list the targets, without their keys')
+    .action(action((context) => list(context)));
+  group
+    .command('remove')
+    .description('remove a target and its keys; its files stay')
+    .addArgument(idArgument('backup-target', '<name>'))
+    .option('--force', 'also if it has backups, or services use it', false)
+    .action(action(async (context, name, { force }) => done(context, await context.ops.removeBackupTarget({ name, force }), 'removed')));
+}
+
+/** Asks for the keys of a target, or takes them from `input`. Throws `invalid_argument` for a wrong location. */
+export async function readKeys(
+  { terminal: { ask } }: Pick<Context, 'terminal'>,
+  given: NewStorage,
+  input: () => Promise<string>,
+): Promise<Partial<NewStorage>> {
+  const { type } = storageOf(given);
+  if (type === 'directory') return {};
+  // A terminal would show the lines of a key.
+  if (type === 'sftp') return { privateKey: ask ? undefined : await input() };
+  const lines = ask ? [await ask('Access key id: ', true), await ask('Secret key: ', true)] : (await input()).trim().split(/\s+/);
+  return lines.length === 2 && lines.every(Boolean) ? { accessKeyId: lines[0], secretAccessKey: lines[1] } : {};
+}
+
+function done(context: Context, result: { name: string }, text: string): number {
+  printResult(context, result, ({ name }) => context.terminal.out(`backup-target/${name} ${text}\n`));
+  return exitCodes.done;
+}
+
+async function list(context: Context): Promise<number> {
+  const { colour, out } = context.terminal;
+  printResult(context, await context.ops.listBackupTargets(), (targets) => {
+    const rows = targets.map(({ backups, is_default: isDefault, location, min_retention_days: days, name, services, type }) =>
+      [name, type, location, isDefault ? 'yes' : 'no', `${days}d`, String(backups), services.join(',')].map((text) => ({ text })),
+    );
+    out(renderTable(['NAME', 'TYPE', 'LOCATION', 'DEFAULT', 'MIN RETENTION', 'BACKUPS', 'SERVICES'], rows, colour));
+  });
+  return exitCodes.done;
+}

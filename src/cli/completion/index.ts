@@ -1,0 +1,54 @@
+// Command line definitions of `completion`, and of the hidden command that its scripts call.
+import { Argument, type Command } from '@commander-js/extra-typings';
+import type { Terminal } from '#cli/core/context.ts';
+import type { Environment, GlobalFlags } from '#cli/core/options.ts';
+import { idsOf, type Openers } from './ids.ts';
+import { continuationOf } from './line.ts';
+import { scripts } from './scripts.ts';
+
+interface Completion extends Openers {
+  env: Environment;
+  terminal: Terminal;
+  /** Builds another copy of the program, which prints nothing. */
+  parser: () => Command<[], GlobalFlags>;
+}
+
+/** Adds `completion`, and the hidden command that its scripts call. */
+export function addCompletionCommands(program: Command, completion: Completion): void {
+  const { out } = completion.terminal;
+  program
+    .command('completion')
+    .description('print the script that completes commands, options and names in a shell')
+    .addArgument(new Argument('<shell>').choices(Object.keys(scripts)))
+    .action((shell) => out(scripts[shell] ?? ''));
+  program
+    .command('__complete [words...]', { hidden: true })
+    .action(async (words) => out((await complete(words, completion)).map((line) => `${line}\n`).join('')));
+}
+
+async function complete(line: readonly string[], { env, parser, ...openers }: Completion): Promise<string[]> {
+  const program = parser();
+  const words = line.map((word) => word.replace(/^~(?=\/)/, env['HOME'] ?? '~'));
+  let continuation;
+  try {
+    continuation = continuationOf(program, words);
+  } catch {
+    // The line has an error before the current word: the command itself will explain it.
+    return [];
+  }
+  const { start, words: known, idsOf: records, paths } = continuation;
+  if (paths) return [`:${paths}`];
+  const typed = (line.at(-1) ?? '').replace(/^["']/, '');
+  const ids = records === undefined ? [] : await idsOf(records, program.opts(), env, openers);
+  const found = new Map([
+    ...known.map(({ text, help = '' }) => [start + text, help] as const),
+    ...ids.map((id) => [upToSlash(start + id, typed.length), ''] as const),
+  ]);
+  return [...found].filter(([text]) => text.startsWith(typed)).map(([text, help]) => `${text}\t${help}`);
+}
+
+/** Completes long lists one part at a time, as shells complete paths. */
+function upToSlash(id: string, typed: number): string {
+  const end = id.indexOf('/', typed);
+  return end < 0 ? id : id.slice(0, end + 1);
+}

@@ -1,0 +1,142 @@
+// Finds what can continue an incomplete command line, from the definitions of the commands.
+import type { Argument, CommandUnknownOpts as Command, Option } from '@commander-js/extra-typings';
+import type { Kind } from '#model/core/kinds.ts';
+import { allKinds, findKind, isJobName } from '#ops/store/kinds.ts';
+
+/** Records whose ids can be offered. `job`: only services that are jobs. `stack`: the stacks of services. */
+export type Records = Kind | 'job' | 'stack';
+
+export interface Word {
+  text: string;
+  help?: string;
+}
+
+export interface Continuation {
+  /** The part of the current word before the value: `--output=`, `service/`. */
+  start: string;
+  words: readonly Word[];
+  idsOf?: Records | undefined;
+  paths?: 'files' | 'directories';
+}
+
+/** Values that name records: ids of `plain`, and KIND/ID of the kinds in `prefixed`. */
+interface Reference {
+  plain?: Records | undefined;
+  prefixed: readonly Kind[];
+  words?: readonly string[];
+}
+
+const only = (plain: Records, kind = findKind(plain)): Reference => ({ plain, prefixed: kind ? [kind] : [] });
+const holder: Reference = { prefixed: ['service', 'node'], words: ['service/', 'node/'] };
+
+/** By the name of the value in the definition of the command, such as `<service>`. */
+const references: Readonly<Record<string, Reference>> = {
+  service: only('service'),
+  instance: only('instance'),
+  source: only('service'),
+  target: only('service'),
+  grant: only('grant'),
+  secret: only('secret'),
+  job: only('job'),
+  stack: only('stack'),
+  run: only('job-run'),
+  slots: only('volume'),
+  node: only('node'),
+  machine: only('waiting-machine'),
+  token: only('join-token'),
+  holder,
+  certificate: holder,
+  subject: { plain: 'service', prefixed: ['service', 'instance', 'node', 'job-run'], words: ['instance/', 'node/', 'job-run/'] },
+  kind: { prefixed: allKinds, words: allKinds },
+};
+
+const paths: Readonly<Record<string, 'files' | 'directories'>> = { file: 'files', path: 'files', dir: 'directories' };
+
+/** `line`: the words after the program's name; the last one is incomplete. Afterwards, the program has the options of the line. */
+export function continuationOf(program: Command, line: readonly string[]): Continuation {
+  const before = line.slice(0, -1);
+  const word = (line.at(-1) ?? '').replace(/^["']/, '');
+  const last = before.at(-1) ?? '';
+  const option = last.startsWith('-') ? optionOf(parse(program, before.slice(0, -1)).command, last) : undefined;
+  if (option && takesValue(option)) return valueOf(nameOf(option), option.argChoices, word);
+
+  const { command, operands } = parse(program, before);
+  if (word.startsWith('-')) {
+    const [start = '', name = ''] = /^(--[^=]+)=/.exec(word) ?? [];
+    const assigned = optionOf(command, name);
+    if (!assigned) return { start: '', words: optionsOf(command) };
+    const value = valueOf(nameOf(assigned), assigned.argChoices, word.slice(start.length));
+    return { ...value, start: start + value.start };
+  }
+  if (command.commands.length > 0) return { start: '', words: operands.length === 0 ? commandsOf(command) : [] };
+  const argument = argumentAt(command, operands.length);
+  if (!argument) return { start: '', words: [] };
+  if (/^ids?$/.test(argument.name())) return referenceTo(ofKind(operands[0]), word);
+  return valueOf(argument.name(), argument.argChoices, word);
+}
+
+/** Follows the subcommands as commander does. */
+function parse(program: Command, words: readonly string[]): { command: Command; operands: string[] } {
+  let command = program;
+  let { operands, unknown } = program.parseOptions([...words]);
+  for (;;) {
+    const next = command.commands.find((one) => one.name() === operands[0]);
+    if (!next) return { command, operands };
+    command = next;
+    const parsed = command.parseOptions(unknown);
+    operands = [...operands.slice(1), ...parsed.operands];
+    ({ unknown } = parsed);
+  }
+}
+
+function argumentAt({ registeredArguments }: Command, at: number): Argument | undefined {
+  const last = registeredArguments.at(-1);
+  return registeredArguments[at] ?? (last?.variadic ? last : undefined);
+}
+
+function withParents(command: Command): Command[] {
+  return command.parent ? [command, ...withParents(command.parent)] : [command];
+}
+
+function optionOf(command: Command, name: string): Option | undefined {
+  return withParents(command)
+    .flatMap(({ options }) => options)
+    .find(({ short, long }) => name !== '' && [short, long].includes(name));
+}
+
+const takesValue = (option: Option): boolean => option.required || option.optional;
+
+/** The name of an option's value: `file` for `-f, --file <file>`. */
+const nameOf = ({ flags }: Option): string => /[<[](\w+)/.exec(flags)?.[1] ?? '';
+
+function optionsOf(command: Command): Word[] {
+  const visible = withParents(command).flatMap((one) => one.createHelp().visibleOptions(one));
+  const byText = new Map(visible.map(({ long, short, description }) => [long ?? short ?? '', description]));
+  return [...byText].map(([text, help]) => ({ text, help }));
+}
+
+function commandsOf(command: Command): Word[] {
+  return command
+    .createHelp()
+    .visibleCommands(command)
+    .map((one) => ({ text: one.name(), help: one.description() }));
+}
+
+function valueOf(name: string, choices: readonly string[] | undefined, word: string): Continuation {
+  if (choices) return { start: '', words: choices.map((text) => ({ text })) };
+  const found = paths[name];
+  return found ? { start: '', words: [], paths: found } : referenceTo(references[name], word);
+}
+
+const ofKind = (name = ''): Reference | undefined => {
+  const kind = findKind(name);
+  return kind && only(isJobName(name) ? 'job' : kind, kind);
+};
+
+function referenceTo(reference: Reference | undefined, word: string): Continuation {
+  const { plain, prefixed, words = [] } = reference ?? { prefixed: [] };
+  const [start = '', name = ''] = /^([^/]+)\//.exec(word) ?? [];
+  const kind = findKind(name);
+  if (kind && prefixed.includes(kind)) return { start, words: [], idsOf: isJobName(name) ? 'job' : kind };
+  return { start: '', words: words.map((text) => ({ text })), idsOf: plain };
+}

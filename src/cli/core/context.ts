@@ -1,0 +1,102 @@
+// The contexts of commands: the operations and the output, and for commands with direct access also the store.
+// Guarantees: if the store does not answer within the timeout, a call fails with an error that names the endpoints.
+import type { WebSocket } from 'ws';
+import type { Clock, Random, Store } from '#platform/ports.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { AgentsContext, ChannelsContext } from '#ops/core/agents.ts';
+import type { SecretsContext } from '#ops/core/secret-values.ts';
+import type { KeysContext } from '#ops/secrets/master-key.ts';
+import type { FormatExceptions } from '#store/format-guard.ts';
+import type { StoreOptions } from '#store/options.ts';
+import { explainDeniedWrite } from '#ops/store/write-access.ts';
+import type { Operations } from './operations.ts';
+
+export type OutputFormat = 'table' | 'wide' | 'json' | 'yaml';
+
+export interface Terminal {
+  out: (text: string) => void;
+  err: (text: string) => void;
+  /** Prints a question and returns the typed line; absent if no person can answer. A secret is not shown. */
+  ask?: (question: string, isSecret?: boolean) => Promise<string>;
+  /** Stdout is a terminal on which progress can be drawn in place. */
+  interactive: boolean;
+  colour: boolean;
+  columns: number;
+  rows: number;
+}
+
+/** For commands that work on the whole store instead of one cluster. */
+export interface StoreContext {
+  store: Store;
+  endpoints: readonly string[];
+  /** Endpoints and credentials of the store. */
+  connection: StoreOptions;
+  output: OutputFormat;
+  terminal: Terminal;
+  clock: Clock;
+}
+
+/** For commands that work through the API too; there, `endpoints` is empty. */
+export interface Context extends Omit<StoreContext, 'store' | 'connection'>, ChannelsContext<WebSocket> {
+  ops: Operations;
+  clusterId: string;
+  random: Random;
+}
+
+/** For commands that need the store itself. */
+export interface DirectContext extends StoreContext, AgentsContext<WebSocket>, SecretsContext, KeysContext {
+  ops: Operations;
+  /** The same context over another connection. The caller must close its `audit` and `store`. */
+  over: (connection: StoreOptions, exceptions?: FormatExceptions) => DirectContext;
+  /** The current configuration file, or the default path if there is none. */
+  configFile: string;
+  /** Saves the store's endpoints that the controllers report, for later commands. */
+  learnEndpoints?: (context: DirectContext) => Promise<void>;
+}
+
+/** Limits the duration of each call. Watches have no limit. */
+export function limitStore(store: Store, endpoints: readonly string[], timeoutMs: number, clock: Clock): Store {
+  const where = endpoints.join(', ');
+  const limited = async <T>(call: Promise<T>): Promise<T> => {
+    const { promise, reject } = Promise.withResolvers<never>();
+    const timer = clock.after(timeoutMs, () => reject(unreachable(where, `did not answer within ${timeoutMs / 1000} s`)));
+    try {
+      return await Promise.race([call, promise]);
+    } catch (thrown) {
+      if (thrown instanceof PhotonError && thrown.code.startsWith('store_') && !thrown.where?.includes(where)) {
+        throw new PhotonError(thrown.code, thrown.message, {
+          where,
+          ...(thrown.expected !== undefined && { expected: thrown.expected }),
+          next: thrown.next ?? hint,
+          cause: thrown,
+        });
+      }
+      throw thrown;
+    } finally {
+      timer.cancel();
+    }
+  };
+  return {
+    get: (key) => limited(store.get(key)),
+    list: (prefix, options) => limited(store.list(prefix, options)),
+    transact: (guards, operations) =>
+      limited(
+        store.transact(guards, operations).catch((thrown: unknown) => {
+          throw explainDeniedWrite(thrown, operations);
+        }),
+      ),
+    watch: (prefix, fromRevision, handlers) => store.watch(prefix, fromRevision, handlers),
+    leaseGrant: (ttlS) => limited(store.leaseGrant(ttlS)),
+    leaseKeepAlive: (lease) => limited(store.leaseKeepAlive(lease)),
+    leaseTimeToLive: (lease) => limited(store.leaseTimeToLive(lease)),
+    leaseRevoke: (lease) => limited(store.leaseRevoke(lease)),
+    compact: (revision) => limited(store.compact(revision)),
+    close: () => store.close(),
+  };
+}
+
+const hint = 'Check that the store runs and that --endpoints names it';
+
+function unreachable(where: string, message: string): PhotonError {
+  return new PhotonError('store_timeout', `the store ${message}`, { where, next: hint });
+}

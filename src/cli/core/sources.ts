@@ -1,0 +1,38 @@
+// Reads documents from files, directories and stdin.
+import { readdir, readFile, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Source } from '#ops/write/manifest.ts';
+
+/** Reads a file, all .yaml, .yml and .json files below a directory in alphabetical order, or stdin for `-`. */
+export async function readSources(path: string, stdin: () => Promise<Uint8Array>): Promise<Source[]> {
+  if (path === '-') return [{ file: 'stdin', text: decode(await stdin(), 'stdin') }];
+  try {
+    if (!(await stat(path)).isDirectory()) return [{ file: path, text: await readText(path) }];
+    const names = (await readdir(path, { recursive: true }))
+      .filter((name) => /\.(yaml|yml|json)$/.test(name) && !/(^|\/)\./.test(name))
+      .sort();
+    if (names.length === 0)
+      throw new PhotonError('invalid_argument', 'contains no manifest', {
+        where: path,
+        expected: 'files that end in .yaml, .yml or .json',
+      });
+    return await Promise.all(names.map(async (name) => ({ file: join(path, name), text: await readText(join(path, name)) })));
+  } catch (thrown) {
+    if (thrown instanceof PhotonError) throw thrown;
+    const code = (thrown as NodeJS.ErrnoException).code ?? String(thrown);
+    throw new PhotonError('invalid_argument', `can't be read (${code})`, { where: path, cause: thrown });
+  }
+}
+
+async function readText(path: string): Promise<string> {
+  return decode(await readFile(path), path);
+}
+
+function decode(bytes: Uint8Array, where: string): string {
+  try {
+    return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
+  } catch {
+    throw new PhotonError('invalid_record', 'is not UTF-8 text', { where });
+  }
+}

@@ -1,0 +1,23 @@
+// Asks etcd's own API for what the Store port does not offer.
+import type { StoreInspector } from '#ops/core/context.ts';
+import type { StoreAccess } from '#store/etcd/access.ts';
+import type { StoreOptions } from '#store/options.ts';
+
+/** Each call opens a connection of its own, and closes it. */
+export function storeInspector(clusterId: string, connection: StoreOptions): StoreInspector {
+  const withAccess = async <T>(read: (access: StoreAccess) => Promise<T>): Promise<T> => {
+    // Loaded on demand, because the etcd client is most of ctl's code.
+    const { openStoreAccess } = await import('#store/etcd/access.ts');
+    const access = openStoreAccess(clusterId, connection);
+    try {
+      return await read(access);
+    } finally {
+      access.close();
+    }
+  };
+  return {
+    state: () => withAccess(async (access) => ({ isOn: await access.isOn(), ...(await access.members()) })),
+    people: (user) => withAccess((access) => access.people(user)),
+    voters: () => withAccess((access) => access.voters()),
+  };
+}

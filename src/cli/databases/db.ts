@@ -1,0 +1,126 @@
+// db create|list|allow|disallow|shell|rotate|upgrade: database servers, and the databases that apps have on them.
+import type { Command } from '@commander-js/extra-typings';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import type { ListedServer } from '#ops/databases/servers.ts';
+import type { MessageEvent } from '#ops/stacks/events.ts';
+import { parseImage } from '#plan/databases/engines.ts';
+import { type Action, onService, positiveNumber, waitFlag } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { allowFlag, withConsent } from '#cli/output/host-access.ts';
+import type { Environment } from '#cli/core/options.ts';
+import { follow, printResult, progressContext } from '#cli/output/result.ts';
+import { renderTable, visible } from '#cli/output/table.ts';
+import { printWritten } from '#cli/output/written.ts';
+import { finishWrite } from '#cli/records/apply.ts';
+import { attach, type Streams, terminalOf } from '#cli/apps/debug.ts';
+
+export function addDatabaseCommands(program: Command, action: Action, { env, streams }: { env: Environment; streams: Streams }): void {
+  const db = program.command('db').description('run database servers, on which apps get databases of their own');
+  db.command('create <image> <name>')
+    .description(
+      'create a server from IMAGE: postgres (also pgvector or PostGIS), mariadb, valkey or redis, with a version such as postgres:17',
+    )
+    .option('--stack <stack>', 'create it in this stack, as STACK-NAME')
+    .option('--cpu <millicores>', 'its CPU, in thousandths of a core', positiveNumber, 1000)
+    .option('--memory <MiB>', 'its memory', positiveNumber, 1024)
+    .option('--volume <name>', 'the volume of its data; default: NAME-data')
+    .addOption(waitFlag())
+    .action(
+      action(async (context, image, name, { cpu, memory, stack, volume, wait }) => {
+        const resources = { cpu_millicores: cpu, memory_bytes: memory * 1024 * 1024 };
+        const written = await context.ops.createDatabaseServer({ image, name, stack, resources, volume });
+        printWritten(context, written);
+        return finishWrite(context, written, wait);
+      }),
+    );
+  db.command('list')
+    .description('list the servers, their databases, and the services that use them')
+    .action(
+      action(async (context) => {
+        printResult(context, await context.ops.listDatabases(), (servers) => {
+          context.terminal.out(tableOf(servers, context.terminal.colour));
+          for (const { allowed_stacks: stacks, server } of servers)
+            if (stacks.length > 0) context.terminal.out(`Stacks that may create databases on ${server}: ${visible(stacks.join(', '))}\n`);
+          for (const { advice } of servers) if (advice !== undefined) context.terminal.out(`${visible(advice)}\n`);
+        });
+        return exitCodes.done;
+      }),
+    );
+  db.command('shell <server> [arguments...]')
+    .description("run the server's client as its administrator: db shell main -- -c 'SELECT 1'")
+    .option('-d, --database <database>', 'open this database, as db list names it')
+    .action(
+      onService(action)(async (context, name, words, { database }) => {
+        const server = (await context.ops.listDatabases()).find((one) => one.server === name);
+        const engine = server && parseImage(server.image)?.engine;
+        if (!engine || (database !== undefined && !server.databases.some((one) => one.database === database)))
+          throw new PhotonError('not_found', engine ? `${name} has no database ${database}` : `there is no database server ${name}`, {
+            next: 'To list them: photoncloud-ctl db list',
+          });
+        const [instance] = await context.ops.findRunningInstances({ subject: name });
+        const exec = { env: [`DATABASE=${database ?? ''}`], detach: false };
+        return attach(
+          context,
+          instance,
+          { command: ['sh', '-c', engine.shell, 'sh', ...words], exec, ...terminalOf(streams, env) },
+          streams,
+        );
+      }),
+    );
+  addChanges(db, action);
+}
+
+function addChanges(db: Command, action: Action): void {
+  for (const [verb, allow, description] of [
+    ['allow', true, 'let the deployers and pipelines of STACK create databases on SERVER'],
+    ['disallow', false, 'keep STACK from creating further databases on SERVER'],
+  ] as const)
+    db.command(`${verb} <server> <stack>`)
+      .description(description)
+      .action(
+        onService(action)(async (context, server, stack) => {
+          const result = await context.ops.allowDatabases({ server, stack, allow });
+          const may = allow ? 'may create databases' : 'may create no further databases';
+          printResult(context, result, () => context.terminal.out(`the stack ${stack} ${may} on ${server}\n`));
+          return exitCodes.done;
+        }),
+      );
+  db.command('rotate <server>')
+    .description('give the databases of SERVER new passwords, and restart their apps')
+    .option('-d, --database <database>', 'only this database, as db list names it')
+    .addOption(allowFlag())
+    .action(
+      onService(action)(async (context, server, { allowHostAccess, database }) => {
+        const rotated = await withConsent(context, { allowHostAccess, isStored: true }, (consent) =>
+          follow(context.ops.rotateDatabases({ server, database, ...consent }), printStep(context)),
+        );
+        printResult(context, rotated, () => context.terminal.out(rotated.map((name) => `${name} has a new password\n`).join('')));
+        return exitCodes.done;
+      }),
+    );
+  db.command('upgrade <server> <image>')
+    .description('stop SERVER, dump its data, load it into a new volume with IMAGE, and keep the previous volume')
+    .action(
+      onService(action)(async (context, server, image) => {
+        const result = await follow(context.ops.upgradeDatabaseServer({ server, image }), printStep(context));
+        const { previous_volume: volume } = result;
+        const kept = volume === undefined ? ' already' : `; the volume ${volume} keeps its previous data`;
+        printResult(context, result, () => context.terminal.out(`${server} runs ${result.image}${kept}\n`));
+        return exitCodes.done;
+      }),
+    );
+}
+
+function printStep(context: Context): (event: MessageEvent) => void {
+  const { terminal } = progressContext(context);
+  return ({ message, type }) => terminal[type === 'note' ? 'out' : 'err'](`${visible(message)}\n`);
+}
+
+function tableOf(servers: readonly ListedServer[], colour: boolean): string {
+  const rows = servers.flatMap(({ databases, image, server, state }) =>
+    (databases.length > 0 ? databases : [{ database: '', services: [] }]).map(({ database, services }) =>
+      [server, image, state, database, services.join(',')].map((text) => ({ text })),
+    ),
+  );
+  return renderTable(['SERVER', 'IMAGE', 'STATE', 'DATABASE', 'SERVICES'], rows, colour);
+}

@@ -1,0 +1,58 @@
+// alert add|list|test|delete: manages the channels that get alerts.
+import { type Command, Option } from '@commander-js/extra-typings';
+import { exitCodes } from '#model/core/errors.ts';
+import { type Action, collect, durationFlag, idArgument } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { follow, printResult } from '#cli/output/result.ts';
+import { renderTable, visible } from '#cli/output/table.ts';
+
+export function addAlertCommands(program: Command, action: Action, stdin: () => Promise<Uint8Array>): void {
+  const group = program.command('alert').description('send problems to a webhook or by e-mail');
+  group
+    .command('add <name>')
+    .description('add or replace a channel; read its URL from the terminal or stdin')
+    .addOption(
+      new Option('--format <format>', 'what it gets').choices(['json', 'slack', 'ntfy', 'email'] as const).default('json' as const),
+    )
+    .option('--from <address>', 'sender of e-mails')
+    .option('--to <address>', 'recipient of e-mails; repeat it for more', collect)
+    .addOption(durationFlag('--delay <time>', 'how long a problem must last, and be absent until it is over', '1m'))
+    .action(
+      action(async (context, name, { delay, format, from, to }) => {
+        const url = (await context.terminal.ask?.('URL: ', true)) ?? new TextDecoder().decode(await stdin()).trim();
+        const added = await context.ops.addAlertChannel({ name, format, url, from, to, delayS: Math.ceil(delay / 1000) });
+        return done(context, added, `saved. To try it: photoncloud-ctl alert test ${name}`);
+      }),
+    );
+  group
+    .command('list')
+    .description('list the channels, without their URLs')
+    .action(action((context) => list(context)));
+  const command = (name: string, description: string) =>
+    group.command(name).description(description).addArgument(idArgument('alert-channel', '<name>'));
+  command('test', 'let the leading controller send a test').action(
+    action(async (context, name) => {
+      const tested = await follow(context.ops.testAlertChannel({ name }), ({ message }) => context.terminal.err(`${visible(message)}\n`));
+      return done(context, tested, 'accepted the test');
+    }),
+  );
+  command('delete', 'delete a channel and its URL').action(
+    action(async (context, name) => done(context, await context.ops.deleteAlertChannel({ name }), 'deleted')),
+  );
+}
+
+function done(context: Context, result: { name: string }, text: string): number {
+  printResult(context, result, ({ name }) => context.terminal.out(`alert-channel/${name} ${text}\n`));
+  return exitCodes.done;
+}
+
+async function list(context: Context): Promise<number> {
+  const { colour, out } = context.terminal;
+  printResult(context, await context.ops.listAlertChannels(), (channels) => {
+    const rows = channels.map(({ delay_s: delayS, failure, format, host, name, open, to }) =>
+      [name, format, to?.join(',') ?? host, `${delayS}s`, `${open}`, failure?.problem ?? ''].map((text) => ({ text })),
+    );
+    out(renderTable(['NAME', 'FORMAT', 'TO', 'DELAY', 'OPEN', 'FAILURE'], rows, colour));
+  });
+  return exitCodes.done;
+}

@@ -1,0 +1,107 @@
+// Reads the certificates of this machine's programs, for doctor: the node's own, and that of each service with a sidecar.
+import { X509Certificate } from 'node:crypto';
+import { readdir, readFile, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { readTable } from '#platform/config.ts';
+import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
+import { caIdOf, readPrivateKey } from '#pki/x509/keys.ts';
+import type { SpiffeIdentity } from '#pki/spiffe.ts';
+import { trustAnchors, verifyPeer } from '#pki/verify.ts';
+import type { HolderFacts, OwnCertificate } from '#plan/explain/doctor/facts.ts';
+import { known } from '#ops/store/known.ts';
+
+interface Files {
+  cert: string;
+  key: string;
+  bundle: string;
+}
+
+/** The roots in a file; none if it is missing, empty or invalid. */
+export async function rootsIn(file: string): Promise<X509Certificate[]> {
+  const text = (await read(file)) ?? '';
+  try {
+    return trustAnchors(text);
+  } catch {
+    return [];
+  }
+}
+
+/** The node's newest complete certificate. */
+export async function nodeHolder(identity: SpiffeIdentity, directory: string, nowMs: number): Promise<HolderFacts> {
+  const certificate = await known(async () => {
+    const names = (await namesIn(directory)).filter((name) => /^[0-9a-f]{64}$/.test(name));
+    const found = await Promise.all(
+      names.map((name) => {
+        const own = join(directory, name);
+        return certificateOf(
+          { cert: join(own, 'cert.pem'), key: join(own, 'key.pem'), bundle: join(directory, 'bundle.pem') },
+          identity,
+          nowMs,
+        );
+      }),
+    );
+    return found.filter((one) => one !== undefined).sort((a, b) => b.notBefore - a.notBefore)[0];
+  });
+  return { kind: 'node', name: identity.name, certificate };
+}
+
+/** The services in the sidecar's configuration files, with their certificates. */
+export async function serviceHolders(clusterId: string, directory: string, nowMs: number): Promise<HolderFacts[]> {
+  const files = (await readdir(directory)).filter((name) => name.endsWith('.toml'));
+  const holders = await Promise.all(files.sort().map((file) => serviceHolder(clusterId, join(directory, file), nowMs)));
+  return holders.filter((holder) => holder !== undefined);
+}
+
+async function serviceHolder(clusterId: string, file: string, nowMs: number): Promise<HolderFacts | undefined> {
+  const { service, mtls } = (await readTable(file)) as { service?: { name?: string }; mtls?: Record<string, string> };
+  const { ca_cert_path: bundle, cert_path: cert, key_path: key } = mtls ?? {};
+  const name = service?.name;
+  // In plain mode a service has no certificate.
+  if (name === undefined || bundle === undefined || cert === undefined || key === undefined) return undefined;
+  const identity = { clusterId, kind: 'service', name } as const;
+  return { kind: 'service', name, certificate: await known(() => certificateOf({ cert, key, bundle }, identity, nowMs)) };
+}
+
+/** Undefined if the certificate or its key is missing or invalid. */
+async function certificateOf(files: Files, identity: SpiffeIdentity, nowMs: number): Promise<OwnCertificate | undefined> {
+  const [cert, key] = await Promise.all([files.cert, files.key].map(read));
+  if (cert === undefined || key === undefined) return undefined;
+  const anchors = await rootsIn(files.bundle);
+  try {
+    const chain = readCertificates(cert);
+    const [leaf, issuer] = chain.map((bytes) => new X509Certificate(bytes));
+    if (!leaf) return undefined;
+    const [notBefore, notAfter] = [leaf.validFromDate.getTime(), leaf.validToDate.getTime()];
+    const verdict = verifyPeer(chain, {
+      anchors,
+      clusterId: identity.clusterId,
+      expect: identity,
+      // doctor reports the expiry separately: an expired certificate still gets all other checks.
+      now: nowMs >= notBefore && nowMs <= notAfter ? nowMs : notBefore,
+      revoked: new Set(),
+    });
+    return {
+      files,
+      fingerprint: fingerprintSha256(cert),
+      notBefore,
+      notAfter,
+      caId: issuer && caIdOf(issuer.publicKey),
+      keyFits: leaf.checkPrivateKey(readPrivateKey(key)),
+      refusal: verdict.ok ? undefined : verdict.message,
+    };
+  } catch {
+    return undefined;
+  }
+}
+
+async function namesIn(directory: string): Promise<string[]> {
+  return (await stat(directory).catch(absent)) ? readdir(directory) : [];
+}
+
+function read(path: string): Promise<string | undefined> {
+  return readFile(path, 'utf8').catch(absent);
+}
+
+function absent(thrown: NodeJS.ErrnoException): undefined {
+  if (thrown.code !== 'ENOENT') throw thrown;
+}

@@ -1,0 +1,134 @@
+// doctor: diagnoses certificates, store access and this machine, and suggests fixes.
+// Guarantees: writes nothing in the store, and leaves nothing on this machine.
+import { existsSync } from 'node:fs';
+import { Argument, type Command } from '@commander-js/extra-typings';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
+import { readPassphrase } from '#pki/ca/passphrase.ts';
+import { type Topic, topics } from '#plan/explain/doctor/doctor.ts';
+import type { AgentFacts } from '#plan/explain/doctor/facts.ts';
+import { type Finding, isKnown } from '#plan/explain/doctor/finding.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { findCutOff, readWireguardState } from '#platform/system/wireguard.ts';
+import { type Action, collect } from '#cli/core/command.ts';
+import type { Environment } from '#cli/core/options.ts';
+import type { Context } from '#cli/core/context.ts';
+import { type AgentOptions, gatherAgent, readAgentSettings, storeOfAgent } from './agent.ts';
+import { gatherAuthorities } from './ca-directory.ts';
+import type { LocalFacts } from '#ops/explain/doctor/diagnose.ts';
+import { known } from '#ops/store/known.ts';
+import { servesOneUser } from './machine.ts';
+import { fetchRoute } from './routes.ts';
+import { runTrial } from './trial.ts';
+import { printResult } from '#cli/output/result.ts';
+import { paint, visible } from '#cli/output/table.ts';
+
+/** The default CA directory of a controller. */
+const usualCaDir = '/etc/photoncloud/ca';
+
+interface DoctorOptions extends AgentOptions {
+  caDir?: string | undefined;
+  node?: string[] | undefined;
+}
+
+/** Adds `doctor`. */
+export function addDoctorCommand(program: Command, action: Action, env: Environment): void {
+  program
+    .command('doctor')
+    .description('diagnose certificates, store access and this machine; exit code 1 if a check fails')
+    .addArgument(
+      new Argument(
+        '[topics...]',
+        'topics to check; by default cert, store and machine. ingress fetches each route, network tries each pair of nodes, os asks each node',
+      ).choices(topics),
+    )
+    .option('--node <node>', 'check only this node in network and os; repeat it for more', collect)
+    .option('--agent-config <file>', `configuration file of the agent on this machine; default ${defaultConfigFile}`)
+    .option('--ca-dir <dir>', `CA directory of a controller on this machine; default ${usualCaDir}`)
+    .action(
+      action(
+        (context, requested, options) => doctor(context, requested, { ...options, env }),
+        (...[, options]) => storeOfAgent({ ...options, env }),
+      ),
+    );
+}
+
+async function doctor(context: Context, requested: readonly Topic[], options: DoctorOptions): Promise<number> {
+  const { terminal } = context;
+  const findings = await checkMesh(options);
+  // Without the mesh, most checks would only wait for the store, and blame it.
+  if (findings.length > 0 && requested.length === 0) terminal.err('skipped the other checks; to run them, name their topics\n');
+  else {
+    const local = await localFacts(context, requested, options);
+    if (requested.includes('ingress')) terminal.err('fetching each route through each ingress node\n');
+    const input = { topics: requested, nodes: options.node };
+    findings.push(...(await context.ops.diagnoseCluster(input, { ...(local && { local }), fetchRoute })));
+  }
+  printResult(context, findings, () => terminal.out(textOf(findings, terminal.colour)));
+  return findings.some(({ result }) => result === 'fail') ? exitCodes.failed : exitCodes.done;
+}
+
+/** Empty also if this user can't read the agent's files, which the check `agent` reports. */
+async function checkMesh({ agentConfig = defaultConfigFile, env }: DoctorOptions): Promise<Finding[]> {
+  const state = await known(async () => readWireguardState(diskFiles, pathsOf((await readAgentSettings(agentConfig, env)).dataDir)));
+  const cut = isKnown(state) && (await findCutOff(state.value));
+  return cut ? [{ check: 'wireguard', result: 'fail', ...cut }] : [];
+}
+
+/** Undefined through the API: the facts about this machine's keys stay here. */
+async function localFacts(context: Context, requested: readonly Topic[], options: DoctorOptions): Promise<LocalFacts | undefined> {
+  const { endpoints, terminal } = context;
+  if (endpoints.length === 0) {
+    if (existsSync(defaultConfigFile) || (options.agentConfig ?? options.caDir) !== undefined)
+      terminal.err('this machine is not checked through the API; to check it: photoncloud-ctl doctor --context direct\n');
+    return undefined;
+  }
+  const caDir = options.caDir ?? usualCaDir;
+  const [agent, authorities] = await Promise.all([
+    known(() => agentFacts(context, requested, options)),
+    options.caDir !== undefined || existsSync(caDir)
+      ? known(async () => gatherAuthorities(caDir, await readPassphrase(options.env)))
+      : undefined,
+  ]);
+  return { agent, ...(authorities && { authorities }), isOwn: await servesOneUser(endpoints) };
+}
+
+async function agentFacts(
+  { clock, clusterId, terminal }: Context,
+  requested: readonly Topic[],
+  { agentConfig, env }: DoctorOptions,
+): Promise<AgentFacts> {
+  const file = agentConfig ?? defaultConfigFile;
+  if (!existsSync(file)) {
+    throw new PhotonError('not_found', `no agent is configured on this machine: ${file} does not exist`, {
+      next: 'run photoncloud-ctl doctor on the nodes too, or name the configuration file of the agent with --agent-config',
+    });
+  }
+  const settings = await readAgentSettings(file, env);
+  const { cluster_id: itsCluster } = settings.cluster;
+  if (itsCluster !== clusterId) {
+    throw new PhotonError('invalid_argument', `the agent on this machine belongs to cluster ${itsCluster}, not ${clusterId}`, {
+      next: `run the command with --cluster ${itsCluster} and its --endpoints`,
+    });
+  }
+  const facts = await gatherAgent(settings, clock.now());
+  const isAsked = requested.length === 0 || requested.includes('machine');
+  if (!isAsked || settings.socket === undefined || settings.filter?.table === undefined) return facts;
+  const trial = await runTrial(file, () => terminal.err('trying the network with two containers\n'));
+  return { ...facts, machine: { ...facts.machine, trial } };
+}
+
+const tones = { pass: 'good', warn: 'warn', fail: 'bad' } as const;
+
+function textOf(findings: readonly Finding[], colour: boolean): string {
+  const width = Math.max(...findings.map(({ check }) => check.length)) + 2;
+  return findings
+    .flatMap(({ check, result, message, advice }, at) => {
+      const line = `${paint(result.toUpperCase(), tones[result], colour)}  ${check.padEnd(width)}${visible(message)}`;
+      // Consecutive findings with the same advice print it once.
+      const again = advice === undefined || findings[at + 1]?.advice === advice;
+      return again ? [line] : [line, `${' '.repeat(width + 6)}do: ${visible(advice)}`];
+    })
+    .map((line) => `${line}\n`)
+    .join('');
+}

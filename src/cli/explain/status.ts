@@ -1,0 +1,67 @@
+// status: prints an overview of the cluster, and what needs the operator's attention.
+import type { Command } from '@commander-js/extra-typings';
+import { count } from '#model/core/count.ts';
+import { exitCodes } from '#model/core/errors.ts';
+import { formatVersion } from '#model/store/format.ts';
+import type { Kind } from '#model/core/kinds.ts';
+import { adviceOn } from '#model/explain/advice.ts';
+import type { ClusterStatus } from '#plan/explain/status/status.ts';
+import { version } from '#platform/version.ts';
+import type { Action } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { printResult } from '#cli/output/result.ts';
+import { paint, visible } from '#cli/output/table.ts';
+import { renderRecords } from '#cli/output/view.ts';
+import { problemText } from './problems.ts';
+
+/** Adds `status`. */
+export function addStatusCommand(program: Command, action: Action): void {
+  program
+    .command('status')
+    .description('show nodes, services and problems')
+    .action(action((context) => status(context)));
+}
+
+async function status(context: Context): Promise<number> {
+  const result = await context.ops.clusterStatus();
+  await printResult(context, result, () => printStatus(context, result));
+  // A mistyped name looks like an empty cluster: returns a failure.
+  return result.meta === 'missing' ? exitCodes.failed : exitCodes.done;
+}
+
+/** Names the programs only during an upgrade. */
+function versionsText({ format, versions }: ClusterStatus): string {
+  const names = (programs: string[]): string =>
+    programs.length > 3 ? `${programs.slice(0, 2).join(', ')} and ${programs.length - 2} more` : programs.join(', ');
+  const texts = versions.map((one) => (versions.length > 1 ? `${one.version} (${names(one.programs)})` : one.version));
+  const isUnfinished = format !== null && format < formatVersion && versions.length === 1 && versions[0]?.version === version;
+  const next = isUnfinished ? '. To raise it: photoncloud-ctl upgrade --finish' : '';
+  return visible([...texts, `format ${format ?? 'unknown'}${next}`].join('; '));
+}
+
+async function printStatus(context: Context, status: ClusterStatus): Promise<void> {
+  const { meta, environment, leader, revision, counts, findings } = status;
+  const { clusterId, output, terminal } = context;
+  const { colour, out } = terminal;
+  const wide = output === 'wide';
+  const kinds: Kind[] = wide ? ['node', 'service', 'instance'] : ['node', 'service'];
+  const tables = await Promise.all(
+    kinds.map(async (kind) => {
+      const records = await context.ops.listRecords({ kind });
+      return records.length === 0 ? '' : `\n${await renderRecords(context, kind, records, wide)}`;
+    }),
+  );
+  const troubles = {
+    invalid: ` has an invalid meta record: ${adviceOn('invalid_meta')}`,
+    missing: ` has no meta record: ${adviceOn('no_meta')}`,
+    newer: ' has a newer format: this overview may be wrong',
+  };
+  out(`cluster    ${clusterId}${meta === 'valid' ? ` (${environment})` : paint(troubles[meta], 'bad', colour)}\n`);
+  out(`leader     ${leader === null ? paint('none: no controller leads', 'bad', colour) : visible(leader)}\n`);
+  out(`nodes      ${counts.nodes_active} active of ${counts.nodes}, ${count(counts.agents_alive, 'agent')} alive\n`);
+  out(`instances  ${counts.instances_ready} ready of ${counts.instances}, ${count(counts.services, 'service')}\n`);
+  out(`version    ${versionsText(status)}\n`);
+  out(`revision   ${revision}\n${tables.join('')}`);
+  if (findings.length > 0) out('\nNeeds attention:\n');
+  for (const problem of findings) out(problemText(problem, colour));
+}

@@ -1,0 +1,95 @@
+// why KIND/ID, why SERVICE: prints the explanation of a record, and the last output of its failed instances.
+import type { Command } from '@commander-js/extra-typings';
+import { age } from '#model/core/duration.ts';
+import { exitCodes } from '#model/core/errors.ts';
+import type { Event, ServiceInstance } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
+import { hasFailed } from '#plan/logs/subjects.ts';
+import { recordOfDocument } from '#ops/store/read.ts';
+import type { Explanation, Obstacle, Step } from '#plan/explain/why/parts.ts';
+import type { Action } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { readCanaryCalls } from '#cli/output/canary.ts';
+import { ageOf } from '#cli/output/columns.ts';
+import { printResult } from '#cli/output/result.ts';
+import { paint, visible } from '#cli/output/table.ts';
+import { printLastOutput } from '#cli/logs/last-output.ts';
+
+/** Adds `why`. */
+export function addWhyCommand(program: Command, action: Action): void {
+  program
+    .command('why <subject...>')
+    .description('show state, problems and next steps of SERVICE, service/ID, instance/ID, node/ID or job-run/SERVICE/RUN')
+    .action(action(async (context, words) => why(context, await context.ops.completeName({ name: words.join('/'), orNode: true }))));
+}
+
+async function why(context: Context, subject: string): Promise<number> {
+  const { has_canaries: hasCanaries, ...found } = await context.ops.explainSubject({ subject });
+  const { lines = [] } = hasCanaries ? await readCanaryCalls(context, found.id) : {};
+  await printResult(context, { ...found, actual: [...found.actual, ...lines] }, async (explanation) => {
+    context.terminal.out(textOf(context, explanation));
+    await printLastOutput(context, await failedInstances(context, explanation));
+  });
+  return exitCodes.done;
+}
+
+async function failedInstances(context: Context, { kind, id }: Explanation): Promise<ServiceInstance[]> {
+  if (kind !== 'service' && kind !== 'instance') return [];
+  // The explanation is complete without their output.
+  const instances = await context.ops.listRecords({ kind: 'instance', ids: [`instance/${id}`] }).catch(() => []);
+  return instances.flatMap(({ valid, record }) => (valid ? [recordOfDocument('instance', record)] : [])).filter(hasFailed);
+}
+
+const margin = 10;
+
+function textOf(context: Context, { kind, id, desired, actual, blocked, next, history }: Explanation): string {
+  const { colour } = context.terminal;
+  const nowMs = context.clock.now();
+  const lines = [`${kind}/${id}`];
+  const section = (title: string, texts: readonly string[]): void => {
+    for (const [at, text] of texts.entries()) lines.push(`${(at === 0 ? title : '').padEnd(margin)}${text}`);
+  };
+  section('desired', desired.map(visible));
+  section('actual', actual.map(visible));
+  section(
+    'blocked',
+    blocked.flatMap((one) => obstacleLines(one, nowMs, colour)),
+  );
+  section(
+    'next',
+    next.map((step) => visible(stepText(step, nowMs))),
+  );
+  section(
+    'history',
+    history.map((event) => visible(eventText(event, kind, id, nowMs))),
+  );
+  return `${lines.join('\n')}\n`;
+}
+
+function obstacleLines({ subject, reason, message, since, retry_at: retryAt, advice }: Obstacle, nowMs: number, colour: boolean): string[] {
+  const sinceText = since === undefined ? '' : `, for ${ageOf(since, nowMs)}`;
+  const retryText = retryAt === undefined ? '' : `; retried ${whenText(retryAt, nowMs)}`;
+  return [
+    `${visible(subject)}: ${paint(visible(reason), 'bad', colour)}${sinceText}: ${visible(message)}${retryText}`,
+    `  do: ${visible(advice)}`,
+  ];
+}
+
+function stepText({ action, when }: Step, nowMs: number): string {
+  return `${whenText(when, nowMs)}: ${action}`;
+}
+
+/** `in 12s` for a timestamp; other texts are returned unchanged. */
+function whenText(when: string, nowMs: number): string {
+  const at = parseTimestamp(when);
+  if (at === undefined) return when;
+  return at > nowMs ? `in ${age(at - nowMs)}` : 'now';
+}
+
+function eventText(event: Event, kind: string, id: string, nowMs: number): string {
+  const own = event.kind === kind && id.endsWith(event.id);
+  // The count covers all events with this reason; the message is that of the latest one.
+  const count = event.count > 1 ? ` (${event.count} times), the last` : '';
+  const cause = event.cause === undefined ? '' : ` [${event.cause}]`;
+  return `${ageOf(event.last_at, nowMs)} ago  ${own ? '' : `${event.kind}/${event.id} `}${event.reason}${count}: ${event.message}${cause}`;
+}

@@ -1,0 +1,78 @@
+// grant list|add|revoke: shows, gives and ends the access of services to machines.
+import type { Command } from '@commander-js/extra-typings';
+import { count } from '#model/core/count.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import type { ListedGrant } from '#ops/grants/grants.ts';
+import { describeHostAccess } from '#plan/grants/describe-access.ts';
+import { type Action, idArgument } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { allowFlag, confirm, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
+import { grantColumns } from '#cli/output/columns.ts';
+import { printResult } from '#cli/output/result.ts';
+import { type Cell, renderTable, type Tone } from '#cli/output/table.ts';
+import { exitCodeOf, printDeleted, printWritten } from '#cli/output/written.ts';
+import { idOf } from '#ops/store/kinds.ts';
+
+/** Adds the commands below `grant`. */
+export function addGrantCommands(program: Command, action: Action): void {
+  const grant = program.command('grant').description('list, add and revoke the access of services to machines');
+  grant
+    .command('list')
+    .description('list all grants, and whether they cover their services')
+    .action(action((context) => list(context)));
+  grant
+    .command('add')
+    .description('show what stored services execute, and grant the access that they ask for')
+    .argument('<services...>')
+    .addOption(allowFlag())
+    .addOption(laterFlag())
+    .action(action((context, services, flags) => add(context, services, flags)));
+  grant
+    .command('revoke')
+    .description('delete the grant of a service, and stop the instances that use it')
+    .addArgument(idArgument('grant', '<grant>'))
+    .option('--yes', 'revoke it without a question', false)
+    .action(action((context, service, { yes }) => revoke(context, service, yes)));
+}
+
+const toneOf = { covers: 'good', outdated: 'warn', unused: 'dim', invalid: 'bad' } as const satisfies Record<ListedGrant['state'], Tone>;
+
+async function list(context: Context): Promise<number> {
+  const { clock, terminal } = context;
+  printResult(context, await context.ops.listGrants(), (grants) => {
+    const rows = grants.map((grant): Cell[] => [
+      ...grantColumns.map(({ cell }) => ({ text: cell(grant, { nowMs: clock.now() }) })),
+      { text: String(grant.instances.length) },
+      { text: grant.lacks === undefined ? grant.state : `${grant.state}: other ${grant.lacks}`, tone: toneOf[grant.state] },
+    ]);
+    terminal.out(renderTable([...grantColumns.map(({ name }) => name), 'INSTANCES', 'STATE'], rows, terminal.colour));
+  });
+  return exitCodes.done;
+}
+
+async function add(context: Context, names: string[], flags: GrantFlags): Promise<number> {
+  const services = names.map((name) => idOf('service', name));
+  const written = await withConsent(context, { ...flags, isStored: true }, (consent) => context.ops.addGrant({ services, ...consent }));
+  const shown = written.filter(({ action }) => action !== 'unchanged');
+  if (shown.length === 0)
+    for (const service of services) context.terminal.err(`service/${service} asks for no access that is not granted\n`);
+  printWritten(context, shown);
+  return exitCodeOf(written);
+}
+
+async function revoke(context: Context, service: string, isConfirmed: boolean): Promise<number> {
+  const { terminal } = context;
+  const { access, instances } = await context.ops.readForRevocation({ service });
+  const lines = [
+    `service/${service} loses this access to the machine:`,
+    ...access.map((one) => `  - ${describeHostAccess(one)}`),
+    instances.length === 0 ? 'No instance uses it.' : `This stops ${count(instances.length, 'instance')}:`,
+    ...instances.map(({ instance_id: id, node_id: node }) => `  - ${id} on ${node}`),
+  ];
+  terminal.err(`${lines.join('\n')}\n`);
+  if (!isConfirmed && !(await confirm(terminal, 'Revoke this grant?')))
+    throw new PhotonError('invalid_argument', 'the revocation is not confirmed; nothing was deleted', { next: 'To revoke it, add --yes' });
+  const deleted = await context.ops.revokeGrant({ service });
+  printDeleted(context, deleted);
+  return exitCodeOf(deleted);
+}

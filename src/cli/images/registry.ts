@@ -1,0 +1,56 @@
+// registry login|list|logout: manages the cluster's logins for private registries.
+import { type Command, Option } from '@commander-js/extra-typings';
+import { exitCodes } from '#model/core/errors.ts';
+import { loginTitle } from '#ops/images/registries.ts';
+import type { Action } from '#cli/core/command.ts';
+import { printResult } from '#cli/output/result.ts';
+import { renderTable, visible } from '#cli/output/table.ts';
+
+export function addRegistryCommands(program: Command, action: Action, stdin: () => Promise<Uint8Array>): void {
+  const group = program.command('registry').description('manage logins for private registries');
+  group
+    .command('login <host>')
+    .description('check and save a login; read its password from the terminal or stdin')
+    .requiredOption('-u, --user <name>', 'user name at the registry')
+    // Scripts for `docker login` have it.
+    .addOption(new Option('--password-stdin').hideHelp())
+    .option('--stack <stack>', 'only for the services of this stack')
+    .action(
+      action(async (context, registry, { stack, user: username }) => {
+        const { terminal } = context;
+        const typed = await terminal.ask?.(`password of ${username} at ${registry}: `, true);
+        const password = typed ?? new TextDecoder().decode(await stdin()).replace(/\r?\n$/, '');
+        const saved = await context.ops.loginRegistry({ registry, stack, username, password });
+        if (saved.unchecked !== undefined) terminal.err(`could not check the login: ${visible(saved.unchecked)}\n`);
+        const accepted = saved.unchecked === undefined ? 'accepted and ' : '';
+        printResult(context, saved, () =>
+          terminal.out(`login for ${loginTitle(saved)} ${accepted}${saved.changed ? 'saved' : 'unchanged'}\n`),
+        );
+        return exitCodes.done;
+      }),
+    );
+  group
+    .command('list')
+    .description('list the logins, without user names and passwords')
+    .action(
+      action(async (context) => {
+        const { terminal } = context;
+        printResult(context, await context.ops.listLogins(), (logins) => {
+          const rows = logins.map((one) => [one.registry, one.stack ?? '(all)', one.updated_at, one.updated_by].map((text) => ({ text })));
+          terminal.out(renderTable(['REGISTRY', 'STACK', 'UPDATED', 'BY'], rows, terminal.colour));
+        });
+        return exitCodes.done;
+      }),
+    );
+  group
+    .command('logout <host>')
+    .description('delete a login')
+    .option('--stack <stack>', 'the login of this stack')
+    .action(
+      action(async (context, registry, { stack }) => {
+        const deleted = await context.ops.logoutRegistry({ registry, stack });
+        printResult(context, deleted, () => context.terminal.out(`login for ${loginTitle(deleted)} deleted\n`));
+        return exitCodes.done;
+      }),
+    );
+}

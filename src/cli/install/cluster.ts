@@ -1,0 +1,71 @@
+// Command line definitions of `cluster`. Its commands load on demand.
+import { isIPv4 } from 'node:net';
+import { type Command, InvalidArgumentError } from '@commander-js/extra-typings';
+import { exitCodes } from '#model/core/errors.ts';
+import { readPassphrase } from '#pki/ca/passphrase.ts';
+import type { Action } from '#cli/core/command.ts';
+import { addSealCommands } from '#cli/secrets/master-key.ts';
+import type { Environment } from '#cli/core/options.ts';
+import { printResult } from '#cli/output/result.ts';
+import type { CaPlace } from '#install/backup/backup.ts';
+
+const sshUser = ['--ssh-user <user>', 'user for SSH on nodes that `node add` did not add from here'] as const;
+
+export function addClusterCommands(program: Command, action: Action, env: Environment, stdin: () => Promise<Uint8Array>): void {
+  const cluster = program
+    .command('cluster')
+    .description('back up or seal the cluster, and reconnect its nodes after a restore or a new address');
+  const withCa = (name: string, description: string) =>
+    cluster
+      .command(name)
+      .description(description)
+      .option('--ca-dir <dir>', "use this CA directory (default: that on the controllers' machines, as root)")
+      .option(...sshUser);
+  const placeOf = async (options: { caDir?: string; passphraseFile?: string; sshUser?: string }): Promise<CaPlace> => ({
+    ...options,
+    env,
+    ca: options.caDir === undefined ? undefined : { dir: options.caDir, passphrase: await readPassphrase(env, options.passphraseFile) },
+  });
+  withCa('backup', 'write the store, the CA and the master key to one encrypted file, for install --restore')
+    .argument('[file]', 'default: CLUSTER-TIME.age')
+    .option('--target <name>', 'also save it in this target for backups')
+    .option('--passphrase-file <file>', 'with --ca-dir: file with the passphrase of the CA keys (PHOTONCLOUD_CA_PASSPHRASE)')
+    .action(
+      action.direct(async (context, file, options) =>
+        (await import('#install/backup/backup.ts')).backUp(context, { file, target: options.target }, await placeOf(options)),
+      ),
+    );
+  withCa('recovery-key', 'replace the key that decrypts new backups, and print it once').action(
+    action.direct(async (context, options) =>
+      (await import('#install/backup/backup.ts')).replaceRecoveryKey(context, await placeOf(options)),
+    ),
+  );
+  addSealCommands(cluster, action, stdin);
+  cluster
+    .command('reconnect')
+    .description('point all nodes at the first machine over SSH, after a restore or a change of its address')
+    .argument('[hosts...]', '[USER@]HOST of machines that have joined after the backup')
+    .option('--ip <address>', 'new address of the first machine (default: the configured one)', ipAddress)
+    .option(...sshUser)
+    .action(
+      action.direct(async (context, hosts, options) =>
+        (await import('#install/recovery/reconnect-cluster.ts')).reconnect(context, hosts, { ...options, env }),
+      ),
+    );
+  cluster
+    .command('confirm-restore')
+    .description('continue with the restored state, and stop the instances that the backup does not know')
+    .action(
+      action(async (context) => {
+        const result = await context.ops.confirmRestore();
+        const text = result.changed ? 'the cluster continues with the restored state' : 'the restore is confirmed already';
+        printResult(context, result, () => context.terminal.out(`${text}\n`));
+        return exitCodes.done;
+      }),
+    );
+}
+
+function ipAddress(text: string): string {
+  if (isIPv4(text)) return text;
+  throw new InvalidArgumentError('Expected an IPv4 address.');
+}

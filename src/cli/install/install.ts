@@ -1,0 +1,132 @@
+// Command line definitions of `install` and `uninstall`, and of the hidden `machine`, which packages and SSH call. All load on demand.
+import { type Command, Option } from '@commander-js/extra-typings';
+import { PhotonError } from '#model/core/errors.ts';
+import { installPaths } from '#model/install/installation.ts';
+import { parseBackupKeys } from '#pki/ca/recovery-file.ts';
+import type { DirectAction } from '#cli/core/command.ts';
+import type { DirectContext, Terminal } from '#cli/core/context.ts';
+import type { Environment, GlobalFlags } from '#cli/core/options.ts';
+import { defaultWireguardRange } from '#model/network/wireguard.ts';
+import type { Peer } from '#model/core/generated.ts';
+
+/** What these commands get from the program. */
+export interface InstallHost {
+  env: Environment;
+  terminal: Terminal;
+  signal: AbortSignal;
+  stdin: () => Promise<Uint8Array>;
+  /** Connects to a cluster. The caller must close its `store`. */
+  open: (flags: GlobalFlags, other: { env: Environment; terminal: Terminal }) => Promise<DirectContext>;
+  /** Gets the exit code. */
+  ran: (code: number) => void;
+  /** Runs another command line in this process. */
+  execute: (other: { args: readonly string[]; env: Environment; terminal: Terminal }) => Promise<number>;
+}
+
+export function addInstallCommands(program: Command<[], GlobalFlags>, host: InstallHost, action: DirectAction): void {
+  const { ran } = host;
+  program
+    .command('install')
+    .description('make this machine a cluster under systemd, or repair its installation')
+    .option('--ip <address>', 'address at which other machines reach this one (default: that of the default route)')
+    .addOption(new Option('--interface <name>', 'use the address of this interface, such as tailscale0').conflicts('ip'))
+    .addOption(
+      new Option('--network <name>', 'how nodes reach each other; wireguard: across sites and NAT (default: direct)').choices([
+        'direct',
+        'wireguard',
+      ] as const),
+    )
+    .option('--wireguard-range <cidr>', `IPv4 network of the WireGuard mesh (default: ${defaultWireguardRange})`)
+    .option('--allow-from <cidr...>', 'networks that ufw admits to the store and the agents, besides the nodes')
+    .option('--no-ingress', 'serve no routes on this machine')
+    .addOption(
+      new Option('--environment <name>', 'determines the defaults of the mesh (default: prod)').choices(['dev', 'stg', 'prod', 'test']),
+    )
+    .option('--service-range <cidr>', "IPv4 network of the services' virtual addresses (default: a free one)")
+    .addOption(
+      new Option('--restore <source>', 'restore the cluster from a file, or from the location of a target, instead of creating one')
+        // The backup has these settings.
+        .conflicts(['allowFrom', 'environment', 'network', 'serviceRange', 'wireguardRange']),
+    )
+    .option('--machines-are-off', 'with --restore: confirm that all previous machines are off, and restore their services and volumes here')
+    .addOption(
+      new Option(
+        '--drill',
+        'with --restore: practise while the cluster runs; restore everything here, and never write to its backups',
+      ).conflicts('machinesAreOff'),
+    )
+    .option('--region <region>', 'with --restore: region of the bucket')
+    .option('--host-key <key>', 'with --restore: public key of the SFTP server')
+    .option('--recovery-key-file <file>', 'file with the key for --restore (default: ask, or read standard input)')
+    .option('--dry-run', 'check the machine and show the changes, write nothing', false)
+    .action(async (options) => {
+      refuseConnectionFlags(program);
+      ran(await (await import('#install/installer/install.ts')).install(host, { ...options, cluster: program.opts().cluster }));
+    });
+  program
+    .command('uninstall')
+    .description('stop PhotonCloud on this machine, and remove its units, rules and containers')
+    .option('--purge', 'also delete its data: volumes, store, keys and settings', false)
+    .option('-y, --yes', 'do not ask', false)
+    .action(async (options) => ran(await (await import('#install/installer/uninstall.ts')).uninstall(host, options)));
+  addMachineCommands(program, host, action);
+}
+
+/** `install` always uses the cluster of this machine. */
+function refuseConnectionFlags(program: Command<[], GlobalFlags>): void {
+  const { cluster: _cluster, output: _output, timeout: _timeout, ...others } = program.opts();
+  const flag = program.options.find((option) => option.attributeName() in others)?.long;
+  if (flag !== undefined)
+    throw new PhotonError('invalid_argument', `${flag} would have no effect: install uses only the cluster of this machine`, {
+      next: 'Omit the flag. To add this machine to another cluster, run there: photoncloud-ctl node token create',
+    });
+}
+
+function addMachineCommands(program: Command<[], GlobalFlags>, host: InstallHost, action: DirectAction): void {
+  const { ran } = host;
+  const machine = program.command('machine', { hidden: true }).description('steps that packages and SSH run as root');
+  machine
+    .command('activate')
+    .description("make this program's release the current one")
+    .action(async () => ran(await (await import('#install/upgrade/activate.ts')).activate(host)));
+  const exporting = () => import('#install/upgrade/export.ts');
+  machine
+    .command('export <file>')
+    .description("export the store, with the CA of this machine's controller")
+    .action(
+      action(
+        async (context, file) => (await exporting()).exportWithCa(context, file),
+        async (_file) => (await exporting()).controllerStore(),
+      ),
+    );
+  machine
+    .command('revert')
+    .description("return to this program's release, after another one did not become ready")
+    .action(async () => ran(await (await import('#install/upgrade/activate.ts')).revert(host)));
+  machine
+    .command('prepare')
+    .description('check and prepare this machine before it joins')
+    .option('--ingress', 'it will serve routes', false)
+    .option('--wireguard', 'its cluster has a WireGuard mesh', false)
+    .action(async ({ ingress, wireguard }) => ran(await (await import('#install/machine/machine.ts')).prepare(host, ingress, wireguard)));
+  machine
+    .command('reconnect <ip>')
+    .description("point this machine's programs at the first machine of the cluster")
+    .option('--first', 'this is the first machine', false)
+    .option('--peer <json>', "the first machine's record in the WireGuard mesh", (text) => JSON.parse(text) as Peer)
+    .action(async (ip, { first, peer }) =>
+      ran(
+        await (await import('#install/recovery/reconnect-machine.ts')).reconnectMachine(host, program.opts().cluster ?? '', ip, {
+          isFirst: first,
+          peer,
+        }),
+      ),
+    );
+  machine
+    .command('save-backup-keys')
+    .description('save the public half of a new recovery key, from standard input')
+    .action(async () => {
+      const keys = parseBackupKeys(Buffer.from(await host.stdin()).toString(), 'standard input');
+      await (await import('#install/backup/backup-file.ts')).saveBackupKeys(installPaths.ca, keys);
+    });
+}

@@ -1,0 +1,179 @@
+// job run|list|logs|stop: starts, lists and stops runs of jobs, and prints their output.
+// Guarantees: prints output unchanged, with the task's number before each line if there are several tasks. Notes about it go to stderr.
+import type { Command } from '@commander-js/extra-typings';
+import { scheduleOf } from '#model/jobs/defaults.ts';
+import { age, parseDuration } from '#model/core/duration.ts';
+import { exitCodes } from '#model/core/errors.ts';
+import type { JobRun } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
+import type { JobSummary, ListedRun } from '#ops/jobs/list.ts';
+import type { OutputEvent, OutputQuery, RunEvent } from '#ops/jobs/output.ts';
+import { isOver, tasksText } from '#plan/jobs/progress.ts';
+import { type Action, idArgument, onService, waitFlag, wholeNumber } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { ageOf, stateCell } from '#cli/output/columns.ts';
+import { follow, printChange, printEvent, printResult, progressContext } from '#cli/output/result.ts';
+import { type Cell, renderTable } from '#cli/output/table.ts';
+import { printStoreEvent, showWait } from '#cli/output/wait.ts';
+
+/** Adds the commands below `job`. */
+export function addJobCommands(program: Command, action: Action): void {
+  const job = program.command('job').description('start, list and stop runs of jobs, and show their output');
+  job
+    .command('run')
+    .description('start a run and wait for its end; exit code: that of the failed task, 124 deadline, 125 unknown, 130 stopped')
+    .addArgument(idArgument('service', '<job>'))
+    .option('--detach', 'do not wait', false)
+    .option('--wait <timeout>', 'stop waiting after this time, with exit code 3; no limit by default', (text) =>
+      parseDuration(text, '--wait'),
+    )
+    .action(onService(action)((context, name, { detach, wait }) => start(context, name, detach, wait)));
+  job
+    .command('list')
+    .description('list all jobs, or the runs of one job')
+    .addArgument(idArgument('service', '[job]'))
+    .action(action((context, name) => (name === undefined ? printJobs(context) : printRuns(context, name))));
+  job
+    .command('logs <run>')
+    .description('print the last output of a run, or of the newest run of a job')
+    .option('--task <number>', 'print only the output of this task', wholeNumber)
+    .option('-f, --follow', 'also print new output, until the run has ended', false)
+    .action(onService(action)((context, run, options) => (options.follow ? followLogs : printLogs)(context, { run, task: options.task })));
+  job
+    .command('stop <run>')
+    .description('stop a run')
+    .addOption(waitFlag())
+    .action(action((context, run, { wait }) => stop(context, run, wait)));
+}
+
+/** Exit codes for runs that end without the exit code of a task, as timeout(1) and the shell use them. */
+const runExitCodes = { deadline: 124, unknown: 125, stopped: 130 } as const;
+
+/** 0 if every task succeeded, else the exit code of the task that finally failed, or one of `runExitCodes`. */
+export function exitCodeOfRun(run: JobRun): number {
+  if (run.state === 'succeeded') return 0;
+  if (run.ending === 'deadline') return runExitCodes.deadline;
+  if (run.state === 'stopped') return runExitCodes.stopped;
+  const { exit_code: code = 0 } = run;
+  return code > 0 && code <= 255 ? code : runExitCodes.unknown;
+}
+
+/** Shows the wait for a run. Returns the wait's exit code, and the latest record of the run. */
+async function showRun(context: Context, id: string, timeoutMs?: number): Promise<{ code: number; run: JobRun | undefined }> {
+  let run: JobRun | undefined;
+  async function* wait() {
+    const result = yield* context.ops.waitRun({ run: id, timeoutMs });
+    run = result.run;
+    return result;
+  }
+  const code = await showWait(context, wait(), timeoutMs ?? 0);
+  return { code, run };
+}
+
+async function start(context: Context, job: string, detach: boolean, timeoutMs?: number): Promise<number> {
+  const { terminal } = context;
+  const created = await context.ops.runJob({ job });
+  if (detach) {
+    printChange(context, created, { done: 'created', already: '' });
+    return exitCodes.done;
+  }
+  progressContext(context).terminal.out(`job-run/${created.id} created\n`);
+  const { code, run } = await showRun(context, created.id, timeoutMs);
+  if (!run || !isOver(run)) {
+    if (run) terminal.err(`the run continues; stop it with: photoncloud-ctl job stop ${run.run_id}\n`);
+    return code;
+  }
+  printResult(context, run, ({ run_id: id, state }) => {
+    if (state !== 'succeeded') terminal.err(`for its output: photoncloud-ctl job logs ${id}\n`);
+  });
+  return exitCodeOfRun(run);
+}
+
+async function stop(context: Context, name: string, timeoutMs?: number): Promise<number> {
+  const stopped = await context.ops.stopRun({ run: name });
+  printChange(context, stopped, { done: 'stopping', already: 'has ended or is being stopped already' });
+  if (timeoutMs === undefined) return exitCodes.done;
+  const { code, run } = await showRun(context, stopped.id, timeoutMs);
+  // The command succeeds regardless of how the run ended.
+  return run && isOver(run) ? exitCodes.done : code;
+}
+
+async function printJobs(context: Context): Promise<number> {
+  const { clock, terminal } = context;
+  const cells = (job: JobSummary): Cell[] => {
+    const [schedule, last] = [scheduleOf(job), job.last_run];
+    return [
+      { text: job.job },
+      { text: schedule ? `${schedule.cron} ${schedule.time_zone}${schedule.paused ? ' (paused)' : ''}` : '' },
+      { text: String(job.active) },
+      { text: last?.run_id ?? '' },
+      last ? stateCell(last.state ?? 'pending') : { text: '' },
+      { text: ageOf(last?.created_at, clock.now()) },
+      { text: job.next_run_at ?? '' },
+    ];
+  };
+  printResult(context, await context.ops.listJobs(), (jobs) =>
+    terminal.out(renderTable(['JOB', 'SCHEDULE', 'ACTIVE', 'LAST RUN', 'STATE', 'AGE', 'NEXT'], jobs.map(cells), terminal.colour)),
+  );
+  return exitCodes.done;
+}
+
+async function printRuns(context: Context, job: string): Promise<number> {
+  const { clock, terminal } = context;
+  const cells = (run: ListedRun): Cell[] => {
+    if ('invalid' in run) return [{ text: run.key.split('/').at(-1) ?? '' }, { text: 'INVALID', tone: 'bad' }];
+    const tookMs = (parseTimestamp(run.ended_at ?? '') ?? clock.now()) - (parseTimestamp(run.started_at ?? '') ?? Number.NaN);
+    return [
+      { text: run.run_id },
+      stateCell(run.state ?? 'pending'),
+      { text: run.tasks ? tasksText(run) : '' },
+      { text: String(run.exit_code ?? '') },
+      { text: run.trigger },
+      { text: ageOf(run.created_at, clock.now()) },
+      { text: Number.isNaN(tookMs) ? '' : age(tookMs) },
+      { text: run.message ?? '' },
+    ];
+  };
+  printResult(context, await context.ops.listRuns({ job }), (runs) =>
+    terminal.out(renderTable(['RUN', 'STATE', 'TASKS', 'EXIT', 'TRIGGER', 'AGE', 'TOOK', 'MESSAGE'], runs.map(cells), terminal.colour)),
+  );
+  return exitCodes.done;
+}
+
+function printNewest({ terminal }: Context, { newest, run }: RunEvent): void {
+  if (newest) terminal.err(`the newest run: job-run/${run.service}/${run.run_id}\n`);
+}
+
+async function printLogs(context: Context, query: OutputQuery): Promise<number> {
+  let run!: JobRun;
+  const outputs = await follow(context.ops.readJobOutput(query), (event) => {
+    run = event.run;
+    printNewest(context, event);
+  });
+  printResult(context, outputs, () => {
+    if (outputs.length === 0) context.terminal.err(`no output${isOver(run) ? '' : ' yet'}\n`);
+    for (const { cut, task, text } of outputs)
+      printOutput(context, query, { task, text, tasks: run.tasks?.length ?? 0, missed: cut === true });
+  });
+  return exitCodes.done;
+}
+
+async function followLogs(context: Context, query: OutputQuery): Promise<number> {
+  await follow(context.ops.followJobOutput(query), (event) => {
+    if (event.type === 'run') return printNewest(context, event);
+    if (event.type === 'store') return printStoreEvent(context, event);
+    printEvent(context, event, () => {
+      if (event.retried) context.terminal.err(`task ${event.task}: attempt ${event.attempt ?? '?'}\n`);
+      printOutput(context, query, event);
+    });
+  });
+  return exitCodes.done;
+}
+
+function printOutput({ terminal }: Context, query: OutputQuery, output: Pick<OutputEvent, 'task' | 'text' | 'tasks' | 'missed'>): void {
+  const { missed, task, tasks, text } = output;
+  if (text === '') return;
+  if (missed) terminal.err(`task ${task}: earlier output is missing\n`);
+  const lines = text.endsWith('\n') ? text.slice(0, -1) : text;
+  terminal.out(`${tasks > 1 && query.task === undefined ? lines.replaceAll(/^/gm, `[${task}] `) : lines}\n`);
+}

@@ -1,0 +1,68 @@
+// run SERVICE [COMMAND…]: runs a command once in a new container of a service, as `docker compose run --rm` does.
+import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings';
+import type { WebSocket } from 'ws';
+import { splitWords } from '#compose/command-line.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { NotAttached, type OneOffInput } from '#ops/jobs/one-off.ts';
+import { type Action, idArgument, onService } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { allowFlag, withConsent } from '#cli/output/host-access.ts';
+import type { Ports } from '#cli/core/operations.ts';
+import type { Environment } from '#cli/core/options.ts';
+import { follow, printsData, printWarnings } from '#cli/output/result.ts';
+import { converse, type Streams, terminalOf } from '#cli/apps/debug.ts';
+import { commandOptions } from '#cli/apps/exec.ts';
+import { exitCodeOfRun } from './job.ts';
+import { LogPrinter } from '#cli/logs/print.ts';
+
+export function addRunCommand(program: Command, action: Action, { env, streams }: { env: Environment; streams: Streams }): void {
+  const command = program
+    .command('run')
+    .description('run COMMAND once with the image, variables and volumes of SERVICE; the exit code is that of COMMAND')
+    .addArgument(idArgument('service', '<service>'))
+    .argument('[command...]');
+  commandOptions(command, env)
+    .option('--entrypoint <command>', 'replace the entrypoint', parseEntrypoint)
+    .option('--no-deps', 'do not wait for the services that SERVICE depends on')
+    .addOption(new Option('--rm').hideHelp())
+    .addOption(allowFlag())
+    .action(
+      onService(action)(async (context, service, words, { allowHostAccess, deps, entrypoint, env: lines = [], tty, user, workdir }) => {
+        const variables = Object.fromEntries(lines.map((line) => line.split(/=(.*)/s, 2) as [string, string]));
+        const input = { service, command: words, entrypoint, env: variables, user, workdir, noDeps: !deps };
+        const request = { attach: true, ...(tty && terminalOf(streams, env)) } as const;
+        const attach = 'terminal' in request ? 'terminal' : 'pipes';
+        const ports = { converse: (channel: WebSocket) => converse(channel, request, streams) };
+        try {
+          return await run(context, { ...input, ...(!printsData(context) && { attach }) }, allowHostAccess, ports);
+        } catch (thrown) {
+          if (!NotAttached.is(thrown)) throw thrown;
+          printWarnings(context, { warnings: [`the command gets no input and no terminal: ${thrown.message}`] });
+          return run(context, input, allowHostAccess);
+        }
+      }),
+    );
+}
+
+function parseEntrypoint(text: string): string[] {
+  const { isOpen, words } = splitWords(text);
+  if (isOpen) throw new InvalidArgumentError('A quote is not closed.');
+  return words;
+}
+
+async function run(context: Context, input: Omit<OneOffInput, 'id'>, allowHostAccess: boolean, ports?: Ports): Promise<number> {
+  const id = context.random.hex(3);
+  const printer = new LogPrinter(context);
+  const ended = await withConsent(context, { allowHostAccess, isStored: true }, (consent) =>
+    follow(context.ops.runOnce({ ...input, ...consent, id }, ports), (event) => {
+      // There is one instance: its lines need no prefix.
+      if (event.type === 'warning') printWarnings(context, { warnings: [event.message] });
+      else if (event.type !== 'instance') printer.print(event);
+    }),
+  );
+  if (typeof ended === 'number') return ended;
+  if (!ended && context.signal.aborted) return exitCodes.interrupted;
+  if (!ended) throw new PhotonError('not_found', 'the job of this command was deleted, or has lost its grant or its connection');
+  if (ended.exit_code === undefined && ended.message !== undefined) printWarnings(context, { warnings: [ended.message] });
+  return exitCodeOfRun(ended);
+}

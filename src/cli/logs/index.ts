@@ -1,0 +1,50 @@
+// logs SUBJECT… [-f]: prints the output of instances, which their agents send.
+import { type Command, InvalidArgumentError } from '@commander-js/extra-typings';
+import { mostTail } from '#api/agent-protocol.ts';
+import { parseDuration } from '#model/core/duration.ts';
+import { exitCodes } from '#model/core/errors.ts';
+import type { LogsInput } from '#ops/logs/read.ts';
+import type { Action } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { follow } from '#cli/output/result.ts';
+import { LogPrinter } from './print.ts';
+
+export function addLogsCommand(program: Command, action: Action): void {
+  const command = program
+    .command('logs <subject...>')
+    .description(
+      'print the output of SERVICE, INSTANCE, job-run/JOB/RUN, or of the programs of node/ID, merged by time; -o wide adds the time of each line',
+    );
+  logOptions(command).action(
+    action(async (context, names, options) =>
+      logs(context, await Promise.all(names.map((name) => context.ops.completeName({ name }))), options),
+    ),
+  );
+}
+
+/** Adds the options that select lines. */
+export function logOptions<Arguments extends unknown[]>(command: Command<Arguments>) {
+  return command
+    .option('-f, --follow', 'also print new output, also of new instances, until interrupted', false)
+    .option('--since <duration>', 'print only output of this time, such as 10m', (text) => parseDuration(text, '--since'))
+    .option('-n, --tail <number>', 'print only the last lines of each instance', lineCount)
+    .option('-t, --timestamps', 'add the time of each line, as -o wide does', false)
+    .option('--grep <text>', 'print only lines with this text')
+    .option('--previous', 'print the output of instances of SERVICE that are gone', false);
+}
+
+type LogFlags = Omit<LogsInput, 'subjects' | 'sinceMs'> & { since?: number; timestamps: boolean };
+
+function lineCount(value: string): number {
+  if (!/^[0-9]{1,6}$/.test(value) || Number(value) > mostTail) throw new InvalidArgumentError(`Expected a number up to ${mostTail}.`);
+  return Number(value);
+}
+
+/** Prints the output of the subjects, and returns the exit code. */
+export async function logs(context: Context, subjects: string[], { since, timestamps, ...options }: LogFlags): Promise<number> {
+  const sinceMs = since === undefined ? undefined : Math.max(0, Math.round(context.clock.now() - since));
+  const input = { ...options, subjects, sinceMs };
+  const printer = new LogPrinter(timestamps && context.output === 'table' ? { ...context, output: 'wide' } : context);
+  const { failed } = await follow(context.ops.readLogs(input), (event) => printer.print(event));
+  return failed ? exitCodes.failed : exitCodes.done;
+}

@@ -1,0 +1,45 @@
+// Prints the last output of instances that failed, after the explanation of a failure.
+import { asPhotonError } from '#model/core/errors.ts';
+import type { PlacedInstance } from '#ops/core/agents.ts';
+import type { LastOutput } from '#ops/explain/last-output.ts';
+import type { Wait } from '#ops/store/wait-rows.ts';
+import type { Context, Terminal } from '#cli/core/context.ts';
+import { visible } from '#cli/output/table.ts';
+import { showWait } from '#cli/output/wait.ts';
+import { safe } from './print.ts';
+
+const mostServices = 10;
+
+/** Shows a wait for services as `showWait` does. If it fails or times out, prints the last output of their failed instances on stderr. */
+export async function showWaitWithOutput(context: Context, wait: Wait, timeoutMs: number): Promise<number> {
+  const { ops, terminal } = context;
+  let services: readonly string[] = [];
+  async function* noted(): Wait {
+    const result = yield* wait;
+    if (result.outcome !== 'interrupted' && result.cause !== 'store_unreachable') services = result.unfinished ?? [];
+    return result;
+  }
+  const code = await showWait(context, noted(), timeoutMs);
+  const texts = services.slice(0, mostServices).map((service) =>
+    ops.readFailedOutput({ service }).then(
+      ({ outputs, unanswered }) => [
+        ...unanswered.map(({ message }) => `${visible(message)}\n`),
+        ...outputs.map((one) => textOf(terminal, one)),
+      ],
+      (thrown: unknown) => [`could not read the last output of ${service}: ${visible(asPhotonError(thrown).explain())}\n`],
+    ),
+  );
+  terminal.err((await Promise.all(texts)).flat().join(''));
+  return code;
+}
+
+/** Of these instances, if their nodes answer, on stdout. */
+export async function printLastOutput(context: Context, placed: readonly PlacedInstance[]): Promise<void> {
+  // The API refuses the other fields of a record.
+  const instances = placed.map(({ instance_id, node_id, service }) => ({ service, instance_id, node_id }));
+  for (const output of await context.ops.readLastOutput({ instances })) context.terminal.out(textOf(context.terminal, output));
+}
+
+function textOf({ colour }: Terminal, { instance_id: id, lines }: LastOutput): string {
+  return `last output of ${id}:\n${lines.map((line) => `  ${safe(line, colour)}\n`).join('')}`;
+}

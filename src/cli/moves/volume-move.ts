@@ -1,0 +1,121 @@
+// volume move|choose|copy|moves: moves data to another node, uses a marked copy, and lists the moves.
+import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings';
+import { bytesText, parseBytes } from '#model/core/bytes.ts';
+import { parseDuration } from '#model/core/duration.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import type { MoveInput } from '#ops/moves/moves.ts';
+import { type MoveView, slotName } from '#plan/volumes/move-record.ts';
+import type { Action } from '#cli/core/command.ts';
+import { ageOf } from '#cli/output/columns.ts';
+import { printChange, printResult } from '#cli/output/result.ts';
+import { renderTable } from '#cli/output/table.ts';
+import { showWait } from '#cli/output/wait.ts';
+
+export function pathsFlag() {
+  return new Option('--with-paths', 'also move directories of the machine, and external volumes');
+}
+
+export function bandwidthFlag() {
+  return new Option('--bandwidth <size>', 'copy at most this much a second while the services run, such as 20M').argParser((text) => {
+    const bytes = parseBytes(text) ?? 0;
+    if (bytes < 1024) throw new InvalidArgumentError('Expected a size from 1K, such as 20M.');
+    return bytes;
+  });
+}
+
+export function deleteAfterFlag() {
+  return new Option('--delete-after <time>', 'delete the outdated copy this long after the move; by default it stays').argParser((text) => {
+    // It would mean seconds, where people mean days.
+    if (Number(text) > 0) throw new InvalidArgumentError('Expected a time with its unit, such as 7d.');
+    return parseDuration(text, '--delete-after');
+  });
+}
+
+export function moveInputOf(flags: { withPaths?: boolean; bandwidth?: number; deleteAfter?: number }): MoveInput {
+  return { withPaths: flags.withPaths, maxBytesPerS: flags.bandwidth, deleteAfterMs: flags.deleteAfter };
+}
+
+export function addMoveCommands(volume: Command, action: Action): void {
+  volume
+    .command('move <name>')
+    .description('move a volume, or the data of SERVICE/SLOT, to another node, with the services that use it')
+    .option('--to <node>', 'the node that gets the data')
+    .addOption(pathsFlag())
+    .addOption(bandwidthFlag())
+    .addOption(deleteAfterFlag())
+    .addOption(
+      new Option(
+        '--machine-is-off',
+        'confirm that the machine with the data is off, and use the outdated copy on the target, without the later writes',
+      ).conflicts(['withPaths', 'bandwidth', 'deleteAfter', 'cancel']),
+    )
+    .option('--detach', 'do not wait', false)
+    .addOption(new Option('--cancel', 'cancel its move').conflicts(['to', 'withPaths', 'bandwidth', 'deleteAfter']))
+    .action(
+      action(async (context, name, { cancel, detach, machineIsOff, to, ...flags }) => {
+        if (cancel) {
+          const texts = { done: 'cancelled: the data stays where it is', already: 'is cancelled already' };
+          printChange(context, await context.ops.cancelMove({ name }), texts);
+          return exitCodes.done;
+        }
+        if (to === undefined) throw new PhotonError('invalid_argument', 'the target is missing', { expected: '--to NODE, or --cancel' });
+        const started = await context.ops.moveVolume({ name, to, machineIsOff, ...moveInputOf(flags) });
+        printResult(context, started, ({ changed, move: { from, slots = [], volumes = [] } }) => {
+          const what = `${volumes.join(', ') || name} from ${from} to ${to}, with ${slots.map(slotName).join(', ')}`;
+          context.terminal.out(`${changed ? 'moving' : 'already moving'} ${what}\n`);
+          if (machineIsOff) context.terminal.out(`${to} uses its outdated copy; the later writes stay on ${from}\n`);
+        });
+        return detach ? exitCodes.done : showWait(context, context.ops.waitMove({ move: started.id }), 0);
+      }),
+    );
+  addCopyCommands(volume, action);
+  volume
+    .command('moves')
+    .description('list the moves that are under way, and those of the last day')
+    .action(
+      action(async (context) => {
+        const { clock, terminal } = context;
+        const header = ['DATA OF', 'FROM', 'TO', 'PHASE', 'COPIED', 'STOP', 'AGE', 'PROBLEM'];
+        printResult(context, await context.ops.listMoves(), (moves) => {
+          const rows = moves.map((move) => cellsOf(move, clock.now()).map((text) => ({ text })));
+          terminal.out(renderTable(header, rows, terminal.colour));
+        });
+        return exitCodes.done;
+      }),
+    );
+}
+
+function addCopyCommands(volume: Command, action: Action): void {
+  volume
+    .command('choose <name>')
+    .description('continue with a diverged or outdated copy; the current copy stays, as an outdated one')
+    .requiredOption('--node <node>', 'the node with that copy')
+    .action(
+      action(async (context, name, { node }) => {
+        const started = await context.ops.chooseVolume({ name, node });
+        printResult(context, started, ({ move: { from, volumes = [] } }) =>
+          context.terminal.out(`switching to ${volumes.join(', ')} on ${node}; the writes that it lacks stay on ${from}\n`),
+        );
+        return showWait(context, context.ops.waitMove({ move: started.id }), 0);
+      }),
+    );
+  volume
+    .command('copy <name> <new-name>')
+    .description('copy a diverged or outdated copy into a new volume, which a service can mount')
+    .requiredOption('--node <node>', 'the node with that copy')
+    .action(
+      action(async (context, name, as, { node }) => {
+        const started = await context.ops.copyVolume({ name, as, node });
+        printResult(context, started, () =>
+          context.terminal.out(`to mount ${as}, name it in a service, then run: photoncloud-ctl volume bind SERVICE/0 ${node}\n`),
+        );
+        return showWait(context, context.ops.waitMove({ move: started.id }), 0);
+      }),
+    );
+}
+
+function cellsOf(move: MoveView, nowMs: number): string[] {
+  const { bytes, copied_bytes: copied, created_at: createdAt, from = '', phase, problem = '', stop_s: stopS, switched_at: at, to } = move;
+  const size = copied === undefined ? bytesText(at === undefined ? undefined : bytes) : `${bytesText(copied)} of ${bytesText(bytes)}`;
+  return [slotName(move), from, to, phase, size, stopS === undefined ? '' : `${stopS}s`, ageOf(createdAt, nowMs), problem];
+}

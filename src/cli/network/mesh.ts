@@ -1,0 +1,188 @@
+// mesh endpoints|policies|connections SERVICE, policy explain --live: shows calls on this machine as its sidecars and its kernel see them.
+import type { Command } from '@commander-js/extra-typings';
+import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
+import { defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
+import type { ConnectionView, EndpointsView, PairView, PoliciesView } from '#model/network/sidecar-view.ts';
+import { withServices } from '#plan/network/firewall/local-connections.ts';
+import type { UnitNetwork } from '#plan/core/unit.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { canForward, listLocalConnections } from '#platform/system/local-calls.ts';
+import { type Action, idArgument } from '#cli/core/command.ts';
+import type { Environment } from '#cli/core/options.ts';
+import type { Context } from '#cli/core/context.ts';
+import { type AgentOptions, readAgentSettings, storeOfAgent } from '#cli/explain/doctor/agent.ts';
+import { askSidecars } from '#cli/explain/doctor/sidecars.ts';
+import { printResult } from '#cli/output/result.ts';
+import { type Cell, renderTable } from '#cli/output/table.ts';
+
+/** Adds `mesh endpoints`, `mesh policies` and `mesh connections`. */
+export function addMeshCommands(program: Command, action: Action, env: Environment): void {
+  const mesh = program.command('mesh').description('show calls on this machine');
+  const verbs = [
+    ['endpoints', 'show the instances of a service that can be called, with protocol, latency and failures', meshEndpoints],
+    ['policies', 'show how calls from and to a service are secured, and by which rule', meshPolicies],
+    ['connections', 'list open connections from and to a service', meshConnections],
+  ] as const;
+  for (const [name, description, show] of verbs) {
+    mesh
+      .command(name)
+      .addArgument(idArgument('service', '<service>'))
+      .description(description)
+      .option('--agent-config <file>', `configuration file of the agent on this machine; default ${defaultConfigFile}`)
+      .action(
+        action(
+          (context, service, { agentConfig }) => show(context, service, { agentConfig, env }),
+          (...[, { agentConfig }]) => storeOfAgent({ agentConfig, env }),
+        ),
+      );
+  }
+}
+
+async function meshEndpoints(context: Context, service: string, options: AgentOptions): Promise<number> {
+  const views = await ask<EndpointsView>(context, options, `/endpoints?service=${service}`);
+  const known = views.find(({ exists }) => exists) ?? views[0];
+  const ways = views.flatMap((view) => view.ways);
+  const result = { service, exists: known?.exists ?? false, endpoints: known?.endpoints ?? [], ways };
+  printResult(context, result, () => printEndpoints(context, service, result));
+  return exitCodes.done;
+}
+
+function printEndpoints(
+  context: Context,
+  service: string,
+  { exists, endpoints, ways }: Pick<EndpointsView, 'exists' | 'endpoints' | 'ways'>,
+): void {
+  const rows = ways.map((way) => [
+    cell(way.source),
+    cell(way.endpoint),
+    cell(way.transport),
+    cell(`${way.latency_ms} ms`),
+    cell(String(way.under_way)),
+    way.left_out_ms > 0 ? { text: `excluded for ${way.left_out_ms} ms`, tone: 'bad' as const } : failures(way.failures),
+  ]);
+  const uncalled = endpoints.filter(({ instance_id: id }) => !ways.some(({ endpoint }) => endpoint.startsWith(`${id}@`)));
+  for (const { instance_id: id, ip, port, mesh_port: meshPort = port } of uncalled)
+    rows.push([cell(''), cell(`${id}@${ip}:${meshPort}`), cell(''), cell(''), cell(''), cell('no recent calls')]);
+  if (ways.length > 0)
+    context.terminal.out(renderTable(['CALLER', 'ENDPOINT', 'TRANSPORT', 'LATENCY', 'ACTIVE', 'STATE'], rows, context.terminal.colour));
+  else if (endpoints.length > 0) context.terminal.out(`${service} has instances, but no service on this machine has called it recently\n`);
+  else if (exists) context.terminal.out(`no instance of ${service} is ready; for the reason: photoncloud-ctl why ${service}\n`);
+  else context.terminal.out(`no service on this machine has called ${service} recently, or ${service} does not exist\n`);
+}
+
+async function meshPolicies(context: Context, service: string, options: AgentOptions): Promise<number> {
+  const { pairs, policies, staleMs } = await policiesOf(context, options, service);
+  printResult(context, { service, pairs, policies, stale_ms: staleMs }, () => {
+    context.terminal.out(pairsTable(pairs, context));
+    warnStale(context, staleMs);
+  });
+  return exitCodes.done;
+}
+
+async function meshConnections(context: Context, service: string, options: AgentOptions): Promise<number> {
+  const dataDir = await dataDirOf(context, options);
+  const proxied = await askSidecars<ConnectionView[]>(dataDir, `/live?service=${service}`);
+  const live = [...proxied.flat(), ...(await localConnectionsOf(context, dataDir, service))];
+  printResult(context, live, () => {
+    const now = context.clock.now();
+    const rows = live.map((one) => [
+      cell(one.side),
+      cell(one.source),
+      cell(one.target),
+      cell(one.transport),
+      cell(one.remote),
+      cell(one.since === undefined ? '' : `${Math.round((now - one.since) / 1000)} s`),
+    ]);
+    context.terminal.out(renderTable(['SIDE', 'CALLER', 'TARGET', 'TRANSPORT', 'REMOTE', 'AGE'], rows, context.terminal.colour));
+  });
+  return exitCodes.done;
+}
+
+/** A call that stays in the kernel has no start time. */
+type LocalView = Omit<ConnectionView, 'since'> & { since?: undefined };
+
+async function localConnectionsOf({ terminal }: Context, dataDir: string, service: string): Promise<LocalView[]> {
+  try {
+    const networks = JSON.parse((await diskFiles.read(pathsOf(dataDir).networks)) ?? '[]') as UnitNetwork[];
+    // Otherwise the agent forwards no calls, and the kernel may be unable to list any.
+    if (networks.length === 0 || !(await canForward())) return [];
+    return withServices(networks, await listLocalConnections()).flatMap(({ connection: one, source, target }): LocalView[] => {
+      const call = { source, target, transport: `local ${one.protocol}` };
+      if (source === service) return [{ ...call, side: 'outbound', remote: `${one.target}:${one.targetPort}` }];
+      return target === service ? [{ ...call, side: 'inbound', remote: `${one.caller}:${one.callerPort}` }] : [];
+    });
+  } catch (thrown) {
+    terminal.err(`warning: could not list the calls that stay in the kernel: ${asPhotonError(thrown).message}\n`);
+    return [];
+  }
+}
+
+/** Prints how the sidecars of this machine secure calls from `source` to `target`. */
+export async function explainLive(context: Context, source: string, target: string, options: AgentOptions): Promise<number> {
+  const { pairs, staleMs } = await policiesOf(context, options, target);
+  const found = pairs.filter((one) => one.target === target && (one.source === source || one.source === '*'));
+  printResult(context, { source, target, pairs: found, stale_ms: staleMs }, () => {
+    if (found.length > 0) context.terminal.out(pairsTable(found, context));
+    else context.terminal.out(`no sidecar on this machine serves ${target}, or has recently called it for ${source}\n`);
+    warnStale(context, staleMs);
+  });
+  return exitCodes.done;
+}
+
+async function ask<T>(context: Context, options: AgentOptions, path: string): Promise<T[]> {
+  return askSidecars<T>(await dataDirOf(context, options), path);
+}
+
+async function dataDirOf({ clusterId }: Context, { agentConfig = defaultConfigFile, env }: AgentOptions): Promise<string> {
+  const { dataDir, cluster } = await readAgentSettings(agentConfig, env).catch((error: unknown) => {
+    throw new PhotonError('invalid_config', `could not query the sidecars of this machine: ${asPhotonError(error).message}`, {
+      where: agentConfig,
+      next: 'Run the command on a node, as root. If its agent has another configuration file, name it with --agent-config',
+      cause: error,
+    });
+  });
+  if (cluster.cluster_id !== clusterId) {
+    throw new PhotonError('invalid_argument', `the agent on this machine belongs to cluster ${cluster.cluster_id}, not ${clusterId}`, {
+      where: agentConfig,
+      next: `Run the command on a node of ${clusterId}, or name the configuration file of its agent with --agent-config`,
+    });
+  }
+  return dataDir;
+}
+
+async function policiesOf(
+  context: Context,
+  options: AgentOptions,
+  service: string,
+): Promise<{ pairs: PairView[]; policies: object[]; staleMs: number }> {
+  const views = await ask<PoliciesView>(context, options, `/policies?service=${service}`);
+  const policies = new Map(views.flatMap((view) => view.policies.map((one) => [one.policy_id, one])));
+  return {
+    pairs: views.flatMap((view) => view.pairs),
+    policies: [...policies.values()],
+    staleMs: Math.max(...views.map((view) => view.stale_ms)),
+  };
+}
+
+function pairsTable(pairs: readonly PairView[], { terminal }: Context): string {
+  const rows = pairs.map(({ source, target, side, transports, rule, access, access_rule: accessRule }) => [
+    cell(source),
+    cell(target),
+    cell(`${side === 'inbound' ? 'accepts' : 'uses'} ${transports.join(', ')}`),
+    cell(rule),
+    access ? { text: `${access} by ${accessRule}`, tone: access === 'allow' ? ('good' as const) : ('bad' as const) } : cell(''),
+  ]);
+  return renderTable(['CALLER', 'TARGET', 'TRANSPORT', 'RULE', 'ACCESS'], rows, terminal.colour);
+}
+
+function warnStale({ terminal }: Context, staleMs: number): void {
+  if (staleMs > 0) terminal.err(`warning: the store is unreachable; these policies are ${Math.round(staleMs / 1000)} s old\n`);
+}
+
+function cell(text: string): Cell {
+  return { text };
+}
+
+function failures(count: number): Cell {
+  return count === 0 ? { text: 'good', tone: 'good' } : { text: `failed ${count} times in a row`, tone: 'warn' };
+}

@@ -1,0 +1,58 @@
+// peer add|list|delete: manages people's devices in the WireGuard mesh. A device's private key is created here, and only printed.
+import type { Command } from '@commander-js/extra-typings';
+import { exitCodes } from '#model/core/errors.ts';
+import { keepaliveS, wireguardMtu } from '#model/network/wireguard.ts';
+import type { AddedDevice } from '#ops/network/devices.ts';
+import type { Action } from '#cli/core/command.ts';
+import { get } from '#cli/records/get.ts';
+import type { Context } from '#cli/core/context.ts';
+import { printResult } from '#cli/output/result.ts';
+
+export function addPeerCommands(program: Command, action: Action): void {
+  const group = program.command('peer').description("let a person's device reach routes and the dashboard through WireGuard");
+  group
+    .command('add <name>')
+    .description('add a device, and print its WireGuard configuration')
+    .action(action((context, name) => add(context, name)));
+  group
+    .command('list')
+    .description('list the nodes and devices of the WireGuard mesh')
+    .action(action((context) => get(context, { kind: 'peer' })));
+  group
+    .command('delete <name>')
+    .description('end the access of a device')
+    .action(
+      action(async (context, name) => {
+        printResult(context, await context.ops.deleteDevice({ name }), () => context.terminal.out(`device ${name} deleted\n`));
+        return exitCodes.done;
+      }),
+    );
+}
+
+async function add(context: Context, name: string): Promise<number> {
+  const { createWireguardKey, publicKeyOf } = await import('#platform/system/wireguard.ts');
+  const privateKey = createWireguardKey();
+  const added = await context.ops.addDevice({ name, publicKey: publicKeyOf(privateKey) });
+  printResult(context, { ...added, configuration: configurationOf(added, privateKey) }, ({ configuration, dashboards, ingress }) => {
+    context.terminal.out(configuration);
+    context.terminal.err(`Import this into WireGuard on the device. It has the private key, and is not shown again.
+  dashboard  ${dashboards.join(', ')}
+  routes     ${ingress.length === 0 ? 'no node has the role ingress' : `let their host names resolve to ${ingress.join(', ')}`}\n`);
+  });
+  return exitCodes.done;
+}
+
+/** For wg-quick and WireGuard's apps. */
+function configurationOf({ address, range, via }: AddedDevice, privateKey: string): string {
+  return `[Interface]
+PrivateKey = ${privateKey}
+Address = ${address}/32
+MTU = ${wireguardMtu}
+
+[Peer]
+PublicKey = ${via.public_key}
+Endpoint = ${via.endpoint}
+AllowedIPs = ${range}
+PersistentKeepalive = ${keepaliveS}
+`;
+}

@@ -1,0 +1,78 @@
+// policy explain SOURCE TARGET: shows how a call between two services is secured, whether it is allowed, and by which rules.
+// policy suggest: prints the policies that allow the calls of the last day.
+import type { Command } from '@commander-js/extra-typings';
+import { exitCodes } from '#model/core/errors.ts';
+import { defaultConfigFile } from '#model/nodes/node-files.ts';
+import type { AccessExplanation, CallExplanation } from '#ops/network/explain.ts';
+import { type Action, idArgument } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import type { Environment } from '#cli/core/options.ts';
+import { printResult, renderData } from '#cli/output/result.ts';
+import { storeOfAgent } from '#cli/explain/doctor/agent.ts';
+import { explainLive } from './mesh.ts';
+
+/** Adds `policy explain` and `policy suggest`. */
+export function addPolicyCommands(program: Command, action: Action, env: Environment): void {
+  const policy = program.command('policy').description('explain and suggest policies for calls between services');
+  policy
+    .command('explain')
+    .addArgument(idArgument('service', '<source>'))
+    .addArgument(idArgument('service', '<target>'))
+    .description('show how a call is secured, whether it is allowed, and by which rules; * as source is a caller without an identity')
+    .option('--live', 'ask the sidecars of this machine instead of evaluating the records', false)
+    .option('--agent-config <file>', `with --live: configuration file of the agent on this machine; default ${defaultConfigFile}`)
+    .action(
+      action(
+        (context, source, target, { live, agentConfig }) =>
+          live ? explainLive(context, source, target, { agentConfig, env }) : explain(context, source, target),
+        async (...[, , { live, agentConfig }]) => (live ? storeOfAgent({ agentConfig, env }) : undefined),
+      ),
+    );
+  policy
+    .command('suggest')
+    .description('print the policies that allow the calls of the last day, for apply; then mesh_access: deny refuses only others')
+    .action(action((context) => suggest(context)));
+}
+
+async function explain(context: Context, source: string, target: string): Promise<number> {
+  const { terminal } = context;
+  const result = await context.ops.explainPolicy({ source, target });
+  printResult(context, result, (one) =>
+    terminal.out(`${one.source} → ${one.target} in ${one.environment}\n  ${linesOf(one).join('\n  ')}\n`),
+  );
+  for (const warning of result.warnings) terminal.err(`warning: ${warning}\n`);
+  return exitCodes.done;
+}
+
+function linesOf(explanation: AccessExplanation | CallExplanation): string[] {
+  const isAllowed = explanation.access === 'allow';
+  const access = `access    ${isAllowed ? 'allowed' : 'denied'} by ${explanation.access_rule}`;
+  if (!('mode' in explanation)) return [access];
+  const { source, target, rule, mode, mtls_required: mtlsRequired, speaks, accepts, identified, enforced } = explanation;
+  const { local_node: node } = explanation;
+  const where = node === undefined ? `if all ready instances of ${target} are on the caller's node` : `on ${node}`;
+  const unenforced = `${target} has no sidecar (mesh_mode none): nothing enforces its access, and calls to it are in plaintext`;
+  return [
+    `rule      ${rule}`,
+    `mode      ${mode}, mTLS ${mtlsRequired ? 'required' : 'not required'}`,
+    `outbound  ${source} uses ${speaks}`,
+    `inbound   ${target} accepts ${accepts.join(', ')}`,
+    ...(explanation.local ? [`local     ${where}, TCP and UDP calls stay in the kernel and are not encrypted`] : []),
+    ...(explanation.local_problem === undefined ? [] : [`local     no; ${explanation.local_problem}`]),
+    isAllowed || identified ? access : `${access}; with ${speaks} the caller has no identity`,
+    ...(enforced ? [] : [`${unenforced}${mode === 'strict' ? ', which strict mode refuses' : ''}`]),
+  ];
+}
+
+/** In each format, stdout has only documents, so that `apply` accepts it. */
+async function suggest(context: Context): Promise<number> {
+  const { terminal } = context;
+  const { policies, all_allowed: allAllowed, warnings } = await context.ops.suggestMissingPolicies();
+  const documents = policies.map(({ record }) => record);
+  printResult(context, documents, () =>
+    terminal.out(policies.map(({ record, nodes }) => `# seen by ${nodes.join(', ')}\n${renderData('yaml', record)}`).join('---\n')),
+  );
+  if (allAllowed) terminal.err('policies already allow all calls of the last day\n');
+  for (const warning of warnings) terminal.err(`warning: ${warning}\n`);
+  return exitCodes.done;
+}

@@ -1,0 +1,36 @@
+// Keeps the instances to which tunnels lead up to date.
+import type { WebSocket } from 'ws';
+import type { ServiceInstance } from '#model/core/generated.ts';
+import { withAgents } from '#ops/core/agents.ts';
+import { type TunnelDestination, Tunnels } from '#ops/network/tunnels.ts';
+import type { ListedRecord } from '#ops/records/get.ts';
+import { recordOfDocument } from '#ops/store/read.ts';
+import type { Context } from '#cli/core/context.ts';
+import { follow } from '#cli/output/result.ts';
+import { printStoreEvent } from '#cli/output/wait.ts';
+
+/** Follows the instances of the destination while `use` runs. Throws `api_denied`, also if the person loses access meanwhile. */
+export async function withTunnels(
+  context: Context,
+  destination: TunnelDestination,
+  use: (tunnels: Tunnels<WebSocket>, signal: AbortSignal) => Promise<void>,
+): Promise<void> {
+  const selection = { kind: 'instance', ids: [destination.service] };
+  const instances = new Map<string, ServiceInstance>();
+  const note = ({ key, record, valid }: Partial<Omit<ListedRecord, 'kind'>> & { key: string }): void => {
+    if (valid && record) instances.set(key, recordOfDocument('instance', record));
+    else instances.delete(key);
+  };
+  for (const one of await context.ops.listRecords(selection)) note(one);
+  const stop = new AbortController();
+  const signal = AbortSignal.any([context.signal, stop.signal]);
+  const ended = await Promise.allSettled(
+    [
+      withAgents(context, (agents) => use(new Tunnels({ agents, destination, instances: () => [...instances.values()] }), signal)),
+      follow(context.ops.watchRecords(selection, { signal }), (event) =>
+        event.type === 'store' ? printStoreEvent(context, event) : note(event),
+      ),
+    ].map((part) => part.finally(() => stop.abort())),
+  );
+  for (const one of ended) if (one.status === 'rejected') throw one.reason;
+}

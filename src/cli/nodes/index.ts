@@ -1,0 +1,129 @@
+// Command line definitions of `node`, and the commands that drain and remove nodes.
+import { type Command, Option } from '@commander-js/extra-typings';
+import { count } from '#model/core/count.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import type { NodeDeleted } from '#ops/nodes/delete.ts';
+import type { DrainStarted } from '#ops/nodes/intent.ts';
+import type { InputOf } from '#ops/types.ts';
+import type { Wait } from '#ops/store/wait-rows.ts';
+import { type Action, durationFlag, idArgument, waitFlag } from '#cli/core/command.ts';
+import { get } from '#cli/records/get.ts';
+import { bandwidthFlag, deleteAfterFlag, moveInputOf, pathsFlag } from '#cli/moves/volume-move.ts';
+import type { Context } from '#cli/core/context.ts';
+import type { Environment } from '#cli/core/options.ts';
+import { printChange, printResult, printWarnings, progressContext } from '#cli/output/result.ts';
+import { showWait } from '#cli/output/wait.ts';
+import { addJoinCommands, listPending } from './join.ts';
+import { addRebootCommand } from '#cli/reboots/reboot.ts';
+
+/** Adds `node` and its commands. `join` runs photoncloud-agent join. */
+export function addNodeCommands(program: Command, action: Action, env: Environment, join: () => Promise<void>): void {
+  const parent = program.command('node').description('add, drain and remove machines');
+  parent
+    .command('list')
+    .description('list the nodes')
+    .option('--pending [machine]', 'list the machines that wait for an approval instead, or find one by its host name, key, id or address')
+    .action(
+      action((context, { pending }) =>
+        pending === undefined ? get(context, { kind: 'node' }) : listPending(context, pending === true ? undefined : pending),
+      ),
+    );
+  addJoinCommands(parent, action, env, join);
+  const command = (name: string, description: string) =>
+    parent.command(name).description(description).addArgument(idArgument('node', '<node>'));
+  command('label', 'set labels of a node with NAME=VALUE, and remove them with NAME-')
+    .argument('<labels...>')
+    .action(action((context, node, words) => label(context, node, words)));
+  command('cordon', 'keep new instances away from a node; running ones stay').action(
+    action(async (context, node) => {
+      printChange(context, await context.ops.cordonNode({ node }), {
+        done: 'cordoned: it gets no new instances',
+        already: 'is cordoned already',
+      });
+      return exitCodes.done;
+    }),
+  );
+  command('uncordon', 'end a cordon or a drain').action(
+    action(async (context, node) => {
+      printChange(context, await context.ops.uncordonNode({ node }), { done: 'active again', already: 'is active already' });
+      return exitCodes.done;
+    }),
+  );
+  command('resume', 'let a suspended node write to the store again').action(
+    action(async (context, node) => {
+      printChange(context, await context.ops.resumeNode({ node }), { done: 'resumed: it may write again', already: 'is not suspended' });
+      return exitCodes.done;
+    }),
+  );
+  command('drain', 'move the instances of a node elsewhere, with their data')
+    .addOption(waitFlag())
+    .option('--force', 'even if many nodes are lost', false)
+    .addOption(new Option('--leave-data', 'move no data: instances with data stay').conflicts(['withPaths', 'bandwidth', 'deleteAfter']))
+    .addOption(pathsFlag())
+    .addOption(bandwidthFlag())
+    .addOption(deleteAfterFlag())
+    .action(
+      action((context, node, { force, leaveData, wait, ...flags }) =>
+        drain(context, { node, force, leaveData, ...moveInputOf(flags) }, wait),
+      ),
+    );
+  addRebootCommand(parent, action);
+  command('leave', 'drain a node, wait until it is empty, revoke its certificates, and delete it')
+    .addOption(durationFlag('--wait <timeout>', 'how long to wait until it is empty', '5m'))
+    .action(action((context, node, { wait }) => leave(context, node, wait)));
+  command('delete', 'revoke the certificates of a node, and delete it')
+    .option('--force', 'even if its agent is running, or it has instances or data', false)
+    .action(
+      action(async (context, node, { force }) => {
+        printDeleted(context, await context.ops.deleteNode({ node, force }));
+        return exitCodes.done;
+      }),
+    );
+}
+
+async function label(context: Context, node: string, words: readonly string[]): Promise<number> {
+  const set = words.filter((word) => word.includes('=')).map((word) => word.split(/=(.*)/s, 2) as [string, string]);
+  const others = words.filter((word) => !word.includes('='));
+  const unclear = others.find((word) => !word.endsWith('-'));
+  if (unclear !== undefined)
+    throw new PhotonError('invalid_argument', `${JSON.stringify(unclear)} is no label`, { expected: 'NAME=VALUE, or NAME- to remove it' });
+  const result = await context.ops.labelNode({ node, set: Object.fromEntries(set), remove: others.map((word) => word.slice(0, -1)) });
+  printChange(context, result, { done: 'labelled', already: 'has these labels already' });
+  return exitCodes.done;
+}
+
+const drainText = ({ id, changed }: DrainStarted): string => `node/${id} ${changed ? 'draining' : 'is draining already'}\n`;
+
+async function drain(context: Context, input: InputOf<'drainNode'>, timeoutMs: number | undefined): Promise<number> {
+  const { node } = input;
+  const started = await context.ops.drainNode(input);
+  printResult(context, started, () => context.terminal.out(drainText(started)));
+  printWarnings(context, started);
+  return timeoutMs === undefined ? exitCodes.done : showWait(context, context.ops.waitDrained({ node, timeoutMs }), timeoutMs);
+}
+
+async function leave(context: Context, node: string, timeoutMs: number): Promise<number> {
+  const leaving = context.ops.leaveNode({ node, timeoutMs });
+  let deleted: NodeDeleted | undefined;
+  async function* wait(): Wait {
+    for (let next = await leaving.next(); ; next = await leaving.next()) {
+      if (next.done) {
+        if (next.value.outcome === 'done') deleted = next.value;
+        return next.value;
+      }
+      if (next.value.type === 'draining') {
+        progressContext(context).terminal.out(drainText(next.value));
+        printWarnings(context, next.value);
+      } else yield next.value;
+    }
+  }
+  const code = await showWait(context, wait(), timeoutMs);
+  if (deleted) printDeleted(context, deleted);
+  else context.terminal.err(`node/${node} was not deleted; to continue: photoncloud-ctl node leave ${node}\n`);
+  return code;
+}
+
+function printDeleted(context: Context, result: NodeDeleted): void {
+  printResult(context, result, ({ id, revoked }) => context.terminal.out(`node/${id} deleted, ${count(revoked, 'certificate')} revoked\n`));
+  printWarnings(context, result);
+}

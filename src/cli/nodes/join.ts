@@ -1,0 +1,119 @@
+// node add, node token …, node approve|reject, node list --pending: the commands that let machines join.
+import type { Command } from '@commander-js/extra-typings';
+import { count } from '#model/core/count.ts';
+import { age } from '#model/core/duration.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import type { Labels } from '#model/core/generated.ts';
+import type { TokenOptions } from '#ops/nodes/tokens.ts';
+import { type Action, collect, durationFlag, positiveNumber } from '#cli/core/command.ts';
+import { get } from '#cli/records/get.ts';
+import type { Context } from '#cli/core/context.ts';
+import type { Environment } from '#cli/core/options.ts';
+import { printChange, printResult, printWarnings } from '#cli/output/result.ts';
+import { printDocuments } from '#cli/output/view.ts';
+import { recordOfDocument } from '#ops/store/read.ts';
+import { shownMachines } from '#plan/nodes/waiting-machines.ts';
+
+const parseList = (text: string): string[] => text.split(',').map((part) => part.trim());
+
+function parseLabels(text: string): Labels {
+  const labels = parseList(text).map((part): [string, string] => {
+    const at = part.indexOf('=');
+    if (at > 0) return [part.slice(0, at), part.slice(at + 1)];
+    throw new PhotonError('invalid_argument', `${JSON.stringify(part)} is not a label`, {
+      where: '--labels',
+      expected: 'KEY=VALUE, such as zone=a,disk=ssd',
+    });
+  });
+  return Object.fromEntries(labels);
+}
+
+/** Adds the options for the node that a machine becomes. */
+function newNodeOptions<A extends unknown[]>(command: Command<A>) {
+  return command
+    .option('--node <id>', 'id of the new node')
+    .option('--roles <roles>', 'roles of the new node, separated by commas', parseList)
+    .option('--labels <labels>', 'labels of the new node, such as zone=a,disk=ssd', parseLabels)
+    .option('--replace', 'replace a node that joined before and is not running', false);
+}
+
+/** Adds `add`, `token`, `join`, `approve` and `reject` to `node`. `join` runs photoncloud-agent join. */
+export function addJoinCommands(node: Command, action: Action, env: Environment, join: () => Promise<void>): void {
+  newNodeOptions(node.command('add <hosts...>').description('install PhotonCloud on machines over SSH, each as [USER@]HOST, and join them'))
+    .option('--release <file>', 'package for machines of another architecture; may be repeated', collect)
+    .option('-y, --yes', 'install missing packages without asking', false)
+    .action(
+      action.direct(async (context, hosts, options) =>
+        (await import('#install/installer/add-nodes.ts')).addNodes(context, hosts, { ...options, env }),
+      ),
+    );
+  const token = node.command('token').description('manage join tokens');
+  newNodeOptions(token.command('create').description('create a token, and print the command to run on the new machine'))
+    .addOption(durationFlag('--ttl <duration>', 'how long the token is valid', '1h'))
+    .option('--uses <number>', 'how many machines can join with the token', positiveNumber, 1)
+    .action(action((context, { ttl, ...options }) => create(context, { ...options, ttlMs: ttl })));
+  token
+    .command('list')
+    .description('list the tokens, without their secrets')
+    .action(action((context) => get(context, { kind: 'join-token' })));
+  token
+    .command('revoke <token>')
+    .description('revoke a token, so that no more machines can join with it')
+    .action(
+      action(async (context, id) => {
+        const texts = { done: 'revoked: no more machines can join with it', already: 'is revoked already' };
+        printChange(context, await context.ops.revokeToken({ token: id }), texts);
+        return exitCodes.done;
+      }),
+    );
+  node
+    .command('join [arguments...]')
+    .description('join this machine to the cluster, with the arguments of photoncloud-agent join')
+    .helpOption(false)
+    .allowUnknownOption()
+    .action(join);
+  newNodeOptions(node.command('approve <machine>').description('approve a machine that asks to join without a token')).action(
+    action(async (context, machine, options) => {
+      const result = await context.ops.approveMachine({ machine, ...options });
+      printChange(context, result, { done: `approved: it joins as node/${result.node_id}`, already: '' });
+      return exitCodes.done;
+    }),
+  );
+  node
+    .command('reject <machine>')
+    .description('reject a machine that asks to join')
+    .action(
+      action(async (context, machine) => {
+        printChange(context, await context.ops.rejectMachine({ machine }), { done: 'rejected', already: 'is rejected already' });
+        return exitCodes.done;
+      }),
+    );
+}
+
+async function create(context: Context, options: TokenOptions): Promise<number> {
+  const { terminal } = context;
+  const result = await context.ops.createToken(options);
+  printWarnings(context, result);
+  printResult(context, result, ({ command }) => {
+    terminal.out(`${command}\n`);
+    terminal.err(
+      `Run this command on the new machine as root, within ${age(options.ttlMs)}. It works for ${count(options.uses, 'machine')} and is not shown again.\n`,
+    );
+  });
+  return exitCodes.done;
+}
+
+/** Prints the machines that can still join. A table without `match` has only the latest machines of a sender with many. */
+export async function listPending(context: Context, match: string | undefined): Promise<number> {
+  await printResult(context, await context.ops.listPendingMachines({ match }), async (documents) => {
+    const invalid = documents.filter((one) => one['invalid'] === true);
+    const machines = documents.filter((one) => !invalid.includes(one)).map((one) => recordOfDocument('waiting-machine', one));
+    const { shown, hidden } = match === undefined ? shownMachines(machines) : { shown: machines, hidden: [] };
+    await printDocuments(context, 'waiting-machine', [...shown, ...invalid]);
+    for (const [sender, number] of hidden)
+      context.terminal.err(
+        `${count(number, 'more machine')} from ${sender}. To find one by its key or host name: photoncloud-ctl node list --pending KEY\n`,
+      );
+  });
+  return exitCodes.done;
+}

@@ -1,0 +1,93 @@
+// Shows the host access that a change asks for, and gets the operator's confirmation.
+// Guarantees: confirms only the requests that it has printed.
+import { Option } from '@commander-js/extra-typings';
+import { stringify } from 'yaml';
+import { PhotonError } from '#model/core/errors.ts';
+import { type AccessRequest, type Consent, GrantNeeded } from '#ops/write/grant-requests.ts';
+import { revealVariables } from '#ops/secrets/variables.ts';
+import { describeHostAccess, describeSecret, escapeInvisible } from '#plan/grants/describe-access.ts';
+import type { Context, Terminal } from '#cli/core/context.ts';
+
+/** `--allow-host-access`. */
+export function allowFlag() {
+  return new Option('--allow-host-access', 'grant the access to machines that is listed, without a question').default(false);
+}
+
+/** `--later-revisions`. */
+export function laterFlag() {
+  return new Option('--later-revisions', 'let the grant hold for every later image and command, also those of deployers').default(false);
+}
+
+/** The values of `allowFlag` and `laterFlag`. */
+export interface GrantFlags {
+  allowHostAccess: boolean;
+  laterRevisions?: boolean;
+}
+
+/** Prints each request. `isStored`: the spec comes from the store and not from the operator's file, so all of it is printed. */
+export function printRequests(print: (text: string) => void, requests: readonly AccessRequest[], isStored = false): void {
+  for (const request of requests) {
+    const { access, executes, granted, later_revisions: isLater, placement, secrets = [], service } = request;
+    const { run } = executes;
+    const where = [...(placement?.roles ?? []).map((role) => `the role ${role}`), ...(placement?.constraints ?? [])].join(', ');
+    const program = run?.image ?? run?.unit ?? run?.command?.join(' ');
+    const holds = isLater ? 'every image and command that a deployer chooses' : `${program} with these settings`;
+    const lines = [
+      `service/${service} asks for access to the machine:`,
+      ...access.map((one) => `  - ${describeHostAccess(one)}${granted.includes(one) ? ' (granted before)' : ''}`),
+      ...(run ? [`  The grant holds for ${holds}, on ${where === '' ? 'every node' : `nodes with ${where}`}.`] : []),
+      ...secrets.map((one) => `  ${describeSecret(one)}`),
+      ...(run && listsSpec(request, isStored) ? yamlLines(executes).map((line) => `    ${line}`) : []),
+    ];
+    print(lines.map((line) => `${escapeInvisible(line)}\n`).join(''));
+  }
+}
+
+function listsSpec(request: AccessRequest, isStored: boolean): boolean {
+  return (isStored || request.is_stored === true) && !request.is_seen;
+}
+
+/** Each text stays on one line, so that it can't look like another field. */
+function yamlLines(value: unknown): string[] {
+  return stringify(value, { lineWidth: 0, defaultStringType: 'QUOTE_DOUBLE', defaultKeyType: 'PLAIN', doubleQuotedAsJSON: true })
+    .trimEnd()
+    .split('\n');
+}
+
+/** Whether the operator answers yes; undefined without a terminal. */
+export async function confirm({ ask }: Terminal, question: string): Promise<boolean | undefined> {
+  return ask && /^y(es)?$/i.test((await ask(`${question} [y/N] `)).trim());
+}
+
+/** The request with the values of the variables that `printRequests` lists. */
+async function withValues({ ops }: Context, request: AccessRequest, isStored = false): Promise<AccessRequest> {
+  const { executes, stack } = request;
+  if (!executes.run || !listsSpec(request, isStored)) return request;
+  const run = await revealVariables(executes.run, async ({ name, version }) =>
+    Buffer.from((await ops.showSecret({ name, stack, version })).value, 'base64'),
+  );
+  return { ...request, executes: { ...executes, run } };
+}
+
+/** Runs an operation. If it needs a grant, prints the requests, and runs it again when the operator has confirmed them. */
+export async function withConsent<R>(
+  context: Context,
+  { allowHostAccess, isStored, laterRevisions = false }: GrantFlags & { isStored?: boolean },
+  operation: (consent: Consent) => Promise<R>,
+): Promise<R> {
+  const { terminal } = context;
+  try {
+    return await operation({ laterRevisions });
+  } catch (thrown) {
+    if (!(thrown instanceof GrantNeeded)) throw thrown;
+    // A variable such as LD_PRELOAD decides what executes. With the flag the operator has decided, and a pipeline would log the values.
+    const needsValues = thrown.mayGrant && !allowHostAccess;
+    const shown = needsValues ? await Promise.all(thrown.requests.map((one) => withValues(context, one, isStored))) : thrown.requests;
+    printRequests(terminal.err, shown, isStored);
+    if (!thrown.mayGrant || !(allowHostAccess || (await confirm(terminal, 'Grant this access?')))) throw thrown;
+    return operation({ laterRevisions, confirmed: thrown.requests.map(({ id }) => id) }).catch((again: unknown) => {
+      if (!(again instanceof GrantNeeded)) throw again;
+      throw new PhotonError('conflict', 'the request changed after it was listed; nothing was written', { next: 'Run the command again' });
+    });
+  }
+}

@@ -1,0 +1,69 @@
+// edit KIND ID: opens a record in an editor and writes it back, unless another writer has changed the same fields.
+import { spawn } from 'node:child_process';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Command } from '@commander-js/extra-typings';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import type { Edited, EditTarget } from '#ops/records/edit.ts';
+import type { Consent } from '#ops/write/grant-requests.ts';
+import { type Action, splitKind } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
+import type { Environment } from '#cli/core/options.ts';
+import { printResult, renderData } from '#cli/output/result.ts';
+import { visible } from '#cli/output/table.ts';
+import { recordName } from '#cli/output/written.ts';
+
+/** Adds `edit`; the editor is that of VISUAL or EDITOR. */
+export function addEditCommand(program: Command, action: Action, env: Environment): void {
+  program
+    .command('edit <kind> [id]')
+    .description('edit a record in $EDITOR')
+    .option('--force', 'also edit records of controllers and agents', false)
+    .addOption(allowFlag())
+    .addOption(laterFlag())
+    .action(
+      action((context, first, second, { force, ...flags }) => {
+        const { kind, ids } = splitKind(first, second === undefined ? [] : [second]);
+        return edit(context, { kind, id: ids[0], force }, flags, env['VISUAL'] || env['EDITOR'] || 'vi');
+      }),
+    );
+}
+
+async function edit(context: Context, target: EditTarget, flags: GrantFlags, editor: string): Promise<number> {
+  const { base, document, text: broken, ...record } = await context.ops.readForEdit(target);
+  const dir = await mkdtemp(join(tmpdir(), 'photoncloud-edit-'));
+  // A controller chooses both, and the text.
+  const file = join(dir, `${(record.id || record.kind).replaceAll('/', '-')}.yaml`);
+  const before = broken ?? renderData('yaml', document);
+  await writeFile(file, before, { mode: 0o600 });
+  try {
+    await runEditor(editor, file);
+    const text = await readFile(file, 'utf8');
+    const write = (consent: Consent) => context.ops.writeEdit({ ...target, ...consent, base, source: { file, text } });
+    const result: Edited =
+      text === before ? { ...record, changed: false } : await withConsent(context, { ...flags, isStored: true }, write);
+    if (result.note) context.terminal.err(`${recordName(record)}: ${visible(result.note)}\n`);
+    printResult(context, result, ({ changed }) => context.terminal.out(`${recordName(record)} ${changed ? 'updated' : 'unchanged'}\n`));
+  } catch (thrown) {
+    if ((await readFile(file, 'utf8').catch(() => before)) === before) await rm(dir, { recursive: true });
+    else context.terminal.err(`the edited text is kept in ${file}\n`);
+    throw thrown;
+  }
+  await rm(dir, { recursive: true });
+  return exitCodes.done;
+}
+
+async function runEditor(editor: string, file: string): Promise<void> {
+  // Needs a shell, because $EDITOR may contain arguments; the file name is passed as one argument.
+  const child = spawn('/bin/sh', ['-c', `${editor} "$1"`, 'sh', file], { stdio: 'inherit' });
+  const code = await new Promise<number | null>((resolve, reject) => {
+    child.on('error', reject);
+    child.on('exit', resolve);
+  });
+  if (code !== 0)
+    throw new PhotonError('aborted', `the editor ended with ${code === null ? 'a signal' : `exit code ${code}`}; nothing was written`, {
+      where: editor,
+    });
+}

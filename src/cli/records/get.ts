@@ -1,0 +1,24 @@
+// get KIND [ID…]: prints records.
+import type { Command } from '@commander-js/extra-typings';
+import { exitCodes } from '#model/core/errors.ts';
+import type { Selection } from '#ops/records/get.ts';
+import { type Action, splitKind } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { printResult } from '#cli/output/result.ts';
+import { printRecords } from '#cli/output/view.ts';
+
+/** Adds `get`. */
+export function addGetCommand(program: Command, action: Action): void {
+  program
+    .command('get <kind> [ids...]')
+    .description('print records')
+    .action(action((context, kind, ids) => get(context, splitKind(kind, ids))));
+}
+
+/** Prints the selected records. JSON and YAML have only their documents, so that `apply` accepts them. */
+export async function get(context: Context, selection: Selection): Promise<number> {
+  const { kind, single, records } = await context.ops.getRecords(selection);
+  const documents = records.map(({ record }) => record);
+  await printResult(context, single ? documents[0] : documents, () => printRecords(context, kind, records));
+  return exitCodes.done;
+}

@@ -1,0 +1,40 @@
+// watch KIND [ID…]: prints the records, then every change until interrupted.
+import type { Command } from '@commander-js/extra-typings';
+import { exitCodes } from '#model/core/errors.ts';
+import { timestamp } from '#model/core/time.ts';
+import type { Selection } from '#ops/records/get.ts';
+import { kindOf } from '#ops/store/kinds.ts';
+import type { RecordChange } from '#ops/records/watch.ts';
+import { type Action, splitKind } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { tableOf } from '#cli/output/columns.ts';
+import { follow, printEvent, printsData } from '#cli/output/result.ts';
+import { growingTable, viewOf } from '#cli/output/view.ts';
+import { printStoreEvent } from '#cli/output/wait.ts';
+
+/** Adds `watch`. */
+export function addWatchCommand(program: Command, action: Action): void {
+  program
+    .command('watch <kind> [ids...]')
+    .description('print records, then every change until interrupted')
+    .action(action((context, kind, ids) => watch(context, splitKind(kind, ids))));
+}
+
+async function watch(context: Context, selection: Selection): Promise<number> {
+  const { clock, output, terminal } = context;
+  const printRows = growingTable(terminal);
+  const printRow = ({ type, id, record, status, valid = false, lease = '0' }: RecordChange): void => {
+    const at = timestamp(clock.now()).slice(11, 19);
+    if (!record) return terminal.out(`${at}   deleted   ${id}\n`);
+    const view = viewOf(clock.now(), status && [status]);
+    const { header, rows } = tableOf(kindOf(selection.kind), [{ id, valid, lease, record }], view, output === 'wide');
+    printRows(
+      ['TIME', 'CHANGE', ...header],
+      rows.map((row) => [{ text: at }, { text: type }, ...row]),
+    );
+  };
+  // A row shows the status too; a document does not, and would be repeated unchanged.
+  const changes = context.ops.watchRecords({ ...selection, withStatus: !printsData(context) });
+  await follow(changes, (event) => (event.type === 'store' ? printStoreEvent(context, event) : printEvent(context, event, printRow)));
+  return exitCodes.done;
+}

@@ -1,0 +1,170 @@
+// secret create|set|list|show|history|delete|encrypt|public-key: manages secrets.
+// Guarantees: a value never comes from the arguments, and only `show` prints one.
+import { readFile } from 'node:fs/promises';
+import { type Command, Option } from '@commander-js/extra-typings';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import {
+  largestSecretBytes,
+  parseSecretId,
+  type SecretContent,
+  type SecretName,
+  secretTitle,
+  stackOfScope,
+} from '#model/secrets/secrets.ts';
+import type { Effect, ListedVersion } from '#ops/secrets/secrets.ts';
+import { encryptContent } from '#store/secrets/age.ts';
+import { type Action, waitFlag } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { allowFlag, withConsent } from '#cli/output/host-access.ts';
+import { ageOf } from '#cli/output/columns.ts';
+import { printResult, renderData } from '#cli/output/result.ts';
+import { renderTable, visible } from '#cli/output/table.ts';
+import { describeWritten, printDeleted, printWriteErrors } from '#cli/output/written.ts';
+import { finishWrite } from '#cli/records/apply.ts';
+import type { Streams } from '#cli/apps/debug.ts';
+import { addRotateKeyCommand } from './master-key.ts';
+
+interface SecretHost {
+  stdin: () => Promise<Uint8Array>;
+  streams: Streams;
+}
+
+const stackFlag = () => new Option('--stack <stack>', 'the stack of the secret; without it, only services without a stack can use it');
+
+const effects: Readonly<Record<Effect, string>> = {
+  restart: 'a rollout restarts its instances',
+  paused: 'its instances restart when its paused rollout is resumed',
+  signal: 'its instances get the new file and a signal',
+  file: 'its instances get the new file',
+  later: 'only new instances get the new value',
+};
+
+const commandOn = (secrets: Command, name: string, description: string) =>
+  secrets.command(name).description(description).argument('<secret>').addOption(stackFlag());
+
+/** Adds the commands below `secret`. */
+export function addSecretCommands(program: Command, action: Action, host: SecretHost): void {
+  const secrets = program.command('secret').description('manage passwords, keys and other secrets of services');
+  const command = (name: string, description: string) => commandOn(secrets, name, description);
+  addValueCommands(secrets, action, host);
+  secrets
+    .command('list')
+    .description('list the secrets, and the services that use them')
+    .option('--stack <stack>', 'only those of this stack')
+    .action(
+      action(async (context, { stack }) =>
+        printVersions(context, await context.ops.listSecrets({ stack }), ['NAME', 'STACK'], (one) => [one.name, one.stack ?? '']),
+      ),
+    );
+  command('show', 'print the value of a secret; the audit records it')
+    .argument('[version]', 'a version from secret history')
+    .action(
+      action(async (context, name, version, { stack }) => {
+        const found = await context.ops.showSecret({ name, stack, version });
+        printResult(context, found, ({ value }) => host.streams.stdout.write(Buffer.from(value, 'base64')));
+        return exitCodes.done;
+      }),
+    );
+  command('history', 'list the versions of a secret, the current one first').action(
+    action(async (context, name, { stack }) => printVersions(context, await context.ops.secretHistory({ name, stack }), [], () => [])),
+  );
+  command('delete', 'delete a secret with all its versions; refused while a service uses it').action(
+    action(async (context, name, { stack }) => {
+      printDeleted(context, await context.ops.deleteSecret({ name, stack }));
+      return exitCodes.done;
+    }),
+  );
+  secrets
+    .command('public-key')
+    .description("print the cluster's public key, a recipient for age")
+    .action(
+      action(async (context) => {
+        printResult(context, await context.ops.readPublicKey(), ({ public_key: key }) => context.terminal.out(`${key}\n`));
+        return exitCodes.done;
+      }),
+    );
+  addRotateKeyCommand(secrets, action);
+}
+
+function addValueCommands(secrets: Command, action: Action, host: SecretHost): void {
+  const command = (name: string, description: string) =>
+    commandOn(secrets, name, description)
+      .option('--from-file <file>', 'read the value from a file, or from stdin with -')
+      .addOption(new Option('--generate', 'use 48 random hex digits').conflicts('fromFile'))
+      // Commander would print them.
+      .allowExcessArguments();
+  for (const [verb, description] of [
+    ['create', 'create a secret'],
+    ['set', 'create or change a secret, and update the services that use it'],
+  ] as const)
+    command(verb, description)
+      .addOption(allowFlag())
+      .addOption(waitFlag())
+      .action(
+        action(async (context, name, { allowHostAccess, stack, wait, ...source }, { args }) => {
+          const { value } = await readContent(context, host, { ...source, args, name, stack });
+          const written = await withConsent(context, { allowHostAccess }, (consent) =>
+            context.ops.setSecret({ name, stack, value: value.toString('base64'), isNew: verb === 'create', ...consent }),
+          );
+          const lines = written.flatMap((one) =>
+            one.error ? [] : `${describeWritten(one)}${one.effect ? `: ${effects[one.effect]}` : ''}`,
+          );
+          printResult(context, written, () => context.terminal.out(lines.map((line) => `${visible(line)}\n`).join('')));
+          printWriteErrors(context.terminal, written);
+          return finishWrite(context, written, wait);
+        }),
+      );
+  command('encrypt', 'print a manifest of a secret that only the controllers can decrypt').action(
+    action(async (context, name, source, { args }) => {
+      const content = await readContent(context, host, { ...source, args, name });
+      // The ciphertext has the limit of a value, and is a little longer.
+      const largest = largestSecretBytes - 1024;
+      if (content.value.length > largest)
+        throw new PhotonError('too_large', `the value has ${content.value.length} bytes`, { expected: `at most ${largest}` });
+      const encrypted = await encryptContent(content, (await context.ops.readPublicKey()).public_key);
+      const document = { kind: 'Secret', name: content.name, stack: stackOfScope(content.scope), encrypted };
+      printResult(context, document, () => context.terminal.out(`---\n${renderData('yaml', document)}`));
+      return exitCodes.done;
+    }),
+  );
+}
+
+async function readContent(
+  { random, terminal }: Context,
+  { stdin }: SecretHost,
+  { args, fromFile, generate, ...named }: SecretName & { args: readonly string[]; fromFile?: string; generate?: true },
+): Promise<SecretContent> {
+  const id = parseSecretId(named);
+  const title = secretTitle(id);
+  const refusal = (problem: string): PhotonError =>
+    new PhotonError('invalid_argument', problem, { where: title, next: 'Use --from-file FILE, --from-file - for stdin, or --generate' });
+  if (args.length > 1) throw refusal('the value must not be an argument, which other users can see');
+  let value: Uint8Array;
+  if (generate) value = Buffer.from(random.hex(24));
+  else if (fromFile === '-') value = await stdin();
+  else if (fromFile !== undefined)
+    value = await readFile(fromFile).catch(({ code }: NodeJS.ErrnoException) => {
+      throw refusal(`the file can't be read (${code})`);
+    });
+  else if (terminal.ask) value = Buffer.from(await terminal.ask(`Value of ${title}: `, true));
+  else throw refusal('the value is missing');
+  // The usual cause is a failed command before a pipe, and all apps would get it.
+  if (value.length === 0) throw refusal('the value is empty');
+  return { ...id, value: Buffer.from(value) };
+}
+
+function printVersions<V extends ListedVersion>(context: Context, all: V[], first: string[], cellsOf: (one: V) => string[]): number {
+  const { clock, terminal } = context;
+  printResult(context, all, () => {
+    const rows = all.map((one) => [
+      ...cellsOf(one),
+      one.version,
+      ageOf(one.created_at, clock.now()),
+      one.created_by,
+      one.services.join(', '),
+    ]);
+    const cells = rows.map((row) => row.map((text) => ({ text })));
+    terminal.out(renderTable([...first, 'VERSION', 'AGE', 'SET BY', 'USED BY'], cells, terminal.colour));
+  });
+  return exitCodes.done;
+}

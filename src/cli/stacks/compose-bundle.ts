@@ -1,0 +1,93 @@
+// Collects compose files, and the files and variables that they use, from this machine. Asks this machine's Docker and the
+// registries what the images declare.
+import { isUtf8 } from 'node:buffer';
+import { readFileSync, type Stats, statSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { resolve } from 'node:path';
+import type { ImageBuild } from '#compose/build.ts';
+import { type ComposeBundle, largestFile, packBundle } from '#compose/bundle.ts';
+import type { FoundFile } from '#compose/file/load.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { largestSecretBytes } from '#model/secrets/secrets.ts';
+import { readMachineId } from '#platform/system/machine-id.ts';
+import { RegistryClient } from '#registry/client.ts';
+import { volumesIn } from '#registry/protocol.ts';
+import { askLocalDocker } from './local-directories.ts';
+import type { Environment } from '#cli/core/options.ts';
+
+/** The options that name compose files, as Docker Compose has them. */
+export interface ComposeFlags {
+  /** Default: those that Docker Compose finds in this directory. */
+  file?: readonly string[];
+  envFile?: readonly string[];
+  profile?: readonly string[];
+}
+
+const usualNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
+
+/** A file of this machine, with its content if that is small enough; undefined if nothing has this path. */
+export function readLocal(path: string): FoundFile | undefined {
+  const found = statOf(path);
+  if (found === 'unreadable') return { kind: 'other' };
+  if (!found?.isFile()) return found && { kind: found.isDirectory() ? 'directory' : 'other' };
+  const { gid, mode, uid } = found;
+  const permissions = { mode: (mode & 0o777).toString(8).padStart(4, '0'), owner: `${uid}:${gid}` };
+  return { kind: 'file', ...permissions, ...(found.size <= largestSecretBytes && contentOf(path)) };
+}
+
+/** Undefined if nothing has this path. Mounted directories of other users need not be readable here. */
+function statOf(path: string): Stats | 'unreadable' | undefined {
+  try {
+    return statSync(path, { throwIfNoEntry: false });
+  } catch {
+    return 'unreadable';
+  }
+}
+
+/** Undefined if this user may not read the file. */
+function contentOf(path: string): Pick<FoundFile, 'base64' | 'text'> | undefined {
+  try {
+    const bytes = readFileSync(path);
+    // The decoder drops a byte order mark.
+    const text = bytes.length <= largestFile && isUtf8(bytes) ? new TextDecoder().decode(bytes) : undefined;
+    const isExact = text !== undefined && Buffer.byteLength(text) === bytes.length;
+    return { ...(text !== undefined && { text }), ...(!isExact && { base64: bytes.toString('base64') }) };
+  } catch {
+    return undefined;
+  }
+}
+
+function usualFiles(named: string | undefined): string[] {
+  if (named) return named.split(':');
+  const name = usualNames.find((one) => readLocal(one));
+  if (name === undefined)
+    throw new PhotonError('invalid_argument', 'there is no compose file in this directory', { next: 'Name one with -f' });
+  const overrides = ['yaml', 'yml'].map((ending) => name.replace(/ya?ml$/, `override.${ending}`));
+  return [name, ...overrides.filter((one) => readLocal(one)).slice(0, 1)];
+}
+
+/**
+ * Throws `invalid_argument` if there is no compose file. The bundle's conversion reports all other problems.
+ * `build` builds an image, and returns its id.
+ */
+export async function collectBundle(
+  { envFile = [], file, profile = [] }: ComposeFlags,
+  env: Environment,
+  stack?: string,
+  build?: (one: ImageBuild) => Promise<string>,
+): Promise<ComposeBundle> {
+  const request = { names: file ?? usualFiles(env['COMPOSE_FILE']), directory: resolve('.'), env_files: envFile, profiles: profile };
+  const variables = { get: (name: string) => (Object.hasOwn(env, name) ? env[name] : undefined) };
+  const { builds, bundle, images } = packBundle(request, { home: homedir(), variables, read: readLocal }, stack);
+  // First, because the volumes of the new images count.
+  if (build) for (const one of builds) bundle.built = { ...bundle.built, [one.image]: await build(one) };
+  const registries = new RegistryClient();
+  const answers = await Promise.all(
+    images.map(async (image) => {
+      const local = await askLocalDocker<object>(`/images/${image}/json`, env).catch(() => undefined);
+      const text = local ? JSON.stringify(local) : await registries.configurationOf(image).catch(() => undefined);
+      return text === undefined ? [] : [[image, volumesIn(text)] as const];
+    }),
+  );
+  return { ...bundle, machine_id: await readMachineId(), image_volumes: Object.fromEntries(answers.flat()) };
+}

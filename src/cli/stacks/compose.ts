@@ -1,0 +1,45 @@
+// compose convert: prints the records for compose files.
+import { type Command, Option } from '@commander-js/extra-typings';
+import { exitCodes } from '#model/core/errors.ts';
+import { collect } from '#cli/core/command.ts';
+import type { Terminal } from '#cli/core/context.ts';
+import type { Environment, GlobalFlags } from '#cli/core/options.ts';
+import { printResult, renderData } from '#cli/output/result.ts';
+import { followCompose } from '#cli/output/stack.ts';
+
+/** Adds the options that name compose files, as those of Docker Compose do. */
+export function composeOptions<Arguments extends unknown[]>(command: Command<Arguments>) {
+  // Both fill one list, so that the order of the files stays.
+  const asInSwarm = Object.assign(new Option('-c, --compose-file <file>', 'the same as --file'), { attributeName: () => 'file' });
+  return command
+    .option('-f, --file <file>', 'compose file; may be given more than once, and later ones override earlier ones', collect)
+    .addOption(asInSwarm.argParser(collect))
+    .option('--env-file <file>', 'file with variables, instead of .env beside the compose file; may be given more than once', collect)
+    .option('--profile <name>', 'also use the services of this profile; may be given more than once', collect);
+}
+
+/** Adds the commands below `compose`, which need no store. `ran` gets the exit code. */
+export function addComposeCommands(
+  program: Command,
+  { env, terminal }: { env: Environment; terminal: Terminal },
+  ran: (code: number) => void,
+): void {
+  const compose = program.command('compose').description('use compose files');
+  composeOptions(compose.command('convert').description('print the records for compose files, for apply; needs no store'))
+    .option('--stack <name>', 'print the records of this stack, with the names that stack deploy gives them')
+    .addOption(
+      new Option(
+        '--environment <name>',
+        'also print the policies that let the services call each other in a cluster of this environment',
+      ).choices(['dev', 'stg', 'prod', 'test'] as const),
+    )
+    .action(async ({ environment, stack, ...flags }) => {
+      // Loaded on demand: the schema of compose files is large.
+      const [{ collectBundle }, { convertBundle }] = await Promise.all([import('./compose-bundle.ts'), import('#ops/stacks/convert.ts')]);
+      const bundle = await collectBundle(flags, env, stack);
+      const documents = await followCompose(terminal, convertBundle({}, { bundle, environment, stack }));
+      const { output = 'table' }: GlobalFlags = program.opts();
+      if (documents) printResult({ output, terminal }, documents, () => terminal.out(renderData('yaml', documents)));
+      ran(documents ? exitCodes.done : exitCodes.invalid);
+    });
+}

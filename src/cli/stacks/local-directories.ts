@@ -1,0 +1,96 @@
+// Reads directories and files of this machine as archives, with GNU tar.
+// Guarantees: an unchanged directory gives the same bytes each time, with owners, modes and times. No link in it is followed.
+import { spawn } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { lstat, realpath, stat } from 'node:fs/promises';
+import { basename, dirname, join, relative } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { archiveRoot, largestArchive, singleFile } from '#api/agent-protocol.ts';
+import { bytesText } from '#model/core/bytes.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { LocalDirectories } from '#ops/stacks/directories.ts';
+import { isWithin } from '#plan/grants/host-access.ts';
+import { ApiMismatch } from '#plan/apps/instances/engine-api.ts';
+import { askEngine } from '#platform/system/engine-request.ts';
+import { unmountedDiskOf } from '#platform/system/fstab.ts';
+import type { Environment } from '#cli/core/options.ts';
+
+/** The directories of this machine, and the containers of the Docker that the environment names. */
+export function localDirectories(env: Environment): LocalDirectories {
+  return { measure, read, isMissing, writers: (path) => writersOf(path, env) };
+}
+
+/** Returns an answer of this machine's Docker; undefined if there is none, or it is an error. Throws if no version of the API is common. */
+export async function askLocalDocker<T>(
+  path: string,
+  { DOCKER_HOST: host = 'unix:///var/run/docker.sock' }: Environment,
+): Promise<T | undefined> {
+  if (!host.startsWith('unix://')) return undefined;
+  return askEngine<T>(host.slice('unix://'.length), path).catch((error: unknown) =>
+    error instanceof ApiMismatch ? Promise.reject(error) : undefined,
+  );
+}
+
+function unsendable(path: string, why: string): PhotonError {
+  return new PhotonError('invalid_argument', `could not send ${path}: ${why}`, {
+    next: 'Fix this, or copy it to a node and deploy there as an operator',
+  });
+}
+
+async function* read(path: string): AsyncGenerator<Uint8Array> {
+  const real = await realpath(path).catch(() => path);
+  const members = (await stat(real).catch(() => undefined))?.isFile()
+    ? [`--transform=s,.*,${archiveRoot}/${singleFile},S`, `--directory=${dirname(real)}`, `./${basename(real)}`]
+    : [`--transform=s,^\\.,${archiveRoot},S`, `--directory=${path}`, '.'];
+  const args = ['--create', '--file=-', '--format=gnu', '--sort=name', '--numeric-owner', '--no-unquote', ...members];
+  const tar = spawn('tar', args, { stdio: ['ignore', 'pipe', 'pipe'] });
+  const problem = Promise.all([once(tar, 'close'), text(tar.stderr)]).then(
+    ([[code], said]) => (code === 0 ? undefined : (said.split('\n')[0] ?? '')),
+    ({ message }: Error) => message,
+  );
+  try {
+    yield* tar.stdout as AsyncIterable<Buffer>;
+    const why = await problem;
+    if (why !== undefined) throw unsendable(path, why);
+  } finally {
+    tar.kill();
+  }
+}
+
+/** False if it may be on a disk of the table that is not mounted, also behind a link. */
+export async function isMissing(path: string, table?: string): Promise<boolean> {
+  let above = path;
+  while (await isAbsent(above)) above = dirname(above);
+  try {
+    return above !== path && (await unmountedDiskOf([join(await realpath(above), relative(above, path))], table)) === undefined;
+  } catch {
+    return false;
+  }
+}
+
+function isAbsent(path: string): Promise<boolean> {
+  return lstat(path).then(
+    () => false,
+    ({ code }: NodeJS.ErrnoException) => code === 'ENOENT',
+  );
+}
+
+async function measure(path: string): ReturnType<LocalDirectories['measure']> {
+  const hash = createHash('sha256');
+  let bytes = 0;
+  for await (const chunk of read(path)) {
+    hash.update(chunk);
+    if ((bytes += chunk.length) > largestArchive) throw unsendable(path, `it has more than ${bytesText(largestArchive)}`);
+  }
+  return { sha256: hash.digest('hex'), bytes };
+}
+
+async function writersOf(path: string, env: Environment): Promise<string[]> {
+  type Container = { Names: string[]; Mounts: { Source: string; RW: boolean }[] | null };
+  const containers = (await askLocalDocker<Container[]>('/containers/json', env)) ?? [];
+  const paths = [path, await realpath(path)];
+  return containers
+    .filter(({ Mounts: mounts }) => mounts?.some(({ RW, Source }) => RW && paths.some((one) => isWithin(Source, one))))
+    .map(({ Names: [name = ''] }) => name.replace(/^\//, ''));
+}

@@ -1,0 +1,178 @@
+// stack deploy|pull|list|status|delete: manages services that are deployed together, from compose files.
+import type { Command } from '@commander-js/extra-typings';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import type { Consent } from '#ops/write/grant-requests.ts';
+import type { Written } from '#ops/store/written.ts';
+import type { DeployInput } from '#ops/stacks/deploy.ts';
+import type { StackEvent } from '#ops/stacks/events.ts';
+import { type Action, collect, waitFlag } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
+import { withLocalDocker } from '#cli/images/local-docker.ts';
+import type { Ports } from '#cli/core/operations.ts';
+import type { Environment } from '#cli/core/options.ts';
+import { follow, printResult, progressContext } from '#cli/output/result.ts';
+import { followCompose, printPublished, printStackEvent, servicesIn } from '#cli/output/stack.ts';
+import { type Cell, renderTable, type Tone } from '#cli/output/table.ts';
+import { exitCodeOf, printPreview } from '#cli/output/written.ts';
+import { composeOptions } from './compose.ts';
+import { finishDeletion } from '#cli/records/delete.ts';
+import { showWaitWithOutput } from '#cli/logs/last-output.ts';
+import { addStackControl } from './stack-control.ts';
+
+/** What Docker Compose and Swarm call our commands. They only lead to ours, because their options differ. */
+const otherNames = {
+  up: 'photoncloud-ctl stack deploy STACK',
+  ps: 'photoncloud-ctl stack status STACK',
+  down: 'photoncloud-ctl stack delete STACK',
+  rm: 'photoncloud-ctl stack delete STACK',
+  ls: 'photoncloud-ctl stack list',
+};
+
+/** Adds the commands below `stack`. Those that read compose files load their code on demand: its schema is large. */
+export function addStackCommands(program: Command, action: Action, env: Environment): void {
+  const stacks = program.command('stack').description('deploy compose files, and manage what they started');
+  composeOptions(stacks.command('deploy <stack>').description('create or update the services of compose files'))
+    .option('--build', "build images with this machine's Docker, and send them to the nodes", false)
+    .option('--dry-run', 'show the changes without writing them', false)
+    .option('--keep-images', 'keep the image that each service has, even if its tag has moved', false)
+    .option('--prune', 'delete services of the stack that are not in the compose files any more', false)
+    .option('--data-on <node>', 'use the existing data that this node reports; may be given more than once', collect)
+    .option('--ignore-data-on <node>', 'deploy without the existing data on this node; may be given more than once', collect)
+    .addOption(allowFlag())
+    .addOption(laterFlag())
+    .addOption(waitFlag())
+    .action(
+      action(async (context, stack, { allowHostAccess, build, dataOn, dryRun, ignoreDataOn, laterRevisions, prune, wait, ...flags }) => {
+        const { keepImages } = flags;
+        const { collectBundle } = await import('./compose-bundle.ts');
+        const { localDirectories } = await import('./local-directories.ts');
+        const directories = localDirectories(env);
+        return withLocalDocker(env, context.signal, async (docker) => {
+          const bundle = await collectBundle(flags, env, stack, build ? (one) => docker.build(one, context.terminal.err) : undefined);
+          const input = { stack, prune, keepImages, laterRevisions, bundle, dataOn, ignoreDataOn };
+          if (dryRun) return preview(context, input, { directories });
+          const ports = { directories, findImage: docker.find };
+          const run = (consent: Consent) => context.ops.deployStack({ ...input, ...consent }, ports);
+          return deploy(context, stack, run, { allowHostAccess, laterRevisions, timeoutMs: wait });
+        });
+      }),
+    );
+  addPull(stacks, action);
+  stacks
+    .command('list')
+    .description('list all stacks')
+    .action(action((context) => list(context)));
+  stacks
+    .command('status <stack>')
+    .description('show the services of a stack, and what they wait for')
+    .action(action((context, stack) => status(context, stack)));
+  addStackControl(stacks, action);
+  for (const [theirs, ours] of Object.entries(otherNames))
+    stacks
+      .command(`${theirs} [words...]`, { hidden: true })
+      .allowUnknownOption()
+      .action(() => {
+        throw new PhotonError('invalid_argument', `there is no command stack ${theirs}`, { next: `Use: ${ours}` });
+      });
+  stacks
+    .command('delete <stack>')
+    .description('stop and delete the services of a stack; the data in their volumes stays')
+    .option('--force', 'confirm the deletion; without it, the command only shows what it would delete', false)
+    .addOption(waitFlag())
+    .action(
+      action(async (context, stack, { force, wait }) => {
+        const { terminal } = progressContext(context);
+        const records = await follow(context.ops.deleteStack({ stack, force }), (event) => printStackEvent(terminal, event));
+        printResult(context, records, () => undefined);
+        return finishDeletion(
+          context,
+          records.filter((one) => one.action !== 'kept'),
+          wait,
+        );
+      }),
+    );
+}
+
+function addPull(stacks: Command, action: Action): void {
+  stacks
+    .command('pull <stack> [service...]')
+    .description('update services to the images that their tags name now, also databases and services with a grant')
+    .addOption(allowFlag())
+    .addOption(waitFlag())
+    .action(
+      action((context, stack, services, { wait, ...flags }) => {
+        const run = (consent: Consent) => context.ops.pullStack({ stack, services, ...consent });
+        return deploy(context, stack, run, { ...flags, isStored: true, timeoutMs: wait });
+      }),
+    );
+}
+
+async function preview(context: Context, input: DeployInput, ports: Ports): Promise<number> {
+  const { terminal } = progressContext(context);
+  const result = await followCompose(terminal, context.ops.diffStack(input, ports));
+  if (!result) return exitCodes.invalid;
+  printPreview(context, result, servicesIn(result.changes));
+  for (const message of result.warnings) printStackEvent(terminal, { type: 'warning', message });
+  return exitCodes.done;
+}
+
+async function deploy(
+  context: Context,
+  stack: string,
+  run: (consent: Consent) => AsyncGenerator<StackEvent, Written[]>,
+  { timeoutMs, ...flags }: GrantFlags & { isStored?: boolean; timeoutMs: number | undefined },
+): Promise<number> {
+  const shown = progressContext(context);
+  const deployed = await withConsent(context, flags, (consent) =>
+    followCompose(shown.terminal, run(consent), consent.confirmed !== undefined),
+  );
+  if (!deployed) return exitCodes.invalid;
+  printResult(context, deployed, () => undefined);
+  const code = exitCodeOf(deployed);
+  if (code !== exitCodes.done || timeoutMs === undefined) return code;
+  const ended = await showWaitWithOutput(context, context.ops.waitDeployed({ deployed, timeoutMs }), timeoutMs);
+  if (ended !== exitCodes.done && ended !== exitCodes.failed && ended !== exitCodes.timedOut) return ended;
+  // The stack may have been deleted meanwhile, and the wait has already explained the failure.
+  const states = await follow(context.ops.stackStatus({ stack }), () => undefined).catch(() => []);
+  printPublished(shown.terminal, states);
+  return ended;
+}
+
+const toneOf = {
+  ready: 'good',
+  completed: 'good',
+  succeeded: 'good',
+  stopped: 'warn',
+  waiting: 'warn',
+  failed: 'bad',
+} as const satisfies Record<string, Tone>;
+
+async function list(context: Context): Promise<number> {
+  const { terminal } = context;
+  printResult(context, await context.ops.listStacks(), (stacks) => {
+    const rows = stacks.map(({ ready, services, stack, state }): Cell[] => [
+      { text: stack },
+      { text: `${ready}/${services}` },
+      { text: state, tone: toneOf[state] },
+    ]);
+    terminal.out(renderTable(['STACK', 'READY', 'STATE'], rows, terminal.colour));
+  });
+  return exitCodes.done;
+}
+
+async function status(context: Context, stack: string): Promise<number> {
+  const { terminal } = context;
+  printResult(context, await follow(context.ops.stackStatus({ stack }), (event) => printStackEvent(terminal, event)), (states) => {
+    const rows = states.map(({ desired, image, ready, reason = '', service, state }): Cell[] => [
+      { text: service },
+      { text: state, tone: toneOf[state] },
+      { text: `${ready}/${desired}` },
+      { text: image },
+      { text: reason },
+    ]);
+    terminal.out(renderTable(['SERVICE', 'STATE', 'READY', 'IMAGE', 'REASON'], rows, terminal.colour));
+    printPublished(terminal, states);
+  });
+  return exitCodes.done;
+}

@@ -1,0 +1,100 @@
+// store credentials [--name NAME]: creates, renews or revokes a person's credentials for the store, or lists the people.
+import { join, resolve } from 'node:path';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import type { ClientCertificate } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
+import { fingerprintSha256 } from '#pki/x509/certificate.ts';
+import { type PersonRole, type StoreClient, storeUser } from '#plan/access/access-roles.ts';
+import { includesRoles } from '#plan/access/credentials.ts';
+import type { RoleBinding } from '#plan/access/person.ts';
+import type { StorePerson } from '#plan/access/user-changes.ts';
+import type { Write } from '#store/commit.ts';
+import { Credentials, type CredentialsOptions, deletionOf } from '#store/access/credentials.ts';
+import { saveCredentials } from '#install/store/client-config.ts';
+import { commitAudited } from '#ops/store/audited-commit.ts';
+import type { DirectContext } from '#cli/core/context.ts';
+import { listKind } from '#ops/store/read.ts';
+import { printResult } from '#cli/output/result.ts';
+import { renderTable } from '#cli/output/table.ts';
+import { asAdministrator } from '#install/store/admin.ts';
+import type { CaSource, Issued } from '#install/store/certificates.ts';
+
+export interface CredentialOptions {
+  ca: CaSource;
+  /** Directory for the files; absent: that of the current configuration file, which then names them. */
+  out?: string;
+  /** The operator's name; absent: the operator that `store secure` creates. */
+  name?: string;
+  lifetimeMs: number;
+  /** Absent: keeps the current role. */
+  role?: PersonRole;
+  revoke: boolean;
+  list: boolean;
+}
+
+/** Throws `unsupported` if the store does not accept the cluster's certificates. */
+export function storeCredentials(context: DirectContext, options: CredentialOptions): Promise<number> {
+  const { clusterId, terminal } = context;
+  const { name, out, lifetimeMs, revoke, role } = options;
+  const client: StoreClient = { kind: 'operator', ...(name !== undefined && { name }), ...(role && { role }) };
+  const user = storeUser(clusterId, client);
+  return asAdministrator(context, options.ca, async ({ storeCa, foreignCa, admin, access }) => {
+    if (!admin || !access)
+      throw new PhotonError('unsupported', 'etcd does not accept certificates of this cluster', {
+        next: 'Run photoncloud-ctl store secure first',
+      });
+    if (options.list) {
+      const people = await access.people(user);
+      const rows = people.map((one) => [{ text: one.user }, { text: one.role }]);
+      printResult(context, people, () => terminal.out(renderTable(['USER', 'ROLE'], rows, terminal.colour)));
+      return exitCodes.done;
+    }
+    if (revoke) {
+      await access.revoke(client);
+      const listed = (await certificatesOf(admin, user)).map(({ key, modRevision }) => ({ key, expect: modRevision }));
+      const writes = [...listed, ...(await loginsBeyond(admin, user, []))];
+      await commitAudited(admin, { writes }, [{ action: 'access_revoked', subject: `person/${user}` }]);
+      printResult(context, { user, revoked: true }, () => terminal.out(`${user} no longer has access to the store\n`));
+      return exitCodes.done;
+    }
+    await access.grant(client);
+    const granted = (await access.people(user)).find((one) => one.user === user)?.role;
+    const issued = storeCa.client(client, lifetimeMs);
+    const writes = granted
+      ? [...(await listings(admin, { user, role: granted }, issued)), ...(await loginsBeyond(admin, user, [{ role: granted }]))]
+      : [];
+    await commitAudited(admin, { writes }, [{ action: 'access_granted', subject: `person/${user}`, ...(granted && { reason: granted }) }]);
+    const configFile = out === undefined ? context.configFile : join(resolve(out), 'config.toml');
+    const written = await saveCredentials(configFile, { clusterId, endpoints: admin.endpoints, issued, caFile: foreignCa });
+    const until = timestamp(issued.notAfter);
+    printResult(context, { user, role: granted, config_file: written, expires_at: until }, () =>
+      terminal.out(`${user} has the role ${granted} until ${until}: photoncloud-ctl --config ${written}\n`),
+    );
+    return exitCodes.done;
+  });
+}
+
+/** The records that make agents accept the new certificate, and the person's earlier ones, with the current role. */
+async function listings(context: DirectContext, { role, user }: StorePerson, issued: Issued): Promise<Write[]> {
+  const fingerprint = fingerprintSha256(issued.cert);
+  const record = { fingerprint_sha256: fingerprint, user, role, expires_at: timestamp(issued.notAfter) };
+  const earlier = (await certificatesOf(context, user)).filter((entry) => entry.record.role !== role);
+  return [
+    { key: keyOf(context.clusterId, 'client-certificate', fingerprint), value: encodeRecord(record), expect: 0 },
+    ...earlier.map((entry) => ({ key: entry.key, value: encodeRecord({ ...entry.record, role }), expect: entry.modRevision })),
+  ];
+}
+
+async function certificatesOf(context: DirectContext, user: string): Promise<Entry<ClientCertificate>[]> {
+  const found = await listKind(context, 'client-certificate');
+  return found.flatMap((one) => (one.ok && one.kind === 'client-certificate' && one.entry.record.user === user ? [one.entry] : []));
+}
+
+/** Deletes the person's sessions, links and passkeys with more roles: a certificate without a record would not end them. */
+async function loginsBeyond(context: CredentialsOptions, user: string, roles: RoleBinding[]): Promise<Write[]> {
+  const all = await new Credentials(context).list();
+  return all.filter(({ record }) => record.user === user && !includesRoles(roles, record.roles)).map(deletionOf);
+}

@@ -1,0 +1,120 @@
+// Command line definitions of `store`.
+import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings';
+import { PhotonError } from '#model/core/errors.ts';
+import { personRoles } from '#plan/access/access-roles.ts';
+import { readPassphrase } from '#pki/ca/passphrase.ts';
+import type { CaSource } from '#install/store/certificates.ts';
+import { type DirectAction, durationFlag, type StoreAction } from '#cli/core/command.ts';
+import type { Environment } from '#cli/core/options.ts';
+
+/** Adds `store`. Loads its commands on demand: they need the etcd client, which is most of ctl's code and not needed for --help. */
+export function addStoreCommands(program: Command, action: DirectAction, storeAction: StoreAction, env: Environment): void {
+  const store = program.command('store').description('secure, back up, move and maintain the store');
+  addMovingCommands(store, storeAction);
+  addUpkeepCommands(store, storeAction);
+  caOptions(
+    store
+      .command('secure')
+      .description('require client certificates, and give each client only the rights that it needs; run it again to repair them'),
+  )
+    .option('--out <dir>', 'directory for the files of the etcd members', './etcd-tls')
+    .option('--member-dir <dir>', 'directory of these files on the machines of the store (default for etcd: /etc/etcd/tls)')
+    .option('--dry-run', 'show the changes, write nothing', false)
+    .action(
+      action(async (context, { out, memberDir, dryRun, ...options }) => {
+        const { secureStore } = await import('./secure.ts');
+        const ca = await sourceOf(options, env);
+        return secureStore(context, { ca, out, memberDir, dryRun });
+      }),
+    );
+  caOptions(
+    store
+      .command('credentials')
+      .description("create or renew a person's certificate for the store, and the configuration file that names it"),
+  )
+    .option('--name <name>', 'name of the person, if several have certificates', operatorName)
+    .option('--out <dir>', 'directory for the files (default: that of the configuration file in use)')
+    .addOption(durationFlag('--ttl <duration>', 'how long the certificate is valid', '365d'))
+    .addOption(new Option('--role <role>', 'rights of this person (default: the current role, or operator)').choices(personRoles))
+    .option('--revoke', 'remove the access of this person', false)
+    .option('--list', 'list all people with their roles, and change nothing', false)
+    .action(
+      action(async (context, { ttl, ...options }) => {
+        const { storeCredentials } = await import('./credentials.ts');
+        return storeCredentials(context, { ...options, ca: await sourceOf(options, env), lifetimeMs: ttl });
+      }),
+    );
+}
+
+/** `store export`, `import` and `copy`. */
+function addMovingCommands(store: Command, action: StoreAction): void {
+  const moving = () => import('#install/store/export-import.ts');
+  const force = '--force';
+  store
+    .command('export <path>')
+    .description('write all keys to a file, or to a directory in which each record is a file')
+    .action(action(async (context, path) => (await moving()).exportStore(context, path)));
+  store
+    .command('import <path>')
+    .description('restore an export into an empty store')
+    .option(force, 'also write into a store that has keys', false)
+    .action(action(async (context, path, { force }) => (await moving()).importStore(context, path, force)));
+  store
+    .command('copy')
+    .description('copy all keys of a store into an empty one')
+    .option('--from <urls>', 'endpoints of the source (default: the store in use)')
+    .requiredOption('--to <urls>', 'endpoints of the target')
+    .option(force, 'also write into a store that has keys', false)
+    .action(action(async (context, options) => (await moving()).copyStore(context, options)));
+}
+
+/** `store status`, `compact` and `defrag`. */
+function addUpkeepCommands(store: Command, action: StoreAction): void {
+  const loadMaintenance = () => import('./maintenance.ts');
+  store
+    .command('status')
+    .description('show version, size and state of each endpoint')
+    .action(action(async (context) => (await loadMaintenance()).storeStatus(context)));
+  store
+    .command('compact')
+    .description('delete the history before a revision (default: all history)')
+    .argument('[revision]', 'revision, as store status prints it', parseRevision)
+    .action(action(async (context, revision) => (await loadMaintenance()).compactStore(context, revision)));
+  store
+    .command('defrag')
+    .description('return free space to the disk, one endpoint after another')
+    .action(action(async (context) => (await loadMaintenance()).defragmentStore(context)));
+}
+
+function parseRevision(text: string): number {
+  if (/^[0-9]{1,15}$/.test(text)) return Number(text);
+  throw new InvalidArgumentError('Expected a revision, as store status prints it.');
+}
+
+/** Other people only have access to their cluster. If a command for the whole store is denied, explains how to get full access. */
+export function explainDenied(thrown: unknown): unknown {
+  if (!(thrown instanceof PhotonError) || thrown.code !== 'store_denied') return thrown;
+  const { message, where, cause } = thrown;
+  return new PhotonError('store_denied', message, {
+    ...(where !== undefined && { where }),
+    expected: 'the role admin',
+    next: 'Create one on a machine with the CA directory: photoncloud-ctl store credentials --name NAME --role admin --out DIR. Then add --config DIR/config.toml',
+    cause,
+  });
+}
+
+function caOptions(command: Command) {
+  return command
+    .option('--ca-dir <dir>', 'directory of the CA', '/etc/photoncloud/ca')
+    .option('--passphrase-file <file>', 'file with the passphrase of the CA keys (PHOTONCLOUD_CA_PASSPHRASE)');
+}
+
+async function sourceOf({ caDir, passphraseFile }: { caDir: string; passphraseFile?: string }, env: Environment): Promise<CaSource> {
+  return { dir: caDir, passphrase: await readPassphrase(env, passphraseFile) };
+}
+
+function operatorName(value: string): string {
+  if (!/^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(value))
+    throw new InvalidArgumentError('Expected lower-case letters, digits, and dashes between them.');
+  return value;
+}

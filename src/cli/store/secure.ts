@@ -1,0 +1,241 @@
+// Gives a store its certificates, and each client only the permissions that it needs: for `init`, and as `store secure` after a rotation
+// of the CA, an import or a manual change.
+// Guarantees: turns authentication on only if every member accepts the cluster's certificates and the operator has one, so that no client
+// is locked out. Another run only fixes differences. With `dryRun`, writes nothing.
+import { join } from 'node:path';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { storeFilesDir } from '#plan/store/store-tls.ts';
+import { isEmbedded, nameOfStore, type StoreFacts, type StoreLimit, storeLimits } from '#plan/access/etcd-caveats.ts';
+import { clientsOf, type NodeClient, type StoreClient } from '#plan/access/access-roles.ts';
+import { suspensionOf } from '#plan/store/suspension.ts';
+import type { StoreUserStep } from '#plan/access/user-changes.ts';
+import { commitAudited } from '#ops/store/audited-commit.ts';
+import type { DirectContext } from '#cli/core/context.ts';
+import { idsOfFound, listKind } from '#ops/store/read.ts';
+import { printResult } from '#cli/output/result.ts';
+import { type Administrator, asAdministrator, renewOperatorCredentials } from '#install/store/admin.ts';
+import type { CaSource } from '#install/store/certificates.ts';
+import { type Checked, checkRights } from './verify-access.ts';
+import { flagsFor, lacksOf, writeMemberFiles } from '#install/store/members.ts';
+import { count } from '#model/core/count.ts';
+
+export interface SecureOptions {
+  ca: CaSource;
+  /** Directory for the files of etcd's members. */
+  out: string;
+  /** Directory of these files on the members' machines; by default /etc/etcd/tls, or in the data directory of the embedded store. */
+  memberDir: string | undefined;
+  dryRun: boolean;
+}
+
+/** Name of a test client in a cluster without nodes. */
+const nobody = 'photoncloud-check';
+
+export function secureStore(context: DirectContext, options: SecureOptions): Promise<number> {
+  return asAdministrator(context, options.ca, async (administrator) => {
+    const { storeCa, members, admin, access } = administrator;
+    if (!admin || !access) return prepareMembers(context, { storeCa, members }, options);
+    const isOn = await access.isOn();
+    // With authentication on, an unreachable member does not prevent a repair of permissions.
+    const lacking = members.filter((member) => !(isOn && member.anonymous.answer === 'none') && lacksOf(member, storeCa).length > 0);
+    if (lacking.length === 0) return setRights(context, { ...administrator, admin, access }, { isOn, dryRun: options.dryRun });
+    if (isOn && !options.dryRun) {
+      await access.apply(await access.plan(clientsOf(await nodesOf(admin))));
+      // The new files may be from a CA that the operator's configuration does not trust yet.
+      await renewOperatorCredentials(context, administrator);
+    }
+    return prepareMembers(context, administrator, options);
+  });
+}
+
+// ---------------------------------------------------------------- members of etcd
+
+/** Writes the files that members lack, and prints what to do with them. */
+export async function prepareMembers(
+  context: DirectContext,
+  { storeCa, members, access }: Pick<Administrator, 'storeCa' | 'members' | 'access'>,
+  { out, memberDir: named, dryRun }: Omit<SecureOptions, 'ca'>,
+): Promise<number> {
+  const { terminal } = context;
+  // A store that accepts no certificate of the cluster can't be asked. The embedded store takes etcd's flags too.
+  const name = access ? nameOfStore(await access.members()) : undefined;
+  // The embedded store finds its files itself.
+  const memberDir = named ?? ((name ?? 'etcd') === 'etcd' ? '/etc/etcd/tls' : undefined);
+  const place = memberDir ?? `${storeFilesDir} in its --data-dir`;
+  const lacking = members.map((member) => ({ member, lacks: lacksOf(member, storeCa) })).filter(({ lacks }) => lacks.length > 0);
+  const instructions = lacking.map(({ member, lacks }) => ({
+    endpoint: member.endpoint,
+    lacks,
+    files: `${out}/${member.host}`,
+    flags: flagsFor(member, memberDir),
+  }));
+  if (!dryRun) for (const host of new Set(lacking.map(({ member }) => member.host))) await writeMemberFiles(join(out, host), host, storeCa);
+  printResult(context, { secured: false, members: instructions }, () => {
+    for (const { endpoint, lacks, files, flags } of instructions) {
+      terminal.out(`${name ?? 'the store'} at ${endpoint} ${lacks.join(', and ')}\n`);
+      terminal.out(
+        `  ${dryRun ? 'would write' : 'copy'} ${files}/${dryRun ? ', to be copied' : ''} to ${place} on its machine, readable only by ${name ?? 'the store'}, and set these flags:\n`,
+      );
+      for (const flag of flags) terminal.out(`    ${flag}\n`);
+    }
+    const isDown = members.every(({ anonymous }) => anonymous.answer === 'none');
+    terminal.out(
+      isDown ? '\nStart the store with these flags.\n' : '\nRestart the members one after another. Apps and calls continue meanwhile.\n',
+    );
+    terminal.out('Then run the same command again: it sets the rights and turns authentication on.\n');
+  });
+  return exitCodes.done;
+}
+
+// ---------------------------------------------------------------- users, roles, permissions
+
+type Full = Required<Administrator>;
+
+async function nodesOf(context: DirectContext): Promise<NodeClient[]> {
+  return (await listKind(context, 'node')).map((found) => ({
+    kind: 'node',
+    name: idsOfFound(found)[0] ?? '',
+    isSuspended: found.ok && found.kind === 'node' && suspensionOf(found.entry.record) !== undefined,
+  }));
+}
+
+interface PlannedRights {
+  isOn: boolean;
+  steps: readonly StoreUserStep[];
+  nodes: readonly NodeClient[];
+  facts: StoreFacts & { count: number };
+}
+
+async function planRights({ admin, access }: Full, isOn: boolean): Promise<PlannedRights> {
+  const { endpoints } = admin;
+  const nodes = await nodesOf(admin);
+  const steps = await access.plan(clientsOf(nodes));
+  const facts = await access.members();
+  if (!isOn && facts.count > endpoints.length) {
+    throw new PhotonError('invalid_argument', `only ${count(endpoints.length, 'endpoint')} given, but etcd has ${facts.count} members`, {
+      next: 'Name all members with --endpoints: a member that accepts no certificates would lock out its clients',
+    });
+  }
+  return { isOn, steps, nodes, facts };
+}
+
+async function setRights(
+  context: DirectContext,
+  administrator: Full,
+  { isOn, dryRun }: { isOn: boolean; dryRun: boolean },
+): Promise<number> {
+  const planned = await planRights(administrator, isOn);
+  if (dryRun) return printPlan(context, { ...planned, limits: storeLimits(planned.facts) });
+  return printSecured(context, await applyRights(context, administrator, planned));
+}
+
+/** Gives each client its permissions, gives the operator a certificate, and turns authentication on. */
+export async function turnRightsOn(context: DirectContext, administrator: Full): Promise<Secured> {
+  return applyRights(context, administrator, await planRights(administrator, await administrator.access.isOn()));
+}
+
+async function applyRights(context: DirectContext, administrator: Full, { isOn, steps, nodes, facts }: PlannedRights): Promise<Secured> {
+  const { admin, access } = administrator;
+  await access.apply(steps);
+  const configFile = await renewOperatorCredentials(context, administrator);
+  if (!isOn) await access.turnOn();
+  if (!isOn || steps.length > 0)
+    await commitAudited(admin, { writes: [] }, [{ action: 'store_secured', subject: `store/${admin.clusterId}`, count: steps.length }]);
+  const checked = await checkAll(administrator, nodes[0]);
+  const store = isEmbedded(facts) ? nameOfStore(facts) : `etcd ${facts.version}`;
+  return { steps, limits: storeLimits(facts), checked, configFile, nodes: nodes.length, version: facts.version, store };
+}
+
+async function checkAll({ admin, access, storeCa, foreignCa }: Full, existing: NodeClient | undefined): Promise<Checked> {
+  const { clusterId, endpoints } = admin;
+  const node: NodeClient = existing ?? { kind: 'node', name: nobody };
+  const clients: StoreClient[] = [node, { kind: 'mesh' }, { kind: 'operator' }];
+  if (!existing) await access.grant(node);
+  try {
+    const all: Checked = { count: 0, wrong: [] };
+    for (const client of clients) {
+      const issued = storeCa.client(client, 3_600_000);
+      const view = admin.over({ endpoints, identity: () => issued, ...(foreignCa !== undefined && { caFile: foreignCa }) });
+      const { count, wrong } = await checkRights(clusterId, client, view.store);
+      await view.store.close();
+      all.count += count;
+      all.wrong.push(...wrong);
+    }
+    return all;
+  } finally {
+    if (!existing) await access.revoke(node);
+  }
+}
+
+// ---------------------------------------------------------------- output
+
+function textOf(step: StoreUserStep): string {
+  switch (step.step) {
+    case 'grant_right':
+      return `role ${step.role}: may ${step.write ? 'read and write' : 'read'} ${step.prefix}`;
+    case 'revoke_right':
+      return `role ${step.role}: loses access to ${step.prefix}`;
+    case 'grant_role':
+      return `user ${step.user}: gets the role ${step.role}`;
+    case 'revoke_role':
+      return `user ${step.user}: loses the role ${step.role}`;
+    case 'add_role':
+    case 'delete_role':
+      return `role ${step.role}: ${step.step === 'add_role' ? 'created' : 'deleted'}`;
+    case 'add_user':
+    case 'delete_user':
+      return `user ${step.user}: ${step.step === 'add_user' ? 'created without a password' : 'deleted'}`;
+  }
+}
+
+function printPlan(
+  context: DirectContext,
+  plan: { isOn: boolean; steps: readonly StoreUserStep[]; limits: readonly StoreLimit[] },
+): number {
+  const { isOn, steps, limits } = plan;
+  const { terminal } = context;
+  printResult(context, { secured: isOn && steps.length === 0, authentication: isOn, changes: steps, limits }, () => {
+    for (const step of steps) terminal.out(`${textOf(step)}\n`);
+    if (!isOn) terminal.out('authentication: turned on\n');
+    terminal.out(isOn && steps.length === 0 ? 'no changes are needed\n' : '\nNothing was changed: this was a dry run.\n');
+  });
+  return exitCodes.done;
+}
+
+interface Secured {
+  steps: readonly StoreUserStep[];
+  limits: readonly StoreLimit[];
+  checked: Checked;
+  /** The configuration file that was written. */
+  configFile: string | undefined;
+  nodes: number;
+  version: string;
+  /** Name and version of the store program. */
+  store: string;
+}
+
+function printSecured(context: DirectContext, secured: Secured): number {
+  const { steps, limits, checked, configFile, nodes, version } = secured;
+  const wrote = configFile === undefined ? {} : { config_file: configFile };
+  const result = { secured: true, version, nodes, changes: steps, checked: checked.count, wrong: checked.wrong, limits, ...wrote };
+  printResult(context, result, () => describeSecured(context, secured));
+  return checked.wrong.length === 0 ? exitCodes.done : exitCodes.failed;
+}
+
+function describeSecured({ terminal }: DirectContext, { steps, limits, checked, configFile, nodes, store }: Secured): void {
+  const line = (name: string, text: string): void => terminal.out(`  ${name.padEnd(16)} ${text}\n`);
+  terminal.out('the store is secured\n');
+  line(
+    'users and rights',
+    `${count(nodes, 'node')} and all other clients: ${steps.length === 0 ? 'unchanged' : count(steps.length, 'change')}`,
+  );
+  const verdict = checked.wrong.length === 0 ? 'correct' : `${checked.wrong.length} wrong`;
+  line('checked', `${count(checked.count, 'right')}, each as its client: ${verdict}`);
+  if (configFile !== undefined) line('your access', `a certificate for a year, configured in ${configFile}`);
+  for (const text of checked.wrong) terminal.err(`${text}\n`);
+  terminal.out(`\nLimits of access control in ${store}:\n`);
+  for (const [at, { message, next }] of limits.entries()) {
+    terminal.out(`  - ${message}\n`);
+    if (next !== undefined && limits[at + 1]?.next !== next) terminal.out(`    → ${next}\n`);
+  }
+}

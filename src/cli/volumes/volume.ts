@@ -1,0 +1,145 @@
+// volume list|show|bind|release|start-empty|delete: shows where data is and what uses it, lets instances start without it, or deletes it.
+import type { Command } from '@commander-js/extra-typings';
+import { changingFilesNote } from '#model/backups/words.ts';
+import { bytesText } from '#model/core/bytes.ts';
+import { exitCodes } from '#model/core/errors.ts';
+import type { VolumeEvent } from '#ops/volumes/read.ts';
+import type { VolumeRow } from '#plan/explain/usage/volume-rows.ts';
+import type { Action } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { backupCells } from '#cli/output/backups.ts';
+import { ageOf } from '#cli/output/columns.ts';
+import { follow, printResult } from '#cli/output/result.ts';
+import { paint, renderTable, visible } from '#cli/output/table.ts';
+import { exitCodeOf, printDeleted } from '#cli/output/written.ts';
+import { addMoveCommands } from '#cli/moves/volume-move.ts';
+
+export function addVolumeCommands(program: Command, action: Action): void {
+  const volume = program
+    .command('volume')
+    .description('show volumes with their size and services, move or release them, and delete their data');
+  volume
+    .command('list')
+    .description('list the volumes of all nodes')
+    .action(action((context) => print(context, context.ops.listVolumes(), (rows) => tableOf(rows, context))));
+  volume
+    .command('show <name>')
+    .description('show where a volume has data, and what uses it')
+    .action(
+      action((context, name) =>
+        print(context, context.ops.showVolume({ name }), (rows) => rows.map((row) => textOf(row, context.clock.now())).join('\n')),
+      ),
+    );
+  addMoveCommands(volume, action);
+  volume
+    .command('bind <slot> <node>')
+    .description('let SERVICE/SLOT start on a node with data that no record names, as after a restore')
+    .action(
+      action(async (context, slot, node) => {
+        printResult(context, await context.ops.bindVolume({ slot, node }), () => context.terminal.out(`volume/${slot} bound to ${node}\n`));
+        return exitCodes.done;
+      }),
+    );
+  volume
+    .command('release <slots...>')
+    .description('let the next instance of each SERVICE/SLOT start on any node, without its data; the data stays')
+    .action(
+      action(async (context, slots) => {
+        const released = await context.ops.releaseVolumes({ slots });
+        printDeleted(context, released);
+        return exitCodeOf(released);
+      }),
+    );
+  volume
+    .command('start-empty <slots>')
+    .description('start without the missing data of SERVICE, SERVICE/SLOT, or a PATH from install --restore; deletes no file')
+    .action(
+      action(async (context, slots) => {
+        printResult(context, await context.ops.startEmpty({ slots }), ({ last_backup: last, node_id: node, volumes }) => {
+          context.terminal.out(
+            `${slots.startsWith('/') ? 'services' : slots} may start on ${node} with the files that are now in ${visible(volumes.join(', '))}, if any\n`,
+          );
+          if (last !== undefined)
+            context.terminal.out(
+              `The last backup of the previous data is ${last}. Until it expires: photoncloud-ctl backup restore ${slots} ${last}\n`,
+            );
+        });
+        return exitCodes.done;
+      }),
+    );
+  volume
+    .command('delete <name>')
+    .description('delete a volume with its data; refused while a service uses it')
+    .option('--node <node>', 'only on this node')
+    .option('--force', 'confirm that the data is deleted for good', false)
+    .action(
+      action(async (context, name, { force, node }) => {
+        // Agents report no progress of a deletion.
+        const notice = context.clock.after(5000, () => context.terminal.err('waiting for the nodes; a large volume takes minutes\n'));
+        const deleting = context.ops.deleteVolume({ name, node, force }).finally(() => notice.cancel());
+        printResult(context, await deleting, (deleted) => {
+          for (const { node_id: id } of deleted) context.terminal.out(`volume ${name} on ${id} deleted\n`);
+        });
+        return exitCodes.done;
+      }),
+    );
+}
+
+function tableOf(rows: readonly VolumeRow[], { clock, terminal: { colour } }: Context): string {
+  const hasBackups = rows.some((row) => row.backup_at !== undefined);
+  return renderTable(
+    ['VOLUME', 'NODE', 'SIZE', 'SERVICES', 'IN USE', ...(hasBackups ? ['BACKUP', 'CONTENT', 'CHECKED'] : [])],
+    rows.map((row) =>
+      [
+        row.volume,
+        row.node_id,
+        bytesText(row.size_bytes),
+        row.services.join(','),
+        row.mark ?? (row.in_use ? 'yes' : 'no'),
+        ...(hasBackups ? backupCells(row, clock.now()) : []),
+      ].map((text) => ({ text })),
+    ),
+    colour,
+  );
+}
+
+function textOf({ data_of: dataOf, in_use: isUsed, is_own: isOwn, ...row }: VolumeRow, nowMs: number): string {
+  const creators = new Map([
+    [true, 'PhotonCloud'],
+    [false, 'another program: PhotonCloud never deletes it'],
+  ]);
+  const size = row.size_bytes === undefined ? 'unknown' : `${bytesText(row.size_bytes)}, measured ${ageOf(row.measured_at, nowMs)} ago`;
+  const [age, content, checked] = backupCells(row, nowMs);
+  const lines = [
+    ['Node', row.node_id],
+    ...(row.pool === undefined ? [] : [['Pool', row.pool]]),
+    ...(row.mark === undefined ? [] : [['State', `${row.mark}: no app starts on this copy`]]),
+    ['Size', size],
+    ['Services', `${row.services.join(', ') || 'none'}${isUsed ? '' : '; no instance uses it now'}`],
+    ['Data of', dataOf.join(', ') || 'no service'],
+    ...(row.backup_at === undefined
+      ? []
+      : [
+          ['Backup', `from ${row.backup_at}, ${age} old: ${content}`],
+          ['Checked', checked || 'none'],
+        ]),
+    ['Created by', (isOwn === undefined ? undefined : creators.get(isOwn)) ?? 'unknown'],
+  ];
+  return lines.map(([name = '', text = '']) => `${`${name}:`.padEnd(12)}${visible(text)}\n`).join('');
+}
+
+/** Prints the rows, and after them why sizes are absent. */
+async function print(
+  context: Context,
+  reading: AsyncGenerator<VolumeEvent, VolumeRow[]>,
+  render: (rows: readonly VolumeRow[]) => string,
+): Promise<number> {
+  const { terminal } = context;
+  const notes: VolumeEvent[] = [];
+  printResult(context, await follow(reading, (event) => notes.push(event)), (rows) => {
+    terminal.out(render(rows));
+    terminal.err(changingFilesNote(rows));
+  });
+  for (const { message } of notes) terminal.err(`${paint(visible(message), 'warn', terminal.colour)}\n`);
+  return notes.some(({ type }) => type === 'unanswered') ? exitCodes.failed : exitCodes.done;
+}

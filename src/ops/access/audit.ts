@@ -1,0 +1,151 @@
+// Lists audit records, and checks whether records were changed or removed.
+import type { ParsedEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { AuditHead, AuditRecord } from '#model/core/generated.ts';
+import { prefixOf } from '#model/core/keys.ts';
+import { parseTimestamp } from '#model/core/time.ts';
+import { type Fault, isWitnessRecord, type StoredChain, verifyChain, witnessedDigests } from '#plan/access/audit/chain.ts';
+import { parseDuration } from '#model/core/duration.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { checkExists, entryOf, type Found, listKind, printable } from '#ops/store/read.ts';
+
+/** `actor` and `subject` match a whole name, or whole segments of one. */
+export interface AuditFilter {
+  /** A duration or a time. */
+  since?: string | undefined;
+  actor?: string | undefined;
+  subject?: string | undefined;
+  action?: string | undefined;
+  /** Limits the result to the newest records. */
+  limit?: number | undefined;
+}
+
+/**
+ * The documents of the records of all chains, oldest first; invalid records come before all others. Throws `invalid_argument` for a
+ * malformed filter, or if the cluster does not exist.
+ * @role viewer for stacks
+ */
+export async function listAudit(context: OpContext, filter: AuditFilter): Promise<Record<string, unknown>[]> {
+  const { since, actor, subject, action, limit } = filter;
+  if (limit !== undefined && !(Number.isSafeInteger(limit) && limit > 0))
+    throw new PhotonError('invalid_argument', `${limit} is not a valid limit`, { expected: 'a whole number from 1' });
+  const sinceMs = since === undefined ? undefined : timeOf(since, context.clock.now());
+  const any = [since, actor, subject, action].every((requested) => requested === undefined);
+  const atMs = (found: Found): number => parseTimestamp(recordOf(found)?.at ?? '') ?? Number.NEGATIVE_INFINITY;
+  const matches = (found: Found): boolean => {
+    const record = recordOf(found);
+    if (!record) return any;
+    if (sinceMs !== undefined && atMs(found) < sinceMs) return false;
+    // Records in which chains confirm each other are hidden, unless the operator asks for this action.
+    const requested = action === undefined ? !isWitnessRecord(record) : record.action === action;
+    return requested && names(record.actor, actor) && names(record.subject, subject);
+  };
+  const all = await listKind(context, 'audit-record');
+  if (all.length === 0) await checkExists(context);
+  const found = all.filter(matches).sort((a, b) => atMs(a) - atMs(b) || 0);
+  return (limit === undefined ? found : found.slice(-limit)).map(printable);
+}
+
+/** A day, a time, or a duration before now. */
+export function timeOf(text: string, nowMs: number, where = '--since'): number {
+  const time = parseTimestamp(text) ?? parseTimestamp(`${text}T00:00:00Z`);
+  if (time !== undefined) return time;
+  try {
+    return nowMs - parseDuration(text, where);
+  } catch (cause) {
+    throw new PhotonError('invalid_argument', `${JSON.stringify(text)} is neither a time nor a duration`, {
+      where,
+      expected: 'such as 2026-12-01T08:00:00Z or 1h',
+      cause,
+    });
+  }
+}
+
+function recordOf(found: Found): AuditRecord | undefined {
+  return entryOf(found)?.record as AuditRecord | undefined;
+}
+
+/** Whether `requested` is a whole segment of the name: `node-1` matches `spiffe://photoncloud/demo/node/node-1`, but not `node/node-10`. */
+function names(text: string, requested: string | undefined): boolean {
+  return requested === undefined || `/${text}/`.includes(`/${requested}/`);
+}
+
+const meanings: Record<Fault, string> = {
+  head_missing: 'the signed end of the chain is missing or invalid, so its records are not proven',
+  head_forged: 'the end of the chain is not signed by its writer, so its records are not proven',
+  cut_off: 'another writer has confirmed the record, but it is missing from the end of the chain',
+  removed: 'the record is missing, so earlier records are not proven',
+  changed: 'the record was changed after it was written',
+  reordered: 'another record of the chain is in its place',
+  unsigned: 'the writer has not signed the record: it was added later, or the end of the chain was reset',
+  restarted: 'the writer found the end of its chain missing, forged or reset, so earlier records are not proven',
+};
+
+/** A fault of a chain. `first` and `last` number the affected records; both are absent if the whole chain is affected. */
+export interface AuditFault {
+  writer: string;
+  /** The writer's name; empty if the end of its chain is missing. */
+  name: string;
+  first?: number;
+  last?: number;
+  fault: Fault;
+  message: string;
+}
+
+/** The result of `verifyAudit`, with the numbers of the checked chains and records. */
+export interface AuditVerification {
+  intact: boolean;
+  chains: number;
+  records: number;
+  findings: AuditFault[];
+}
+
+/**
+ * Checks that no record of any chain was removed, changed or reordered. Throws `invalid_argument` if the cluster does not exist.
+ * @role viewer
+ */
+export async function verifyAudit(context: OpContext): Promise<AuditVerification> {
+  const chains = await readChains(context);
+  if (chains.length === 0) await checkExists(context);
+  const findings = chains.flatMap((chain) =>
+    verifyChain(context.clusterId, chain).map(({ writer, seq, fault }) => ({
+      writer,
+      name: chain.head?.name ?? '',
+      ...(seq && { first: seq.first, last: seq.last }),
+      fault,
+      message: meanings[fault],
+    })),
+  );
+  const records = chains.reduce((sum, chain) => sum + chain.records.length, 0);
+  return { intact: findings.length === 0, chains: chains.length, records, findings };
+}
+
+/** Reads all chains at one revision of the store, with what they confirm about each other. */
+async function readChains({ store, clusterId }: OpContext): Promise<StoredChain[]> {
+  const heads = await store.list(prefixOf(clusterId, 'audit-head'));
+  const { kvs } = await store.list(prefixOf(clusterId, 'audit-record'), { revision: heads.revision });
+  const chains = new Map<string, { head: AuditHead | undefined; records: { seq: number; text: string }[] }>();
+  const chainOf = (writer: string): { head: AuditHead | undefined; records: { seq: number; text: string }[] } => {
+    const chain = chains.get(writer) ?? { head: undefined, records: [] };
+    chains.set(writer, chain);
+    return chain;
+  };
+  const idsOf = (parsed: ParsedEntry): Record<string, string> => (parsed.ok ? parsed.ids : parsed.invalid.ids);
+  for (const kv of heads.kvs) {
+    const parsed = parseEntry(clusterId, kv);
+    if (parsed) chainOf(idsOf(parsed)['writer'] ?? '').head = parsed.ok ? (parsed.entry.record as AuditHead) : undefined;
+  }
+  const witnesses: AuditRecord[] = [];
+  for (const kv of kvs) {
+    const parsed = parseEntry(clusterId, kv);
+    if (!parsed) continue;
+    const { writer = '', seq = '' } = idsOf(parsed);
+    // Writers use ten digits: any other key is not from a writer.
+    chainOf(writer).records.push({ seq: /^[0-9]{10}$/.test(seq) ? Number(seq) : 0, text: kv.value });
+    if (parsed.ok) witnesses.push(parsed.entry.record as AuditRecord);
+  }
+  const witnessed = witnessedDigests(witnesses);
+  for (const writer of witnessed.keys()) chainOf(writer);
+  return [...chains].map(([writer, chain]) => ({ writer, ...chain, witnessed: witnessed.get(writer) ?? new Map<number, string>() }));
+}

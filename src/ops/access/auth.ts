@@ -1,0 +1,62 @@
+// Shows who the caller is, and which operations the caller's roles allow.
+import { PhotonError } from '#model/core/errors.ts';
+import { ownField } from '#model/core/json.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { nearest } from '#model/validation/did-you-mean.ts';
+import { refusalOf } from '#plan/access/authorize.ts';
+import type { PersonRole } from '#plan/access/access-roles.ts';
+import { type OperationRule, operationRules } from '#model/access/operation-rules.ts';
+import type { Person } from '#plan/access/person.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { checkExists } from '#ops/store/read.ts';
+import { testWrite } from '#ops/store/write-access.ts';
+
+/** The caller's name in the audit, and roles. With direct access, the role is what the store allows. @role viewer for stacks */
+export async function whoAmI(context: OpContext): Promise<Person> {
+  return context.person ?? { name: context.operator, roles: [{ role: await roleInStore(context) }] };
+}
+
+async function roleInStore(context: OpContext): Promise<PersonRole> {
+  const { clusterId, store } = context;
+  await checkExists(context);
+  // A key that only this role and higher ones may write. No cluster has the id of the first.
+  const keys = {
+    admin: keyOf('-', 'grant', 'any'),
+    operator: keyOf(clusterId, 'grant', 'any'),
+    deployer: keyOf(clusterId, 'service', 'any'),
+  };
+  for (const [role, key] of Object.entries(keys)) {
+    try {
+      await testWrite(store, [key]);
+      return role as PersonRole;
+    } catch (thrown) {
+      if (!(thrown instanceof PhotonError) || thrown.code !== 'store_denied') throw thrown;
+    }
+  }
+  return 'viewer';
+}
+
+export interface CanIInput {
+  /** Such as `deployStack` or `deploy-stack`. */
+  operation: string;
+  /** Without it: for the cluster, or for any stack of the caller. */
+  stack?: string | undefined;
+}
+
+/**
+ * Whether the caller's roles allow an operation. What it writes can still be refused. Throws `invalid_argument` for an unknown one.
+ * @role viewer for stacks
+ */
+export async function canI(context: OpContext, { operation, stack }: CanIInput): Promise<{ allowed: boolean; reason?: string }> {
+  const name = operation.replaceAll(/-([a-z])/g, (_, letter: string) => letter.toUpperCase());
+  const rule = ownField(operationRules, name) as OperationRule | undefined;
+  if (!rule) {
+    const known = Object.keys(operationRules).map((one) => one.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`));
+    const near = nearest(operation, known);
+    throw new PhotonError('invalid_argument', `${JSON.stringify(operation)} is not an operation${near ? `; did you mean ${near}?` : ''}`, {
+      ...(near === undefined && { expected: `one of ${known.sort().join(', ')}` }),
+    });
+  }
+  const reason = refusalOf(await whoAmI(context), { type: 'operation', rule, stack });
+  return reason === undefined ? { allowed: true } : { allowed: false, reason };
+}

@@ -1,0 +1,338 @@
+// Shows and controls the rollouts of a service.
+// Each operation throws `not_found`, `invalid_record`, and `unsupported` for a job or a service without `run`.
+import { healthOfRevision, updateOf } from '#model/apps/defaults.ts';
+import { type ServiceRequest, requestIn } from '#plan/apps/rollouts/request.ts';
+import { massLossRefusal } from '#plan/explain/problems/refusals.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service, ServiceInstance, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
+import { withVersionsOf } from '#model/secrets/secrets.ts';
+import { isPromoted, nextNumber, requestedRevision, withPromotion } from '#plan/apps/rollouts/requested-revision.ts';
+import { previousRevision } from '#plan/apps/rollouts/rollback-target.ts';
+import { secretsOf } from '#plan/secrets/access.ts';
+import { withKeptImage, withPin } from '#plan/stacks/pulls.ts';
+import type { UpdateOptions } from '#store/update.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { checkGranted } from '#ops/write/grants.ts';
+import { GrantRecords } from '#ops/write/grant-records.ts';
+import type { Consent } from '#ops/write/grant-requests.ts';
+import { writeWithGrant } from '#ops/write/with-grant.ts';
+import { type Changed, changeRecord, readValid } from '#ops/store/change.ts';
+import { type Difference, differences } from '#ops/store/differences.ts';
+import { entryOf, listKind, readOne } from '#ops/store/read.ts';
+import { checkVersions, readVersions } from '#ops/write/secret-versions.ts';
+import { obstaclesOf } from '#plan/apps/rollouts/progress.ts';
+
+interface OfService {
+  service: string;
+}
+
+/** Refuses services without rollouts: jobs, and services that PhotonCloud does not start. */
+function checkRollsOut(service: Service): void {
+  if (service.run && service.kind !== 'job') return;
+  const why = service.run ? 'each run of a job uses the current spec' : 'PhotonCloud starts no instances of a service without run';
+  throw new PhotonError('unsupported', `it has no rollouts: ${why}`, { where: `service/${service.name}` });
+}
+
+async function changeService(
+  context: OpContext,
+  name: string,
+  change: (service: Service) => Service,
+  write?: UpdateOptions['write'],
+): Promise<Changed> {
+  return changeRecord(
+    context,
+    'service',
+    [name],
+    (service) => {
+      checkRollsOut(service);
+      return change(service);
+    },
+    write,
+  );
+}
+
+/** Throws `GrantNeeded` if the rollout would start nothing. */
+async function checkMayStart(context: OpContext, name: string): Promise<void> {
+  const { record } = await readValid(context, 'service', [name]);
+  checkRollsOut(record);
+  await checkGranted(context, record);
+}
+
+function withPause(service: Service, paused: boolean): Service {
+  const { paused: _before, ...rest } = service.update ?? {};
+  const update = { ...rest, ...(paused && { paused }) };
+  const { update: _update, ...others } = service;
+  return Object.keys(update).length === 0 ? others : { ...others, update };
+}
+
+/** Stops replacing instances; those that run stay. @role deployer for stacks, changes */
+export function pauseRollout(context: OpContext, { service: name }: OfService): Promise<Changed> {
+  return changeService(context, name, (service) => (updateOf(service).paused ? service : withPause(service, true)));
+}
+
+/** Continues a paused rollout. Throws `GrantNeeded`, and `conflict` if it waits for a promotion. @role deployer for stacks, changes */
+export async function resumeRollout(context: OpContext, { service: name }: OfService): Promise<Changed> {
+  await checkMayStart(context, name);
+  const waits = (await statusOf(context, name))?.rollout?.canary?.ready_at !== undefined;
+  return changeService(context, name, (service) => {
+    if (updateOf(service).paused) return withPause(service, false);
+    if (!waits) return service;
+    const next = `To continue it: photoncloud-ctl rollout promote ${name}`;
+    throw new PhotonError('conflict', 'its rollout waits for the promotion of its canaries', { where: `service/${name}`, next });
+  });
+}
+
+/**
+ * Lets the revision of the canaries replace all instances, and ends a pause. `revision`: only if it is this one. Throws `GrantNeeded`, and
+ * `conflict` if the service has no canaries, or requests another revision by now.
+ * @role deployer for stacks, changes
+ */
+export async function promoteRollout(context: OpContext, input: OfService & { revision?: string | undefined }): Promise<Changed> {
+  const { service: name } = input;
+  await checkMayStart(context, name);
+  const [revisions, status] = await Promise.all([revisionsOf(context, name), statusOf(context, name)]);
+  const records = revisions.map(({ record }) => record);
+  const { canary, revision: running } = status?.rollout ?? {};
+  const { revision = running } = input;
+  const refusal = (problem: string): PhotonError =>
+    new PhotonError('conflict', problem, { where: `service/${name}`, next: `To see its rollout: photoncloud-ctl rollout status ${name}` });
+  return changeService(context, name, (service) => {
+    const requested = requestedRevision(service, records, status);
+    if (revision !== undefined && revision !== requested) throw refusal(`it requests revision ${requested}, not ${revision}`);
+    if (revision !== undefined && isPromoted(service, revision, records)) return service;
+    if (!canary || revision === undefined || revision !== running) throw refusal('it has no canaries to promote');
+    return withPromotion(withPause(service, false), revision, records);
+  });
+}
+
+/** Why a service with a paused rollout can't be restarted. */
+export function pausedError(name: string): PhotonError {
+  return new PhotonError('conflict', 'its rollout is paused: nothing would be replaced', {
+    where: `service/${name}`,
+    next: `Resume it first: photoncloud-ctl rollout resume ${name}`,
+  });
+}
+
+/**
+ * Replaces every instance with a new one of the same spec, in a rollout. It runs what its tag names now, unless `keepsPin`. Only an
+ * operator's restart lets a granted service follow its tag.
+ * Throws `GrantNeeded`, and `conflict` if the rollout is paused or during a mass loss.
+ * @role deployer for stacks, changes
+ */
+export async function restartService(
+  context: OpContext,
+  { keepsPin, service: name }: OfService & { keepsPin?: boolean },
+): Promise<Changed> {
+  await checkMayStart(context, name);
+  const refusal = massLossRefusal(`restart service/${name}`, [(await statusOf(context, name)) ?? {}]);
+  if (refusal) throw refusal;
+  const records = new GrantRecords(context);
+  const isHeld = (await records.valid('grant', name)).some((one) => !one.later_revisions) && !(await records.mayGrant());
+  const revisions = await records.valid('revision', name);
+  // Computed once, so that a repeated write is still one restart.
+  let raised: number | undefined;
+  return changeService(
+    context,
+    name,
+    (service) => {
+      if (updateOf(service).paused) throw pausedError(name);
+      raised ??= (service.restart ?? 0) + 1;
+      const next = isHeld ? service : keepsPin ? withKeptImage(service, revisions) : withPin(service, undefined);
+      return { ...next, restart: Math.max(raised, service.restart ?? 0) };
+    },
+    writeWithGrant(context, {}),
+  );
+}
+
+async function revisionsOf(context: OpContext, name: string): Promise<Entry<ServiceRevision>[]> {
+  const found = await listKind(context, 'revision', [name]);
+  const entries = found.flatMap((one) => (entryOf(one) as Entry<ServiceRevision> | undefined) ?? []);
+  return entries.sort((a, b) => (b.record.number ?? 0) - (a.record.number ?? 0) || b.createRevision - a.createRevision);
+}
+
+async function statusOf(context: OpContext, name: string): Promise<ServiceStatus | undefined> {
+  const found = await readOne(context, 'service-status', [name]);
+  return found && (entryOf(found)?.record as ServiceStatus | undefined);
+}
+
+/** A shorter prefix could match a revision's id by accident. */
+const leastPrefix = 6;
+
+/** Digits match a revision's number or its whole id; other text matches its id or a prefix of it. */
+function isNamed({ number, revision }: ServiceRevision, requested: string): boolean {
+  if (revision === requested) return true;
+  if (/^[0-9]+$/.test(requested)) return number === Number(requested);
+  return requested.length >= leastPrefix && revision.startsWith(requested);
+}
+
+/** The target of an undo: the revision with the given id or number, else the newest previous revision that did not fail. */
+export function undoTarget(
+  service: Service,
+  revisions: readonly ServiceRevision[],
+  status: ServiceStatus | undefined,
+  requested: string | undefined,
+): ServiceRevision {
+  const known = revisions.map(({ number, revision }) => `${number ?? '?'} (${revision})`).join(', ');
+  const where = `service/${service.name}`;
+  if (requested !== undefined) {
+    const found = revisions.filter((one) => isNamed(one, requested));
+    const [chosen] = found;
+    if (chosen && found.length === 1) return chosen;
+    const problem = chosen ? `${JSON.stringify(requested)} matches several revisions` : `has no revision ${JSON.stringify(requested)}`;
+    const expected = known
+      ? `the number or at least ${leastPrefix} digits of the id of one of ${known}`
+      : 'a revision; none is recorded yet';
+    throw new PhotonError('invalid_argument', problem, { where, expected });
+  }
+  const chosen = previousRevision(service, revisions, status);
+  if (chosen) return chosen;
+  throw new PhotonError('not_found', 'there is no previous revision to return to', {
+    where,
+    next: `List the recorded revisions: photoncloud-ctl rollout history ${service.name}`,
+  });
+}
+
+/** The service with the spec of a revision, and without a pause. Versions of secrets that are not part of a revision stay. */
+export function withRevision(service: Service, target: ServiceRevision, revisions: readonly ServiceRevision[]): Service {
+  const { run: _run, ports: _ports, protocol: _protocol, resources: _resources, restart: _restart, ...rest } = withPause(service, false);
+  const { extra_ports: _extraPorts, health: _health, ...others } = rest;
+  const { health: recorded, ...spec } = target.spec;
+  const health = healthOfRevision(service.health, recorded);
+  const next = { ...others, ...spec, run: withVersionsOf(spec.run, service.run), ...(health && { health }) };
+  const isChosen = revisions.some(({ followed }) => followed) && requestedRevision(next, revisions) !== target.revision;
+  return isChosen ? { ...next, returned_to: { revision: target.revision, after_number: nextNumber(service, revisions) - 1 } } : next;
+}
+
+/** The result of `undoRollout`. */
+export interface Undone extends Changed {
+  /** The revision that the service returns to. */
+  target: ServiceRevision;
+  /** What that changes in the service. */
+  differences: Difference[];
+  /** The versions of secrets that the service then uses. */
+  secrets: { name: string; version: string; is_current: boolean }[];
+  /** The rollout was paused, and continues. */
+  resumed: boolean;
+  /** Absent if the grant of the service has not changed. */
+  grant?: 'created' | 'updated' | 'deleted';
+}
+
+/**
+ * Writes the spec of a previous revision into the service, and resumes a paused rollout. Throws `GrantNeeded`, and as `undoTarget` and
+ * `checkVersions`.
+ * @role deployer for stacks, changes
+ */
+export async function undoRollout(context: OpContext, input: OfService & Consent & { toRevision?: string | undefined }): Promise<Undone> {
+  const { service: name, toRevision } = input;
+  const [revisions, status] = await Promise.all([revisionsOf(context, name), statusOf(context, name)]);
+  const records = revisions.map(({ record }) => record);
+  const { record: stored } = await readValid(context, 'service', [name]);
+  const versionsOf = await readVersions(
+    context,
+    records.map(({ spec }) => ({ ...stored, ...spec })),
+  );
+  let target!: ServiceRevision;
+  let next!: Service;
+  let undone: Difference[] = [];
+  let resumed = false;
+  let grant: Undone['grant'];
+  const changed = await changeService(
+    context,
+    name,
+    (service) => {
+      target = undoTarget(service, records, status, toRevision);
+      resumed = updateOf(service).paused;
+      next = withRevision(service, target, records);
+      checkVersions(next, versionsOf, target);
+      undone = differences(withPause(service, false), next);
+      // The way back must not wait for a promotion.
+      const isOther = target.revision !== requestedRevision(service, records, status);
+      return updateOf(service).canary > 0 && isOther ? withPromotion(next, target.revision, records) : next;
+    },
+    writeWithGrant(context, { ...input, isUndo: true }, (one) => {
+      grant = one && (one.after ? (one.write.expect === 0 ? 'created' : 'updated') : 'deleted');
+    }),
+  );
+  const used = new Map(secretsOf(next).map(({ version = '', ...id }) => [version, id]));
+  const secrets = [...used].map(([version, id]) => ({ name: id.name, version, is_current: versionsOf(id)[0] === version }));
+  return { ...changed, target, differences: undone, secrets, resumed, ...(changed.changed && grant && { grant }) };
+}
+
+/** The revision of new instances: the requested one, or the previous one if the requested one failed or awaits its promotion. */
+export async function currentRevision(context: OpContext, service: Service): Promise<string | undefined> {
+  const [revisions, status] = await Promise.all([revisionsOf(context, service.name), statusOf(context, service.name)]);
+  const records = revisions.map(({ record }) => record);
+  const requested = requestedRevision(service, records, status);
+  if (records.some(({ followed, revision }) => revision === requested && followed?.has_data)) return requested;
+  const { rollout } = status ?? {};
+  const returned =
+    rollout?.revision === requested && (rollout?.state === 'rolled_back' || rollout?.state === 'failed' || !!rollout?.canary);
+  return (returned ? rollout?.from_revision : undefined) ?? requested;
+}
+
+/** The recorded revisions, newest first. `current`: new instances get this one. @role viewer for stacks */
+export async function rolloutHistory(
+  context: OpContext,
+  { service: name }: OfService,
+): Promise<(ServiceRevision & { current: boolean })[]> {
+  const { record: service } = await readValid(context, 'service', [name]);
+  checkRollsOut(service);
+  const current = await currentRevision(context, service);
+  return (await revisionsOf(context, name)).map(({ record }) => ({ ...record, current: record.revision === current }));
+}
+
+/** A revision with its differences instead of its spec. */
+export interface ComparedRevision extends Omit<ServiceRevision, 'spec'> {
+  current: boolean;
+  /** What it has changed; absent in the oldest one. */
+  from_previous?: Difference[];
+  /** What `undoRollout` to it would change in the service. */
+  to_return: Difference[];
+}
+
+/** As `rolloutHistory`, with differences. @role viewer for stacks */
+export async function compareRevisions(context: OpContext, input: OfService): Promise<ComparedRevision[]> {
+  const [history, { record }] = await Promise.all([rolloutHistory(context, input), readValid(context, 'service', [input.service])]);
+  return history.map((one, at) => {
+    const [{ spec, ...revision }, previous] = [one, history[at + 1]];
+    const back = differences(withPause(record, false), withRevision(record, one, history));
+    return { ...revision, ...(previous && { from_previous: differences(previous.spec, spec) }), to_return: back };
+  });
+}
+
+/** The fields of the status are absent until a controller has written one. */
+export interface RolloutStatus extends Partial<Pick<ServiceStatus, 'desired' | 'ready' | 'updated' | 'blocked' | 'rollout'>> {
+  service: string;
+  /** Of the service's record. */
+  mod_revision: number;
+  request: ServiceRequest;
+  /** A controller has seen this mod_revision. */
+  observed: boolean;
+  /** The first thing that blocks the rollout, as one line. */
+  obstacle?: string;
+}
+
+/** The progress of the newest rollout. @role viewer for stacks */
+export async function rolloutStatus(context: OpContext, { service }: OfService): Promise<RolloutStatus> {
+  const { record, modRevision } = await readValid(context, 'service', [service]);
+  checkRollsOut(record);
+  const status = await statusOf(context, service);
+  const requested = { service, mod_revision: modRevision, request: requestIn(record) };
+  if (!status) return { ...requested, observed: false };
+  const { desired, ready, updated, blocked, rollout } = status;
+  const instances = (await listKind(context, 'instance', [service])).flatMap(
+    (one) => (entryOf(one)?.record as ServiceInstance | undefined) ?? [],
+  );
+  const [found] = obstaclesOf(service, status, instances);
+  return {
+    ...requested,
+    observed: status.observed_mod_revision >= modRevision,
+    desired,
+    ready,
+    updated,
+    blocked,
+    ...(rollout && { rollout }),
+    ...(found && { obstacle: `${found.what}${found.reason}: ${found.message}` }),
+  };
+}

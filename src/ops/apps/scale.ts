@@ -1,0 +1,55 @@
+// Changes the number of instances of services.
+import { replicasOf } from '#model/apps/defaults.ts';
+import { hasCommonVolume } from '#model/volumes/mounts.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service } from '#model/core/generated.ts';
+import { checkQuotas, checkServers } from '#ops/write/admission.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { scaledDatabaseNote } from '#ops/write/database-guards.ts';
+import { type Changed, changeRecord, checkChange, readValid } from '#ops/store/change.ts';
+
+/** A scaled service. */
+export interface Scaled extends Changed {
+  /** What the person may not expect. */
+  note?: string;
+}
+
+const apart =
+  'replicas on different machines do not share a volume; to keep them together, set placement (deploy.placement in a compose file)';
+
+/**
+ * `replicas`: by service. Starts a stopped service too. Checks all before it writes one; throws `not_found` and `invalid_*`.
+ * @role deployer for stacks, changes
+ */
+export async function scaleServices(context: OpContext, { replicas }: { replicas: Record<string, number> }): Promise<Scaled[]> {
+  const requests = Object.entries(replicas);
+  const notes = new Map<string, string | undefined>();
+  const planned = [];
+  for (const [name, count] of requests) {
+    const { key, record } = await readValid(context, 'service', [name]);
+    checkChange('service', [name], scaled(record, count));
+    planned.push({ kind: 'service' as const, key, before: record, record: scaled(record, count) });
+    const isApart = count > Math.max(1, replicasOf(record)) && hasCommonVolume(record.run) && !isOnOneNode(record);
+    notes.set(name, (await scaledDatabaseNote(context, record, scaled(record, count))) ?? (isApart ? apart : undefined));
+  }
+  await checkServers(context, planned);
+  await checkQuotas(context, planned);
+  const results: Scaled[] = [];
+  for (const [name, count] of requests) {
+    const changed = await changeRecord(context, 'service', [name], (service) => scaled(service, count));
+    const note = notes.get(name);
+    results.push({ ...changed, request: { replicas: count }, ...(note !== undefined && { note }) });
+  }
+  return results;
+}
+
+function isOnOneNode({ placement }: Service): boolean {
+  return placement?.constraints?.some((one) => /^node\.id ?==/.test(one)) === true;
+}
+
+function scaled({ stopped: _stopped, ...service }: Service, replicas: number): Service {
+  const reasons = { 'has no run': !service.run, 'is a job': service.kind === 'job', 'has mode: global': service.mode === 'global' };
+  const [why] = Object.entries(reasons).find(([, holds]) => holds) ?? [];
+  if (why) throw new PhotonError('invalid_argument', `has no replicas, because it ${why}`, { where: `service/${service.name}` });
+  return replicasOf(service) === replicas ? service : { ...service, replicas };
+}

@@ -1,0 +1,121 @@
+// Checks whether the routes of a service are served, for --wait.
+// Guarantees: reports done only if at least one ingress node is alive, and every live one serves all routes of the service; reports failed
+// if no node has the role ingress, because waiting does not change that.
+import type { KeyValue } from '#platform/ports.ts';
+import type { IngressTable, Node } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/ingress/route-options.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
+import type { Kind } from '#model/core/kinds.ts';
+import { type Claim, describeConflict, ingressRole, settleRoutes } from '#plan/ingress/cluster/ingress.ts';
+import { adviceOn } from '#model/explain/advice.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { editCommand } from '#model/core/commands.ts';
+import { type StreamStates, streamStates } from '#plan/explain/why/streams.ts';
+import type { Mirror } from '#store/mirror.ts';
+import { validIn } from '#ops/store/mirrored-records.ts';
+import type { Progress } from '#plan/apps/rollouts/progress.ts';
+
+/** The store prefixes that `routeChecker` reads. */
+export function routePrefixes(clusterId: string): string[] {
+  return (['service', 'service-status', 'ingress', 'node', 'liveness'] as const).map((kind) => prefixOf(clusterId, kind));
+}
+
+/** Adds the state of a service's routes to the progress of its instances. */
+export function routeChecker(clusterId: string): (mirror: Mirror, service: string, progress: Progress) => Progress {
+  const read = <K extends Kind>(kind: K, kv: KeyValue | undefined) => validIn(clusterId, kind, kv);
+  return (mirror, service, progress) => {
+    const [own] = read('service', mirror.get(keyOf(clusterId, 'service', service)));
+    if (!own?.record.routes?.length) return progress;
+    const services = [...mirror.entries(prefixOf(clusterId, 'service'))].flatMap((kv) => read('service', kv));
+    const prefix = prefixOf(clusterId, 'service-status');
+    const statuses = new Map(
+      [...mirror.entries(prefix)].flatMap((kv) => read('service-status', kv).map((one) => [kv.key.slice(prefix.length), one] as const)),
+    );
+    const { claims, conflicts } = settleRoutes(services, statuses);
+    const conflict = conflicts.find(({ claim }) => claim.service === service);
+    if (conflict) {
+      const advice = adviceOn(conflict.owner ? 'host_taken' : 'route_conflict', { edit: editCommand('service', service) });
+      return { state: 'failed', text: `has no route: ${describeConflict(conflict)}`, advice };
+    }
+    if (progress.state !== 'done') return progress;
+    for (const code of ['host_reserved', 'routes_too_large'] as const) {
+      const found = statuses.get(service)?.record.conditions.find(({ reason }) => reason === code);
+      if (found) return { state: 'failed', text: found.message, advice: adviceOn(code, { edit: editCommand('service', service) }) };
+    }
+    // A policy may follow its service.
+    const refused = statuses.get(service)?.record.conditions.find(({ reason }) => reason === 'auth_refused');
+    if (refused) return { state: 'waiting', text: `${progress.text}: ${refused.message}`, advice: adviceOn('auth_refused') };
+    const ingress = [...mirror.entries(prefixOf(clusterId, 'ingress'))].flatMap((kv) => {
+      const node = kv.key.slice(prefixOf(clusterId, 'ingress').length);
+      const lives = mirror.get(keyOf(clusterId, 'liveness', node)) !== undefined;
+      const [record] = read('node', mirror.get(keyOf(clusterId, 'node', node)));
+      return lives && record ? read('ingress', kv).map((table) => ({ node: record.record, table: table.record })) : [];
+    });
+    const streams = streamStates(
+      own.record,
+      ingress.map(({ node }) => node),
+      statuses.get(service)?.record.conditions,
+    );
+    const taken = streams.refused.find(({ type }) => type === 'route_conflict');
+    if (taken)
+      return {
+        state: 'failed',
+        text: `has no route: ${taken.message}`,
+        advice: adviceOn(taken.type, { edit: editCommand('service', service) }),
+      };
+    const missing =
+      missingRoute(
+        claims.filter((claim) => claim.service === service),
+        ingress,
+      ) ?? missingStream(streams);
+    if (!missing) return progress;
+    // An unreadable record may have the role.
+    const mayServe = [...mirror.entries(prefixOf(clusterId, 'node'))].some((kv) => {
+      const [node] = read('node', kv);
+      return !node || node.record.roles?.includes(ingressRole);
+    });
+    return { state: mayServe ? 'waiting' : 'failed', text: `${progress.text}: ${missing.text}`, advice: missing.advice };
+  };
+}
+
+/** Conditions that prevent a node from serving routes. */
+const problems: ReadonlySet<string> = new Set(['caddy_off', 'caddy_unreachable', 'caddy_refused', 'port_taken']);
+
+function missingStream({ missing, refused }: StreamStates): { text: string; advice: string } | undefined {
+  const [first] = [...refused.map((reason) => ({ node: undefined, reason })), ...missing];
+  if (!first) return undefined;
+  const { node = 'NODE', reason } = first;
+  return { text: reason.message, advice: adviceOn(reason.reason, { node, edit: editCommand('node', node) }, reason.details) };
+}
+
+function missingRoute(
+  claims: readonly Claim[],
+  ingress: readonly { node: Node; table: IngressTable }[],
+): { text: string; advice: string } | undefined {
+  const [first] = claims;
+  if (ingress.length === 0 && first)
+    return {
+      text: explain('no_ingress', { host: first.host, path: first.path }).message,
+      advice: adviceOn('no_ingress', { edit: editCommand('node', 'NODE') }),
+    };
+  for (const { node, table } of ingress) {
+    const problem = node.conditions?.find(({ reason }) => problems.has(reason));
+    const served = ({ host, options, path, service }: Claim): boolean =>
+      node.ingress_revision === table.revision &&
+      // If another process uses the port of a route, Caddy still loads the table but answers 503 for this route.
+      problem?.reason !== 'port_taken' &&
+      table.routes.some((route) => route.host === host && route.path === path && route.service === service && isInEffect(route, options));
+    const claim = claims.find((one) => !served(one));
+    if (!claim) continue;
+    return {
+      text: explain('routes_pending', { node: node.node_id, host: claim.host, path: claim.path, problem: problem?.message }).message,
+      advice: adviceOn(problem?.reason ?? 'routes_pending', { node: node.node_id }, problem?.details),
+    };
+  }
+  return undefined;
+}
+
+function isInEffect(route: TableRoute, options: RouteOptions): boolean {
+  return sameJson(routeOptionsOf(route), options) && (!route.forward_auth || route.auth_addr !== undefined);
+}

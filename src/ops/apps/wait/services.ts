@@ -1,0 +1,108 @@
+// Waits for services: until they reach their desired state, or until they are gone.
+import { count } from '#model/core/count.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Service } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { isReplacedInPlace } from '#model/secrets/secrets.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { type CrashMemory, findCrashLoop, mayNeed, type ServiceRecords } from '#plan/apps/rollouts/crash-loops.ts';
+import { requestedReplicas } from '#plan/apps/rollouts/request.ts';
+import type { Mirror } from '#store/mirror.ts';
+import { missingGrant } from './grants.ts';
+import { loginPrefix, missingLogin } from './logins.ts';
+import { validIn } from '#ops/store/mirrored-records.ts';
+import { failureOf, type Observed, type Progress, progressOf, type Target } from '#plan/apps/rollouts/progress.ts';
+import { routeChecker, routePrefixes } from './routes-served.ts';
+import { type Rows, type Wait, waitRows } from '#ops/store/wait-rows.ts';
+import { startChecker } from './starts.ts';
+
+/**
+ * Waits until the services reach their desired state, and their routes are served. Fails with a rollout, in a crash loop, after failed
+ * starts, without a grant or a login, or if a service is deleted or its change is replaced.
+ * @role viewer for stacks
+ */
+export function waitServices(context: OpContext, { targets, timeoutMs }: { targets: readonly Target[]; timeoutMs: number }): Wait {
+  return waitRows(context, serviceRows(context, targets), timeoutMs);
+}
+
+/** The rows of `waitServices`, for operations that also wait for other things. */
+export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]): Rows {
+  const routes = routeChecker(clusterId);
+  const names = new Set(targets.map(({ service }) => service));
+  const rows = targets.map((target) => {
+    const { service } = target;
+    const crashLoop = crashLoopChecker(clusterId, service, names);
+    const checkStarts = startChecker();
+    const evaluate = (mirror: Mirror): Progress => {
+      const observed = observe(clusterId, mirror, service);
+      const { instances, status } = observed;
+      const isSeen = status !== undefined && status.observed_mod_revision >= target.modRevision;
+      const unstarted = checkStarts(instances, ({ revision }) => isSeen && revision === status.revision);
+      const progress = missingGrant(clusterId, mirror, service) ?? progressOf(target, observed);
+      const failure = progress.state === 'waiting' && (missingLogin(clusterId, mirror, service) ?? unstarted ?? crashLoop(mirror));
+      if (failure) return failure;
+      return progress.state === 'failed' ? progress : routes(mirror, service, progress);
+    };
+    return { name: service, about: service, service, evaluate };
+  });
+  // Also the instances of other services, which may be the cause.
+  const watched = [prefixOf(clusterId, 'instance'), prefixOf(clusterId, 'grant'), loginPrefix(clusterId), ...routePrefixes(clusterId)];
+  return { rows, watched };
+}
+
+/** Returns the check whether a service is in a crash loop. `changed`: the services of the same change. */
+function crashLoopChecker(clusterId: string, name: string, changed: ReadonlySet<string>): (mirror: Mirror) => Progress | undefined {
+  let memory: CrashMemory | undefined;
+  return (mirror) => {
+    const recordsOf = ({ modRevision, record }: Entry<Service>): ServiceRecords => {
+      const { instances, status } = observe(clusterId, mirror, record.name);
+      return { service: record, instances, status: status && status.observed_mod_revision >= modRevision ? status : undefined };
+    };
+    const [own] = validIn(clusterId, 'service', mirror.get(keyOf(clusterId, 'service', name))).map(recordsOf);
+    if (!own?.instances.some(({ restarts }) => restarts)) return undefined;
+    const needed = [...mirror.entries(prefixOf(clusterId, 'service'))]
+      .flatMap((kv) => validIn(clusterId, 'service', kv))
+      .filter(({ record }) => mayNeed(own.service, record, changed.has(record.name)));
+    const found = findCrashLoop(own, needed.map(recordsOf), memory);
+    ({ memory } = found);
+    return found.looping && failureOf(found.looping, `crash loop after ${found.looping.restarts} restarts`);
+  };
+}
+
+/** Waits until no instance of the deleted services is left. Fails if a service is created again. @role viewer for stacks */
+export function waitGone(context: OpContext, { services, timeoutMs }: { services: readonly string[]; timeoutMs: number }): Wait {
+  const { clusterId } = context;
+  const rows = services.map((service) => ({ name: service, evaluate: (mirror: Mirror) => goneProgress(clusterId, mirror, service) }));
+  const watched = services.flatMap((service) => [keyOf(clusterId, 'service', service), prefixOf(clusterId, 'instance', service)]);
+  return waitRows(context, { rows, watched }, timeoutMs);
+}
+
+function observe(clusterId: string, mirror: Mirror, service: string): Observed {
+  const record = mirror.get(keyOf(clusterId, 'service', service));
+  const desired = validIn(clusterId, 'service', record)[0]?.record;
+  const kvs = [...mirror.entries(prefixOf(clusterId, 'instance', service))];
+  const instances = kvs.flatMap((kv) => validIn(clusterId, 'instance', kv)).map((one) => one.record);
+  const replicas = desired?.run && requestedReplicas(desired);
+  return {
+    service: record?.modRevision,
+    isJob: desired?.kind === 'job',
+    isUnmanaged: desired !== undefined && !desired.run,
+    ...(replicas !== undefined && { replicas }),
+    versions: (desired?.run?.secrets ?? []).flatMap((use) => (isReplacedInPlace(use) && use.version) || []),
+    status: validIn(clusterId, 'service-status', mirror.get(keyOf(clusterId, 'service-status', service)))[0]?.record,
+    instances,
+    unreadable: kvs.length - instances.length,
+    other: (name) => observe(clusterId, mirror, name),
+  };
+}
+
+function goneProgress(clusterId: string, mirror: Mirror, service: string): Progress {
+  const observed = observe(clusterId, mirror, service);
+  if (observed.service !== undefined) return { state: 'failed', text: 'its record was created again' };
+  const left = observed.instances.length + observed.unreadable;
+  if (left === 0) return { state: 'done', text: 'gone' };
+  const states = Object.entries(Object.groupBy(observed.instances, ({ state }) => state)).map(
+    ([state, some]) => `${some?.length} ${state}`,
+  );
+  return { state: 'waiting', text: `${count(left, 'instance')} left${states.length > 0 ? `: ${states.join(', ')}` : ''}` };
+}

@@ -1,0 +1,97 @@
+// Shared by the operations that let machines join: options for the new node, the state of its id, and the controllers to join.
+import { PhotonError } from '#model/core/errors.ts';
+import type {
+  CertificateAuthorities,
+  CertificateBinding,
+  Controller,
+  JoinToken,
+  Labels,
+  Node,
+  RevokedCertificate,
+} from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { refuseNodeFlags } from '#plan/install/flags.ts';
+import { signingCa, trustedRoots } from '#plan/certificates/ca-record.ts';
+import { isCertified, type ClaimedNode } from '#plan/nodes/admission.ts';
+import { isRefused } from '#plan/certificates/revocation.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { entryOf, listKind, readOne } from '#ops/store/read.ts';
+import { hostsOf, peersIn } from '#plan/network/wireguard/addresses.ts';
+
+/** Options for the node that a machine becomes. */
+export interface NewNodeOptions {
+  /** Id of the new node. */
+  node?: string | undefined;
+  roles?: string[] | undefined;
+  labels?: Labels | undefined;
+  /** The machine may replace a node that joined before. */
+  replace?: boolean | undefined;
+}
+
+/** The fields of a token or an approval that give the new node its roles and labels. */
+export function grantFields({ roles = [], labels = {}, replace }: NewNodeOptions): Pick<JoinToken, 'roles' | 'labels' | 'replace'> {
+  return { ...(roles.length > 0 && { roles }), ...(Object.keys(labels).length > 0 && { labels }), ...(replace && { replace }) };
+}
+
+/** Throws `invalid_argument` if the node exists with other roles or labels: a join keeps its record. */
+export async function refuseIgnoredOptions(context: OpContext, nodeId: string, options: NewNodeOptions): Promise<void> {
+  const found = await readOne(context, 'node', [nodeId]);
+  const node = found && (entryOf(found)?.record as Node | undefined);
+  if (node) refuseNodeFlags(options, node);
+}
+
+/** The state of a node id in the store. */
+export async function readClaimedNode(context: OpContext, nodeId: string): Promise<ClaimedNode> {
+  const { store, clusterId, clock } = context;
+  const [node, liveness, binding] = await Promise.all([
+    store.get(keyOf(clusterId, 'node', nodeId)),
+    store.get(keyOf(clusterId, 'liveness', nodeId)),
+    readOne(context, 'node-certificate', [nodeId]),
+  ]);
+  const claimed = { declared: node.kv !== undefined, alive: liveness.kv !== undefined };
+  const held = binding && (entryOf(binding)?.record as CertificateBinding | undefined);
+  if (!held) return { ...claimed, certified: isCertified(binding && 'broken', false, clock.now()) };
+  const found = await readOne(context, 'revoked-certificate', [held.fingerprint_sha256]);
+  const revocation = found && (entryOf(found)?.record as RevokedCertificate | undefined);
+  const refused = revocation !== undefined && isRefused(revocation, clock.now());
+  return { ...claimed, certified: isCertified(held, refused, clock.now()) };
+}
+
+/** The controllers that machines join, and the root to verify them. */
+export interface JoinTarget {
+  /** `https://HOST:PORT` of every controller with the signing CA. */
+  controllers: string[];
+  /** SHA-256 of the signing CA's root. */
+  caFingerprint: string;
+}
+
+/** Throws `not_found` if no CA signs, or no running controller has the signing CA. */
+export async function findJoinTarget(context: OpContext): Promise<JoinTarget> {
+  const { clusterId } = context;
+  const found = await readOne(context, 'ca', []);
+  const record = found && (entryOf(found)?.record as CertificateAuthorities | undefined);
+  const signing = record && signingCa(record);
+  const root = signing && trustedRoots(record).find(({ ca_id }) => ca_id === signing.root_id);
+  if (!root) {
+    throw new PhotonError('not_found', `cluster ${clusterId} has no CA that signs certificates`, {
+      next: 'Create one on the machine of a controller: photoncloud-ctl cert init',
+    });
+  }
+  const living = (await listKind(context, 'controller')).flatMap((one) => (entryOf(one)?.record as Controller | undefined) ?? []);
+  const apis = living.filter(({ ca_ids }) => ca_ids.includes(signing.ca_id)).flatMap(({ api }) => api);
+  // A machine is outside the WireGuard mesh until it has joined.
+  const inMesh = new Set(peersIn(await listKind(context, 'peer')).valid.map(({ record }) => record.address));
+  const outside = apis.filter((api) => !inMesh.has(hostsOf([api]).join()));
+  const controllers = outside.length > 0 ? outside : apis;
+  if (controllers.length > 0) return { controllers, caFingerprint: root.fingerprint_sha256 };
+  throw new PhotonError(
+    'not_found',
+    living.length === 0 ? `no controller of cluster ${clusterId} is running` : `no running controller signs with the CA ${signing.ca_id}`,
+    {
+      next:
+        living.length === 0
+          ? 'Start photoncloud-controller, then run the command again'
+          : 'Copy the directory of this CA into the CA directory of a controller (--ca-dir)',
+    },
+  );
+}

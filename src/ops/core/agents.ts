@@ -1,0 +1,116 @@
+// The port through which operations reach the agents of nodes. `src/api/cluster-agents.ts` is its real implementation.
+import type { GoneInstance, LogItem, LogQuery, VolumeArchive } from '#api/agent-protocol.ts';
+import type { ImageContent, PushRequest } from '#api/image-protocol.ts';
+import type { TunnelRequest } from '#api/tunnel-protocol.ts';
+import type { ServiceInstance } from '#model/core/generated.ts';
+import type { OpContext } from './context.ts';
+import type { PersonRole } from '#plan/access/access-roles.ts';
+import type { OsFacts } from '#plan/explain/doctor/os.ts';
+import type { PathFacts } from '#plan/explain/doctor/pairs.ts';
+import type { InstanceCalls } from '#plan/explain/usage/calls.ts';
+import type { History } from '#plan/explain/usage/history.ts';
+import type { NodeLoad } from '#plan/explain/usage/usage.ts';
+import type { DataQuery, ForeignData } from '#plan/volumes/foreign.ts';
+import type { NodeVolume } from '#plan/volumes/report.ts';
+
+/** An instance, and the node whose agent is asked about it. */
+export type PlacedInstance = Pick<ServiceInstance, 'service' | 'instance_id' | 'node_id'>;
+
+/**
+ * One person's access to the agents. Each request throws `api_unreachable` if it gets no answer or its signal fires, `api_denied` or
+ * `policy_refused` if the agent refuses it, and `unsupported` if the agent serves no API. Operations only pass a `Channel` on.
+ */
+export interface Agents<Channel = unknown> {
+  /** As which the agents know the person. */
+  readonly role: PersonRole;
+  /** The output of an instance, read no faster than it is iterated. Throws `not_found` if the node has none. */
+  logs(instance: PlacedInstance, query: LogQuery, signal: AbortSignal): AsyncIterable<LogItem[]>;
+  /** Deleted instances whose output the node keeps, with this name or of the service with this name. `ownPrograms` lists our programs. */
+  goneInstances(nodeId: string, name: string, signal: AbortSignal): Promise<GoneInstance[]>;
+  /** The usage of a node and its instances. */
+  usage(nodeId: string, signal: AbortSignal): Promise<NodeLoad>;
+  /** The usage of a service on a node in the last hour. */
+  history(nodeId: string, service: string, signal: AbortSignal): Promise<History>;
+  /** The recent calls of the instances of a service on a node. */
+  calls(nodeId: string, service: string, signal: AbortSignal): Promise<InstanceCalls[]>;
+  /** Both throw `not_found` if the agent is too old. */
+  system(nodeId: string, signal: AbortSignal): Promise<OsFacts>;
+  /** Lets a node try its paths to others. `peers`: as in `AddressesRequest`. */
+  tryPaths(nodeId: string, peers: readonly string[], signal: AbortSignal): Promise<PathFacts[]>;
+  volumes(nodeId: string, signal: AbortSignal): Promise<NodeVolume[]>;
+  /** Finds data of other programs. It needs the role `operator` for the cluster. */
+  findData(nodeId: string, query: DataQuery, signal: AbortSignal): Promise<ForeignData[]>;
+  /** Checks whether Docker Compose has data of a project with the name of a stack. */
+  hasProject(nodeId: string, stack: string, signal: AbortSignal): Promise<boolean>;
+  /** Deletes a volume with its data. Throws `not_found` if there is none, and `conflict` if a container uses it. */
+  deleteVolume(nodeId: string, name: string, signal: AbortSignal): Promise<void>;
+  /** Whether a node has a pushed image. It then keeps it as if it was pushed now. */
+  keepImage(nodeId: string, id: string, signal: AbortSignal): Promise<boolean>;
+  /** Throws `conflict` if the node has no room, and the reason if it can't load the image. `onSent` gets the bytes so far. */
+  pushImage(nodeId: string, image: PushRequest & ImageContent, onSent: (bytes: number) => void, signal: AbortSignal): Promise<void>;
+  /** Sends the files of a new volume. Calls `read` only if the node needs them. */
+  sendArchive(nodeId: string, archive: VolumeArchive, read: () => AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
+  /** Throws if the agent would refuse the tunnel. */
+  checkTunnel(nodeId: string, request: TunnelRequest, signal: AbortSignal): Promise<void>;
+  /** A channel for one TCP connection. Throws `not_found` if the app does not accept it. */
+  openTunnel(nodeId: string, request: TunnelRequest, signal: AbortSignal): Promise<Channel>;
+  /** A channel for a terminal beside the app. Throws `not_found` if the app does not run. */
+  openDebug(instance: PlacedInstance, signal: AbortSignal): Promise<Channel>;
+  close(): Promise<void>;
+}
+
+/** The context of operations that ask agents. */
+export interface AgentsContext<Channel = unknown> extends OpContext {
+  /** May register a certificate in the store, so operations call it only if they need agents. Throws `api_denied`. */
+  openAgents: () => Promise<Agents<Channel>>;
+}
+
+/** The requests whose bytes a person's program carries itself: terminals and tunnels. */
+export type Channels<Channel> = Pick<Agents<Channel>, 'checkTunnel' | 'openTunnel' | 'openDebug' | 'close'>;
+
+export interface ChannelsContext<Channel> {
+  openAgents: () => Promise<Channels<Channel>>;
+  signal: AbortSignal;
+}
+
+/** A node whose agent gave no usable answer. The operation continues without it. */
+export interface Unanswered {
+  node_id: string;
+  /** For people; names the node. */
+  message: string;
+}
+
+export type UnansweredEvent = { type: 'unanswered' } & Unanswered;
+
+/** Opens the agents while `use` runs. */
+export async function withAgents<A extends Pick<Agents, 'close'>, R>(
+  context: { openAgents: () => Promise<A> },
+  use: (agents: A) => Promise<R>,
+): Promise<R> {
+  const agents = await context.openAgents();
+  try {
+    return await use(agents);
+  } finally {
+    await agents.close();
+  }
+}
+
+/** Runs `ask` with a signal that fires with that of the context, or after `limitMs`. */
+export async function withTimeLimit<R>(
+  { clock, signal }: OpContext,
+  limitMs: number,
+  ask: (signal: AbortSignal) => Promise<R>,
+): Promise<R> {
+  const late = new AbortController();
+  const timer = clock.after(limitMs, () => late.abort());
+  try {
+    return await ask(AbortSignal.any([signal, late.signal]));
+  } finally {
+    timer.cancel();
+  }
+}
+
+/** Resolves when the signal fires, or at once if it has. */
+export function whenAborted(signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => (signal.aborted ? resolve() : signal.addEventListener('abort', () => resolve(), { once: true })));
+}

@@ -1,0 +1,50 @@
+// The port through which operations reach the values of secrets. `src/api/cluster-secrets.ts` is its real implementation.
+import type { SecretContent, SecretId } from '#model/secrets/secrets.ts';
+import type { OpContext } from './context.ts';
+import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
+import type { ServiceTag } from '#plan/secrets/logins.ts';
+
+/** One person's access to secrets. Each call throws `api_unreachable` if no controller answers, and `api_denied` for a viewer. */
+export interface Secrets {
+  /** The version that each value has, or would get. Writes no secret. */
+  versionsOf(contents: readonly SecretContent[]): Promise<string[]>;
+  /** As `versionsOf` for a value of `encodeVariables`, with a fingerprint of each variable. */
+  fingerprintsOf(content: SecretContent): Promise<{ version: string; variables: Record<string, string> }>;
+  /**
+   * Makes a value the current version, and changes no service. Throws `too_large`, and with `isNew` `already_exists`. A registry login is
+   * tried first, or `unchecked` says why not.
+   */
+  put(content: SecretContent, isNew?: boolean): Promise<{ version: string; changed: boolean; unchecked?: string }>;
+  /** By default the current version. It is audited. Throws `not_found`. */
+  read(id: SecretId, version?: string): Promise<{ version: string; value: Buffer }>;
+  /** Throws `not_found`, and `conflict` if the secret is in use. */
+  delete(id: SecretId): Promise<void>;
+  /** What each tag names now. The controller asks the registries with the logins of the stack. */
+  digestsOf(stack: string, tags: readonly ServiceTag[]): Promise<ImageAnswer[]>;
+  /** The recipient for `age` whose files only controllers decrypt. A viewer gets it too. */
+  publicKey(): Promise<string>;
+  /** The certificate of the CA for `tls: internal`, in PEM; also for a viewer. */
+  internalRoot(): Promise<string>;
+  close(): Promise<void>;
+}
+
+/** The context of operations that need values of secrets. */
+export interface SecretsContext extends OpContext {
+  /** Needs a controller, so operations call it only if they must. */
+  openSecrets: () => Promise<Secrets>;
+  /**
+   * Returns the user's context with the rights of a deployer of a database server; undefined unless the server allows the stack, and the
+   * user deploys that stack. Only `planDatabases` may call it, and only for records that the user's input cannot shape.
+   */
+  asDeployerOfServer?: (server: string, stack: string) => Promise<SecretsContext | undefined>;
+}
+
+/** Opens the secrets while `use` runs. */
+export async function withSecrets<R>(context: SecretsContext, use: (secrets: Secrets) => Promise<R>): Promise<R> {
+  const secrets = await context.openSecrets();
+  try {
+    return await use(secrets);
+  } finally {
+    await secrets.close();
+  }
+}

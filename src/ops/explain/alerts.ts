@@ -1,0 +1,105 @@
+// Adds, lists, tests and deletes the channels that get alerts. No operation returns a URL.
+import { encodeRecord } from '#model/validation/validate.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { AlertChannel, AlertState } from '#model/core/generated.ts';
+import { leaderKey } from '#model/core/keys.ts';
+import { nextStep } from '#model/explain/advice.ts';
+import { alertSecret } from '#model/secrets/secrets.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { changeRecord, validated, writeNamed } from '#ops/store/change.ts';
+import { idOf } from '#ops/store/kinds.ts';
+import { checkExists, entryOf, listKind, notFound, readOne } from '#ops/store/read.ts';
+import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
+import type { MessageEvent } from '#ops/stacks/events.ts';
+
+export interface NewAlertChannel {
+  name: string;
+  format: AlertChannel['format'];
+  /** `https://…`, or for e-mail `smtp://` or `smtps://`, with any password. */
+  url: string;
+  from?: string | undefined;
+  to?: string[] | undefined;
+  /** 60 by default. */
+  delayS?: number | undefined;
+}
+
+export interface ListedAlertChannel extends Omit<AlertChannel, 'test_id' | 'url_version'> {
+  /** Number of problems that have an alert, and are not over. */
+  open: number;
+  failure?: NonNullable<AlertState['failure']>;
+}
+
+/** Replaces a channel of the same name, which keeps its open alerts. Throws `invalid_argument`. @role operator, changes, secret */
+export async function addAlertChannel(context: SecretsContext, input: NewAlertChannel): Promise<{ name: string; host: string }> {
+  const { delayS = 60, format, from, name, to = [] } = input;
+  const url = URL.parse(input.url);
+  const schemes = format === 'email' ? ['smtp:', 'smtps:'] : ['https:', 'http:'];
+  if (!url?.host || !schemes.includes(url.protocol))
+    throw new PhotonError('invalid_argument', 'the URL is invalid', { expected: `one that starts with ${schemes.join('// or ')}//` });
+  if (format === 'email' ? from === undefined || to.length === 0 : from !== undefined || to.length > 0)
+    throw new PhotonError('invalid_argument', 'the format email needs --from and --to, and the other formats take neither');
+  const fields = { name, format, host: url.host, ...(from !== undefined && { from, to }), delay_s: delayS };
+  validated('alert-channel', { ...fields, url_version: '0'.repeat(16) });
+  await checkExists(context);
+  const { version } = await withSecrets(context, (secrets) => secrets.put({ ...alertSecret(name), value: Buffer.from(url.href) }));
+  await writeNamed(context, 'alert-channel', name, encodeRecord({ ...fields, url_version: version }));
+  return { name, host: url.host };
+}
+
+/** Deletes its URL too. Throws `not_found`. @role operator, changes */
+export async function deleteAlertChannel(context: SecretsContext, input: { name: string }): Promise<{ name: string }> {
+  const name = idOf('alert-channel', input.name);
+  const secret = alertSecret(name);
+  const existed = await writeNamed(context, 'alert-channel', name);
+  if (await readOne(context, 'secret', [secret.scope, secret.name])) await withSecrets(context, (secrets) => secrets.delete(secret));
+  else if (!existed) throw notFound(context, 'alert-channel', [name], await listKind(context, 'alert-channel'));
+  return { name };
+}
+
+/** @role viewer */
+export async function listAlertChannels(context: OpContext): Promise<ListedAlertChannel[]> {
+  await checkExists(context);
+  const channels = (await listKind(context, 'alert-channel')).flatMap(
+    (found) => (entryOf(found)?.record as AlertChannel | undefined) ?? [],
+  );
+  return Promise.all(
+    channels.map(async ({ test_id: _test, url_version: _version, ...channel }) => {
+      const { failure, open = [] } = (await stateOf(context, channel.name)) ?? {};
+      return { ...channel, open: open.length, ...(failure && { failure }) };
+    }),
+  );
+}
+
+async function stateOf(context: OpContext, name: string): Promise<AlertState | undefined> {
+  const found = await readOne(context, 'alert-state', [name]);
+  return found && (entryOf(found)?.record as AlertState | undefined);
+}
+
+const testTimeoutMs = 120_000;
+const progressEveryMs = 10_000;
+
+/**
+ * Lets the leading controller send a test, as it sends alerts. Throws `not_found`, `timeout`, and `api_unreachable` if the test fails.
+ * @role operator, changes
+ */
+export async function* testAlertChannel(context: OpContext, input: { name: string }): AsyncGenerator<MessageEvent, { name: string }> {
+  const { clock, clusterId, random, signal, store } = context;
+  const [name, id] = [idOf('alert-channel', input.name), random.hex(16)];
+  await changeRecord(context, 'alert-channel', [name], (channel) => ({ ...channel, test_id: id }));
+  const where = `alert-channel/${name}`;
+  let progressMs = clock.monotonic();
+  for (const endMs = progressMs + testTimeoutMs; clock.monotonic() < endMs; await clock.sleep(500, signal)) {
+    if (clock.monotonic() >= progressMs) {
+      progressMs = clock.monotonic() + progressEveryMs;
+      const { kv } = await store.get(leaderKey(clusterId));
+      const awaited = kv ? 'the leading controller to send the test, and the receiver to answer' : 'a controller: none leads';
+      yield { type: 'note', message: `waiting for ${awaited} (${Math.round((endMs - clock.monotonic()) / 1000)} s left)` };
+    }
+    const { failure, test_id: tested } = (await stateOf(context, name)) ?? {};
+    if (tested !== id) continue;
+    if (!failure) return { name };
+    const next = nextStep('alert_failed', {}, { channel: name });
+    throw new PhotonError('api_unreachable', `could not send the test: ${failure.problem}`, { where, next });
+  }
+  throw new PhotonError('timeout', 'timed out waiting for a controller to send the test', { where, next: 'See: photoncloud-ctl problems' });
+}

@@ -1,0 +1,67 @@
+// Asks the agents about their systems, and lets them try the paths to each other.
+// Guarantees: a node without a usable answer is unknown, and delays the others for a limited time.
+import PQueue from 'p-queue';
+import { desiredOf } from '#model/apps/defaults.ts';
+import { asPhotonError } from '#model/core/errors.ts';
+import type { ServiceInstance } from '#model/core/generated.ts';
+import { checkMeshPath } from '#model/network/reasons.ts';
+import { readEndpoints } from '#ops/network/endpoints.ts';
+import { type Agents, type AgentsContext, withAgents, withTimeLimit } from '#ops/core/agents.ts';
+import { entryOf, idsOfFound, listKind } from '#ops/store/read.ts';
+import type { Known, Unknown } from '#plan/explain/doctor/finding.ts';
+import type { OsFacts } from '#plan/explain/doctor/os.ts';
+import { choosePeers, type PairFacts } from '#plan/explain/doctor/pairs.ts';
+
+const atOnce = 32;
+/** A search for the MTU waits a second for each size that is lost. */
+const answerMs = 90_000;
+
+/** By node. Throws `api_denied`. */
+export function readSystems(context: AgentsContext, nodes: readonly string[]): Promise<Map<string, Known<OsFacts>>> {
+  return askEach(context, nodes, (agents, node, signal) => agents.system(node, signal));
+}
+
+/** Each node connects to the API of its peers, and to the mesh port of one of their instances. Throws `api_denied`. */
+export async function tryPairs(context: AgentsContext, nodes: readonly string[]): Promise<PairFacts> {
+  const alive = new Set((await listKind(context, 'liveness')).flatMap(idsOfFound));
+  const chosen = choosePeers(nodes.filter((node) => alive.has(node)));
+  const names = new Map<string, string>();
+  for (const found of await listKind(context, 'instance')) {
+    const one = entryOf(found)?.record as ServiceInstance | undefined;
+    if (one?.state === 'ready' && desiredOf(one) === 'running' && one.mesh_port !== undefined)
+      names.set(one.node_id, `${one.node_id}/${one.service}/${one.instance_id}`);
+  }
+  const answers = await askEach(context, [...chosen.keys()], async (agents, node, signal) => {
+    const peers = (chosen.get(node) ?? []).map((peer) => names.get(peer) ?? peer);
+    return peers.length === 0 ? [] : agents.tryPaths(node, peers, signal);
+  });
+  const endpoints = await readEndpoints(context);
+  const absent = (node: string): Unknown =>
+    endpoints.has(node)
+      ? { unknown: `the agent of ${node} does not run, or does not reach the store`, next: checkMeshPath }
+      : { unknown: `${node} has no running agent`, next: `photoncloud-ctl why node/${node}` };
+  return new Map(nodes.map((node) => [node, { peers: chosen.get(node) ?? [], paths: answers.get(node) ?? absent(node) }]));
+}
+
+function askEach<T>(
+  context: AgentsContext,
+  nodes: readonly string[],
+  ask: (agents: Agents, node: string, signal: AbortSignal) => Promise<T>,
+): Promise<Map<string, Known<T>>> {
+  return withAgents(context, async (agents) => {
+    const askOne = (node: string) => (): Promise<[string, Known<T>]> =>
+      withTimeLimit(context, answerMs, (signal) => ask(agents, node, signal)).then(
+        (value) => [node, { value }],
+        (thrown: unknown) => [node, unknownOf(node, thrown)],
+      );
+    return new Map(await new PQueue({ concurrency: atOnce }).addAll(nodes.map(askOne)));
+  });
+}
+
+function unknownOf(node: string, thrown: unknown): Unknown {
+  const { code, message } = asPhotonError(thrown);
+  if (code === 'not_found')
+    return { unknown: `${node}: its agent or a controller is too old for this check`, next: 'photoncloud-ctl upgrade FILE' };
+  const next = code === 'policy_refused' ? 'allow it in node-agent.toml of the node' : `photoncloud-ctl why node/${node}`;
+  return { unknown: `${node}: ${message}`, next };
+}

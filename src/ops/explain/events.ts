@@ -1,0 +1,116 @@
+// Lists and follows the events of the cluster, or of one subject.
+import type { Entry, StoredValue } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Event } from '#model/core/generated.ts';
+import type { Kind } from '#model/core/kinds.ts';
+import { parseTimestamp } from '#model/core/time.ts';
+import { eventId, type EventKind } from '#plan/core/event.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { findKind, kindOf, parseIds } from '#ops/store/kinds.ts';
+import { checkExists, documentOf, type Found, listKind, reportedPrefixes } from '#ops/store/read.ts';
+import { followKeys } from '#ops/records/watch.ts';
+import type { StoreEvent } from '#ops/core/stream.ts';
+
+const eventKinds: readonly EventKind[] = ['cluster', 'node', 'service', 'instance', 'job-run', 'policy'];
+
+/** Kinds that a name without a kind can mean. */
+const namedKinds: readonly EventKind[] = ['service', 'instance', 'node'];
+
+/** The subject of events. Without a kind, the id matches any of `namedKinds`. */
+export interface EventSubject {
+  kind?: EventKind;
+  id: string;
+}
+
+/** The subject of a record's events; undefined if its kind has no events. */
+export function subjectOfRecord(clusterId: string, kind: Kind, ids: readonly string[]): EventSubject | undefined {
+  // A grant has the events of its service.
+  const found = eventKinds.find((one) => one === (kind === 'grant' ? 'service' : kind));
+  return found && { kind: found, id: found === 'cluster' ? clusterId : eventId(found, ids) };
+}
+
+/** Parses `web`, `service/web`, `node/node-1`, `instance/web-0-k3f9x2`, `job-run/backup/nightly` or `cluster`. Throws `invalid_argument`. */
+export function parseSubject(clusterId: string, text: string): EventSubject {
+  const [name = '', ...rest] = text.split('/');
+  if (rest.length === 0 && name !== '' && findKind(name) === undefined) return { id: name };
+  const kind = kindOf(name, '--for');
+  const subject = subjectOfRecord(clusterId, kind, rest.length > 0 ? parseIds(kind, rest.join('/')) : []);
+  if (subject && subject.id !== '' && (kind !== 'job-run' || rest.length === 2)) return subject;
+  throw new PhotonError('invalid_argument', `${JSON.stringify(text)} is not a subject of events`, {
+    where: '--for',
+    expected: `the name of a service, instance or node, or KIND/ID with one of the kinds ${eventKinds.join(', ')}; for a run of a job, job-run/SERVICE/RUN`,
+  });
+}
+
+/** Whether an event is about the subject. The events of a service include those of its instances. */
+export function isAbout(event: Event, subject: EventSubject | undefined): boolean {
+  if (!subject) return true;
+  const { kind, id } = subject;
+  const isKind = kind === undefined ? namedKinds.includes(event.kind) : event.kind === kind;
+  return (isKind && event.id === id) || ((kind === undefined || kind === 'service') && event.service === id);
+}
+
+type FoundEvent = Extract<Found, { kind: 'event' }>;
+
+function eventsAbout(found: readonly Found[], subject: EventSubject | undefined): FoundEvent[] {
+  const events = found.flatMap((one) => (one.ok && one.kind === 'event' && isAbout(one.entry.record, subject) ? [one] : []));
+  return events.sort((a, b) => byTime(a.entry, b.entry));
+}
+
+/** The valid events about a subject, newest last. */
+export async function readEvents(context: OpContext, subject: EventSubject | undefined): Promise<FoundEvent[]> {
+  return eventsAbout(await listKind(context, 'event'), subject);
+}
+
+/** `subject`: as `parseSubject` accepts it; without it, all events are selected. */
+export interface EventFilter {
+  subject?: string | undefined;
+}
+
+/** An event with the revision of its last occurrence. */
+export type EventDocument = Event & { mod_revision: number };
+
+function eventDocument({ entry }: FoundEvent): EventDocument {
+  return documentOf('event', entry) as unknown as EventDocument;
+}
+
+/**
+ * Recent events, newest last. Throws `invalid_argument` for a malformed subject, or if the cluster does not exist.
+ * @role viewer for stacks
+ */
+export async function listEvents(context: OpContext, { subject }: EventFilter): Promise<EventDocument[]> {
+  const found = await readEvents(context, subject === undefined ? undefined : parseSubject(context.clusterId, subject));
+  if (found.length === 0) await checkExists(context);
+  return found.map(eventDocument);
+}
+
+/** Events that arrived together, newest last. */
+export interface EventBatch {
+  type: 'events';
+  events: EventDocument[];
+}
+
+/**
+ * Yields the recent events, then new and repeated ones, until the signal fires. Throws `invalid_argument` for a malformed subject.
+ * @role viewer for stacks
+ */
+export async function* followEvents(context: OpContext, filter: EventFilter): AsyncGenerator<EventBatch | StoreEvent, void> {
+  const { clusterId } = context;
+  const subject = filter.subject === undefined ? undefined : parseSubject(clusterId, filter.subject);
+  const prefixes = reportedPrefixes(clusterId, 'event');
+  const batchOf = (values: readonly StoredValue[]): EventBatch[] => {
+    const found = values.flatMap((kv) => parseEntry(clusterId, kv) ?? []);
+    const events = eventsAbout(found, subject).map(eventDocument);
+    return events.length === 0 ? [] : [{ type: 'events', events }];
+  };
+  yield* followKeys(context, prefixes, {
+    first: (mirror) => batchOf(prefixes.flatMap((prefix) => [...mirror.entries(prefix)])),
+    next: (_mirror, changes) => batchOf(changes.flatMap(({ after }) => after ?? [])),
+  });
+}
+
+/** Sorts by the writers' clocks, then by the order of the writes. */
+function byTime(a: Entry<Event>, b: Entry<Event>): number {
+  return (parseTimestamp(a.record.last_at) ?? 0) - (parseTimestamp(b.record.last_at) ?? 0) || a.modRevision - b.modRevision;
+}

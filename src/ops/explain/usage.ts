@@ -1,0 +1,167 @@
+// Reads the usage, as the agents of all nodes report it.
+// Guarantees: a node that does not answer is named, and delays the others by a few seconds at most.
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { Resources } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { readValid } from '#ops/store/change.ts';
+import { idOf } from '#ops/store/kinds.ts';
+import { checkExists, idsOfFound, listKind } from '#ops/store/read.ts';
+import { historyStepMs, historySteps, sumHistories } from '#plan/explain/usage/history.ts';
+import { type Row, rowsOf, type Subject, subjects } from '#plan/explain/usage/rows.ts';
+import type { NodeLoad } from '#plan/explain/usage/usage.ts';
+import { type Agents, type AgentsContext, type Unanswered, type UnansweredEvent, withAgents, withTimeLimit } from '#ops/core/agents.ts';
+
+const everyMs = 2000;
+/** Time limit of an answer. An agent needs two seconds if it has no recent measurement. */
+const answerMs = 6000;
+/** In a watch, an answer that comes later is in the next event. */
+const frameMs = 3000;
+
+/** The usage at one time. `rows` has the busiest first, and lacks what runs on the `unanswered` nodes. */
+export interface UsageEvent {
+  type: 'usage';
+  rows: Row[];
+  unanswered: Unanswered[];
+}
+
+export interface UsageQuery {
+  subject: Subject;
+  /** Asks only this node. */
+  node?: string | undefined;
+}
+
+/**
+ * The usage of services, nodes or instances, the busiest first; empty if the signal fires. Throws `invalid_argument` and `api_denied`.
+ * @role viewer for stacks
+ */
+export async function* listUsage(context: AgentsContext, query: UsageQuery): AsyncGenerator<UnansweredEvent, Row[]> {
+  for await (const { rows, unanswered } of measure(context, query, answerMs)) {
+    for (const node of unanswered) yield { type: 'unanswered', ...node };
+    return rows;
+  }
+  return [];
+}
+
+/** Yields the usage every two seconds, until the signal fires. Throws as `listUsage`. @role viewer for stacks */
+export function watchUsage(context: AgentsContext, { subject }: { subject: Subject }): AsyncGenerator<UsageEvent, void> {
+  return measure(context, { subject }, frameMs);
+}
+
+/** `points`: one for each minute, the last one now. They lack what ran on the `unanswered` nodes. */
+export interface UsageHistory {
+  points: ({ at: string } & Resources)[];
+  unanswered: Unanswered[];
+}
+
+/**
+ * The usage of all instances of a service together in the last hour. Throws `not_found`, `invalid_record` and `api_denied`.
+ * @role viewer for stacks
+ */
+export async function usageHistory(context: AgentsContext, input: { service: string }): Promise<UsageHistory> {
+  const { name } = (await readValid(context, 'service', [idOf('service', input.service)])).record;
+  // Also the nodes that its instances have left.
+  const { answers, unanswered } = await askNodes(context, await nodeIdsOf(context), (agents, id, signal) =>
+    agents.history(id, name, signal),
+  );
+  const histories = [...answers.values()];
+  const startMs = context.clock.now() - historySteps * historyStepMs;
+  return { points: sumHistories(histories).map((one, at) => ({ at: timestamp(startMs + at * historyStepMs), ...one })), unanswered };
+}
+
+/** Asks the nodes at the same time. `answers`: by node. */
+export async function askNodes<T>(
+  context: AgentsContext,
+  nodes: readonly string[],
+  ask: (agents: Agents, nodeId: string, signal: AbortSignal) => Promise<T>,
+): Promise<{ answers: Map<string, T>; unanswered: Unanswered[] }> {
+  const answers = new Map<string, T>();
+  const unanswered: Unanswered[] = [];
+  await withAgents(context, (agents) => {
+    const askOne = (id: string) =>
+      withTimeLimit(context, answerMs, (signal) => ask(agents, id, signal)).then(
+        (answer) => void answers.set(id, answer),
+        (thrown: unknown) => void unanswered.push({ node_id: id, message: failureOf(id, thrown) }),
+      );
+    return Promise.all(nodes.map(askOne));
+  });
+  return { answers, unanswered };
+}
+
+async function nodeIdsOf(context: OpContext): Promise<string[]> {
+  return (await listKind(context, 'node')).map((one) => idsOfFound(one)[0] ?? '');
+}
+
+async function* measure(context: AgentsContext, { node, subject }: UsageQuery, patienceMs: number): AsyncGenerator<UsageEvent, void> {
+  if (!subjects.includes(subject))
+    throw new PhotonError('invalid_argument', `${JSON.stringify(subject)} has no usage`, { expected: `one of ${subjects.join(', ')}` });
+  await checkExists(context);
+  const stop = new AbortController();
+  const signal = AbortSignal.any([context.signal, stop.signal]);
+  const agents = await context.openAgents();
+  try {
+    const nodes = new NodeLoads({ ...context, signal }, agents);
+    while (!signal.aborted) {
+      const { loads, unanswered } = await nodes.read(patienceMs, node);
+      if (signal.aborted) return;
+      yield { type: 'usage', rows: rowsOf(subject, loads), unanswered };
+      await context.clock.sleep(everyMs, signal).catch(() => undefined);
+    }
+  } finally {
+    stop.abort();
+    await agents.close();
+  }
+}
+
+class NodeLoads {
+  readonly #context: OpContext;
+  readonly #agents: Agents;
+  #nodes: readonly string[] = [];
+  /** The last answer of each node, or why there is none. */
+  readonly #answers = new Map<string, NodeLoad | string>();
+  readonly #open = new Map<string, Promise<void>>();
+
+  constructor(context: OpContext, agents: Agents) {
+    this.#context = context;
+    this.#agents = agents;
+  }
+
+  /** Asks all nodes at the same time. */
+  async read(patienceMs: number, only?: string): Promise<{ loads: { nodeId: string; load: NodeLoad }[]; unanswered: Unanswered[] }> {
+    const { clock, signal } = this.#context;
+    this.#nodes = await nodeIdsOf(this.#context).then(
+      (ids) => ids.filter((id) => only === undefined || id === only),
+      (thrown: unknown) => {
+        // While the store does not answer, the known nodes still do.
+        if (this.#nodes.length > 0) return this.#nodes;
+        throw thrown;
+      },
+    );
+    for (const id of this.#nodes) if (!this.#open.has(id)) this.#open.set(id, this.#ask(id));
+    const answered = new AbortController();
+    const late = clock.sleep(patienceMs, AbortSignal.any([signal, answered.signal])).catch(() => undefined);
+    await Promise.race([late, Promise.all(this.#open.values())]);
+    answered.abort();
+    const answers = this.#nodes.map((nodeId) => ({ nodeId, load: this.#answers.get(nodeId) ?? silenceOf(nodeId) }));
+    return {
+      loads: answers.flatMap(({ nodeId, load }) => (typeof load === 'string' ? [] : [{ nodeId, load }])),
+      unanswered: answers.flatMap(({ nodeId, load }) => (typeof load === 'string' ? [{ node_id: nodeId, message: load }] : [])),
+    };
+  }
+
+  async #ask(nodeId: string): Promise<void> {
+    const asked = withTimeLimit(this.#context, answerMs, (signal) => this.#agents.usage(nodeId, signal));
+    const answer = await asked.catch((thrown: unknown) => failureOf(nodeId, thrown));
+    this.#answers.set(nodeId, answer);
+    this.#open.delete(nodeId);
+  }
+}
+
+function failureOf(nodeId: string, thrown: unknown): string {
+  const { code, message } = asPhotonError(thrown);
+  return code === 'api_unreachable' ? silenceOf(nodeId) : `${nodeId}: ${message}`;
+}
+
+function silenceOf(nodeId: string): string {
+  return `${nodeId} does not answer; for the reason: photoncloud-ctl why node/${nodeId}`;
+}

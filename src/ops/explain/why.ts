@@ -1,0 +1,99 @@
+// Explains the desired and the actual state of a record, what blocks it, and what happens next. Uses the controller's planner.
+// Guarantees: changes nothing in the cluster.
+import { PhotonError } from '#model/core/errors.ts';
+import { nearest } from '#model/validation/did-you-mean.ts';
+import { planCluster } from '#plan/loops/cluster/cluster.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { isKnown } from '#plan/explain/doctor/finding.ts';
+import { deniedCalls } from '#plan/explain/why/denied-calls.ts';
+import { hostCertificates } from '#plan/explain/why/https.ts';
+import type { Explanation, WhySubject } from '#plan/explain/why/parts.ts';
+import { explain } from '#plan/explain/why/why.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { inspectStore } from '#ops/store/inspect.ts';
+import { kindOf } from '#ops/store/kinds.ts';
+import { checkExists } from '#ops/store/read.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
+
+/**
+ * Explains a service, instance, node or run, such as `web` or `node/node-1`. Throws `not_found`, and `invalid_argument` for a malformed
+ * subject or if the cluster does not exist.
+ * @role viewer for stacks
+ */
+export async function explainSubject(context: OpContext, input: { subject: string }): Promise<Explanation> {
+  const [{ all, snapshot, events, leader }, access] = await Promise.all([
+    readSnapshot(context),
+    inspectStore(context, (store) => store.state()),
+  ]);
+  const storeFull = isKnown(access) && access.value.isFull;
+  const subject = subjectOf(snapshot.tables, input.subject);
+  const denied = deniedCalls(all, snapshot.nowMs);
+  const certificates = hostCertificates(all, snapshot.nowMs);
+  const explanation = explain({ snapshot, plan: planCluster(snapshot), events, leader, storeFull, denied, certificates }, subject);
+  if (explanation) return explanation;
+  await checkExists(context);
+  throw missing(snapshot.tables, subject);
+}
+
+/**
+ * Parses `service/web`, `web`; `instance/web-0-k3f9x2`, with or without its service; `node/node-1`;
+ * `job-run/backup/nightly`.
+ */
+function subjectOf(tables: ClusterTables, text: string): WhySubject {
+  const [first = '', ...rest] = text.split('/');
+  if (first === '' || rest.includes('')) throw unclear(text);
+  if (rest.length === 0) return byName(tables, first);
+  // `job/NAME` means the service, and `job/NAME/RUN` one of its runs.
+  const kind = first === 'job' ? (rest.length === 1 ? 'service' : 'job-run') : kindOf(first);
+  if (kind === 'instance') return instanceSubject(tables, rest, text);
+  if (kind === 'service' || kind === 'service-status' || kind === 'grant' || kind === 'node' || kind === 'liveness') {
+    if (rest.length !== 1) throw unclear(text);
+    return { kind: kind === 'node' || kind === 'liveness' ? 'node' : 'service', ids: rest };
+  }
+  if (kind !== 'job-run' || rest.length !== 2) throw unclear(text);
+  return { kind, ids: rest };
+}
+
+function unclear(text: string): PhotonError {
+  return new PhotonError('invalid_argument', `${JSON.stringify(text)} can't be explained`, {
+    expected: 'SERVICE, service/ID, instance/ID, node/ID or job-run/SERVICE/RUN',
+  });
+}
+
+/** A name without a kind: a service, else an instance, else a node. */
+function byName(tables: ClusterTables, name: string): WhySubject {
+  const known = (table: ReadonlyMap<string, unknown>, kind: string, field: string): boolean =>
+    table.has(name) || [...tables.invalid.values()].some((one) => one.kind === kind && one.ids[field] === name);
+  if (known(tables.services, 'service', 'name')) return { kind: 'service', ids: [name] };
+  const service = serviceOfInstance(tables, name);
+  if (service !== undefined) return { kind: 'instance', ids: [service, name] };
+  return known(tables.nodes, 'node', 'node_id') ? { kind: 'node', ids: [name] } : { kind: 'service', ids: [name] };
+}
+
+function instanceSubject(tables: ClusterTables, ids: readonly string[], text: string): WhySubject {
+  if (ids.length === 2) return { kind: 'instance', ids };
+  if (ids.length > 2) throw unclear(text);
+  const [id = ''] = ids;
+  return { kind: 'instance', ids: [serviceOfInstance(tables, id) ?? '', id] };
+}
+
+function serviceOfInstance(tables: ClusterTables, id: string): string | undefined {
+  for (const [service, row] of tables.instances) if (row.has(id)) return service;
+  for (const [service, row] of tables.assignments) for (const { record } of row.values()) if (record.instance_id === id) return service;
+  return [...tables.invalid.values()].find((one) => one.kind === 'instance' && one.ids['instance_id'] === id)?.ids['service'];
+}
+
+function missing(tables: ClusterTables, { kind, ids }: WhySubject): PhotonError {
+  const names: Record<WhySubject['kind'], () => Iterable<string>> = {
+    service: () => tables.services.keys(),
+    node: () => tables.nodes.keys(),
+    instance: () => [...tables.instances.values()].flatMap((row) => [...row.keys()]),
+    'job-run': () => [...tables.jobRuns].flatMap(([service, row]) => [...row.keys()].map((id) => `${service}/${id}`)),
+  };
+  const name = kind === 'job-run' ? ids.join('/') : (ids.at(-1) ?? '');
+  const near = nearest(name, names[kind]());
+  return new PhotonError(
+    'not_found',
+    `there is no ${kind}/${name} in cluster ${tables.clusterId}${near === undefined ? '' : `; did you mean ${near}?`}`,
+  );
+}

@@ -1,0 +1,210 @@
+// Sends images from the person's machine to nodes, through their agents.
+// Guarantees: sends nothing to a node that has the image. A node that fails or stalls does not stop the transfers to the others.
+import PQueue from 'p-queue';
+import type { LocalImage } from '#api/image-protocol.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { Node, Service } from '#model/core/generated.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { checkExists, entryOf, listKind } from '#ops/store/read.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
+import { stream, type WarningEvent } from '#ops/core/stream.ts';
+import { ruleAgainstPushes } from '#plan/grants/node-policy.ts';
+import { lacksDriver } from '#plan/placement/filters.ts';
+import { lacksArchitecture } from '#plan/placement/rules.ts';
+import { driverOfRun } from '#model/core/drivers.ts';
+import { sumOf } from '#plan/images/pushes.ts';
+import { mayRun } from '#plan/stacks/built-images.ts';
+import { type Agents, type AgentsContext, withAgents, withTimeLimit } from '#ops/core/agents.ts';
+
+/** The context of operations that send images. */
+export interface ImagesContext extends AgentsContext {
+  /** An image of the person's machine, by its name or id. Throws if there is none. */
+  findImage: (name: string) => Promise<LocalImage>;
+}
+
+/** Progress of one transfer. `sending` comes every few seconds. */
+export interface ImageEvent {
+  type: 'sending' | 'sent';
+  name: string;
+  node_id: string;
+  sent_bytes: number;
+  total_bytes: number;
+}
+
+/** What became of an image on one node. */
+export interface PushedImage {
+  /** Its id. */
+  image: string;
+  node_id: string;
+  action: 'sent' | 'unchanged' | 'failed';
+  /** Why it has failed. */
+  error?: string;
+}
+
+interface Transfer {
+  image: LocalImage;
+  node: Node;
+  isAlive: boolean;
+}
+
+const atOnce = 4;
+const answerMs = 120_000;
+const progressEveryMs = 2000;
+/** After the last byte, an engine needs minutes for a large image. */
+const stallMs = 900_000;
+const reportPatienceMs = 10_000;
+const reportPollMs = 100;
+
+/**
+ * Sends an image to the named nodes; by default to all that accept it. Throws as `findImage`, `not_found` for a node, `unsupported` if
+ * no node accepts it, and `api_denied`.
+ * @role deployer for stacks, changes
+ */
+export async function* pushImage(
+  context: ImagesContext,
+  { image: name, nodes: named = [] }: { image: string; nodes?: readonly string[] | undefined },
+): AsyncGenerator<ImageEvent, PushedImage[]> {
+  await checkExists(context);
+  const { liveness, nodes } = (await readSnapshot(context)).snapshot.tables;
+  const unknown = named.find((id) => !nodes.has(id));
+  if (unknown !== undefined)
+    throw new PhotonError('not_found', `there is no node ${unknown}`, { next: 'To see all nodes: photoncloud-ctl node list' });
+  const image = await context.findImage(name);
+  const accepts = (node: Node): boolean =>
+    canRun(node, image) && !lacksDriver(node, driverOfRun({})) && !ruleAgainstPushes(node.policy ?? {});
+  const all = [...nodes.values()].map(({ record }) => record);
+  const chosen = all.filter((node) => (named.length > 0 ? named.includes(node.node_id) : accepts(node)));
+  if (chosen.length === 0) throw noNode(image, `no node${ofArch(image)} accepts pushed images`);
+  return yield* transfer(
+    context,
+    chosen.map((node) => ({ image, node, isAlive: liveness.has(node.node_id) })),
+  );
+}
+
+/** An instance of a pushed image starts only on nodes that have received it. */
+function canRun(node: Node, { arch }: LocalImage): boolean {
+  return arch === undefined || !lacksArchitecture(node, [arch]);
+}
+
+function ofArch({ arch }: LocalImage): string {
+  return arch === undefined ? '' : ` of the architecture ${arch}`;
+}
+
+function noNode({ name }: LocalImage, problem: string): PhotonError {
+  return new PhotonError('unsupported', `could not send ${name}: ${problem}; nothing was written`, {
+    next: 'A node needs Docker, no policy.registries and no policy.signed_by, and must match the placement. Otherwise use a registry',
+  });
+}
+
+/**
+ * Sends each image to the nodes that may run one of its services. `built`: ids by name. Throws if a service would have no node with its
+ * image, or if a node with one of its instances has not received it.
+ */
+export async function* sendBuiltImages(
+  context: ImagesContext,
+  built: Readonly<Record<string, string>>,
+  services: readonly Service[],
+): AsyncGenerator<ImageEvent | WarningEvent> {
+  const { instances, liveness, nodes } = (await readSnapshot(context)).snapshot.tables;
+  const all = [...nodes.values()].map(({ record }) => record);
+  const transfers: Transfer[] = [];
+  for (const [id, name] of new Map(Object.entries(built).map(([one, its]) => [its, one]))) {
+    const users = services.filter(({ run }) => run?.image === id);
+    const image = await context.findImage(name);
+    if (image.id !== id) throw new PhotonError('conflict', `another build has replaced ${name}`, { next: 'Run the command again' });
+    const able = all.filter((node) => canRun(node, image));
+    const homeless = users.find((service) => !able.some((node) => mayRun(node, service)));
+    if (homeless) throw noNode(image, `no node${ofArch(image)} may run ${homeless.name} with a pushed image`);
+    const chosen = able.filter((node) => users.some((service) => mayRun(node, service)));
+    transfers.push(...chosen.map((node) => ({ image, node, isAlive: liveness.has(node.node_id) })));
+  }
+  const results = yield* transfer(context, transfers);
+  const failed = results.filter(({ action }) => action === 'failed');
+  for (const { error, image, node_id: node } of failed) {
+    const name = transfers.find((one) => one.image.id === image)?.image.name;
+    yield { type: 'warning', message: `could not send ${name} to ${node}: ${error}` };
+  }
+  for (const service of services) {
+    const own = results.filter(
+      ({ image, node_id: id }) => image === service.run?.image && all.some((node) => node.node_id === id && mayRun(node, service)),
+    );
+    const missing = own.filter((one) => failed.includes(one)).map(({ node_id: id }) => id);
+    // Its data may bind an instance to its node.
+    const hosts = [...(instances.get(service.name)?.values() ?? [])].map(({ record }) => record.node_id).filter((id) => liveness.has(id));
+    if (missing.length > 0 && (missing.length === own.length || missing.some((id) => hosts.includes(id))))
+      throw new PhotonError('api_unreachable', `${missing.join(', ')} did not get the image of ${service.name}; nothing was written`, {
+        next: 'Fix the cause, and run the command again',
+      });
+  }
+}
+
+function transfer(context: ImagesContext, transfers: readonly Transfer[]): AsyncGenerator<ImageEvent, PushedImage[]> {
+  return stream(context.signal, (emit, signal) =>
+    withAgents(context, async (agents) => {
+      const results = await new PQueue({ concurrency: atOnce }).addAll(
+        transfers.map((one) => async (): Promise<PushedImage> => {
+          const about = { image: one.image.id, node_id: one.node.node_id };
+          try {
+            return { ...about, action: await sendTo({ ...context, signal }, agents, one, emit) };
+          } catch (thrown) {
+            return { ...about, action: 'failed', error: asPhotonError(thrown).message };
+          }
+        }),
+      );
+      await untilReported({ ...context, signal }, results);
+      if (signal.aborted) throw new PhotonError('aborted', 'stopped while sending images');
+      return results;
+    }),
+  );
+}
+
+async function sendTo(
+  context: OpContext,
+  agents: Agents,
+  { image, isAlive, node: { images, node_id: node } }: Transfer,
+  emit: (event: ImageEvent) => void,
+): Promise<'sent' | 'unchanged'> {
+  const { clock } = context;
+  const isThere = await withTimeLimit(context, answerMs, async (signal) => {
+    if (!isAlive) throw new PhotonError('api_unreachable', 'its agent is not running');
+    return agents.keepImage(node, image.id, signal);
+  }).catch((thrown: unknown) => {
+    // Without an answer, the node's last report counts.
+    if (asPhotonError(thrown).code === 'api_unreachable' && images?.includes(image.id)) return true;
+    throw thrown;
+  });
+  if (isThere) return 'unchanged';
+  const content = await image.open();
+  const stalled = new AbortController();
+  const signal = AbortSignal.any([context.signal, stalled.signal]);
+  let timer = clock.after(stallMs, () => stalled.abort());
+  try {
+    const about = { name: image.name, node_id: node, total_bytes: sumOf(content.sizes) };
+    let shownAtMs = Number.NEGATIVE_INFINITY;
+    const onSent = (bytes: number): void => {
+      if (clock.monotonic() - shownAtMs < progressEveryMs) return;
+      shownAtMs = clock.monotonic();
+      timer.cancel();
+      timer = clock.after(stallMs, () => stalled.abort());
+      emit({ type: 'sending', ...about, sent_bytes: bytes });
+    };
+    await agents.pushImage(node, { id: image.id, name: image.name, ...content }, onSent, signal);
+    emit({ type: 'sent', ...about, sent_bytes: about.total_bytes });
+    return 'sent';
+  } finally {
+    timer.cancel();
+  }
+}
+
+/** Otherwise the controller would place all instances on the first node that reports the image. Without a controller, the wait ends. */
+async function untilReported(context: OpContext, results: readonly PushedImage[]): Promise<void> {
+  const { clock, signal } = context;
+  const untilMs = clock.monotonic() + reportPatienceMs;
+  while (!signal.aborted && clock.monotonic() < untilMs) {
+    const nodes = (await listKind(context, 'node')).flatMap((found) => (entryOf(found)?.record as Node | undefined) ?? []);
+    const isReported = ({ image, node_id: id }: PushedImage): boolean =>
+      nodes.some((one) => one.node_id === id && one.images?.includes(image));
+    if (results.every((one) => one.action === 'failed' || isReported(one))) return;
+    await clock.sleep(reportPollMs);
+  }
+}

@@ -1,0 +1,65 @@
+// Saves, lists and deletes the cluster's logins for registries. No operation returns a login.
+import { PhotonError } from '#model/core/errors.ts';
+import type { Secret } from '#model/core/generated.ts';
+import type { SecretId } from '#model/secrets/secrets.ts';
+import { isRegistryHost, loginId, loginIn, passwordProblem, type RegistryPassword } from '#plan/secrets/logins.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { checkExists, entryOf, listKind, readOne } from '#ops/store/read.ts';
+import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
+import { checkStackName } from '#ops/stacks/convert.ts';
+
+/** Without a stack, the login holds for all services. */
+export interface LoginName {
+  /** `HOST` or `HOST:PORT`, as in the names of its images. */
+  registry: string;
+  stack?: string | undefined;
+}
+
+/**
+ * Throws `invalid_argument` if the registry refuses the login. `unchecked`: why the controller could not try it.
+ * @role deployer for stacks, changes, secret
+ */
+export async function loginRegistry(
+  context: SecretsContext,
+  { password, username, ...name }: LoginName & RegistryPassword,
+): Promise<LoginName & { changed: boolean; unchecked?: string }> {
+  const id = idOf(name);
+  const problem = passwordProblem({ password, username });
+  if (problem !== undefined) throw new PhotonError('invalid_argument', problem);
+  const value = Buffer.from(JSON.stringify({ username, password }));
+  const { version: _version, ...stored } = await withSecrets(context, (secrets) => secrets.put({ ...id, value }));
+  return { ...name, ...stored };
+}
+
+/** Throws `not_found`. Running instances continue. @role deployer for stacks, changes */
+export async function logoutRegistry(context: SecretsContext, name: LoginName): Promise<LoginName> {
+  const id = idOf(name);
+  if (!(await readOne(context, 'secret', [id.scope, id.name])))
+    throw new PhotonError('not_found', `there is no login for ${loginTitle(name)}`, { next: 'See: photoncloud-ctl registry list' });
+  await withSecrets(context, (secrets) => secrets.delete(id));
+  return name;
+}
+
+/** Those for all services first, then by stack. @role viewer for stacks */
+export async function listLogins(context: OpContext): Promise<(LoginName & { updated_at: string; updated_by: string })[]> {
+  await checkExists(context);
+  return (await listKind(context, 'secret')).flatMap((found) => {
+    const secret = entryOf(found)?.record as Secret | undefined;
+    const [name, current] = [secret && loginIn(secret), secret?.versions[0]];
+    return name && current ? [{ ...name, updated_at: current.created_at, updated_by: current.created_by }] : [];
+  });
+}
+
+/** For people. */
+export function loginTitle({ registry, stack }: LoginName): string {
+  return stack === undefined ? registry : `${registry} in the stack ${stack}`;
+}
+
+function idOf({ registry, stack }: LoginName): SecretId {
+  if (!isRegistryHost(registry))
+    throw new PhotonError('invalid_argument', 'this is not the host of a registry', {
+      expected: 'what the names of its images start with, such as registry.example:5000, or docker.io for Docker Hub',
+    });
+  if (stack !== undefined) checkStackName(stack);
+  return loginId(registry, stack);
+}

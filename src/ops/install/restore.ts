@@ -1,0 +1,36 @@
+// What follows the restore of a cluster from its backup, or a new address of its first machine.
+import { PhotonError } from '#model/core/errors.ts';
+import type { Kind, RecordByKind } from '#model/core/kinds.ts';
+import { atAddress, type Restore, type Restored } from '#plan/install/recovery/restore.ts';
+import { raisedEpoch } from '#plan/store/migration.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { type Changed, changeRecord, readValid } from '#ops/store/change.ts';
+import { idOf } from '#ops/store/kinds.ts';
+import { entryOf, listKind } from '#ops/store/read.ts';
+
+/** The records to compare with the nodes. `restore`: absent unless a restore waits for its confirmation. @role viewer */
+export async function readRestore(context: OpContext): Promise<Restored & { restore?: Restore }> {
+  const all = async <K extends Kind>(kind: K): Promise<RecordByKind[K][]> =>
+    (await listKind(context, kind)).flatMap((found) => (entryOf(found)?.record as RecordByKind[K] | undefined) ?? []);
+  const { restore } = (await readValid(context, 'cluster', [])).record;
+  const [nodes, assignments, volumes] = await Promise.all([all('node'), all('assignment'), all('volume')]);
+  return { nodes, assignments, volumes, ...(restore?.confirmed === false && { restore }) };
+}
+
+/**
+ * Lets a restored cluster continue: instances that its backup does not know are then stopped. Throws `not_found` without a restore.
+ * @role operator, changes
+ */
+export function confirmRestore(context: OpContext): Promise<Changed> {
+  return changeRecord(context, 'cluster', [], (meta) => {
+    const { epoch, restore } = meta;
+    if (!restore) throw new PhotonError('not_found', 'this cluster was not restored with install --restore');
+    // With a new epoch, controllers give the agents time to return.
+    return restore.confirmed ? meta : { ...meta, epoch: raisedEpoch(epoch, context.clock.now()), restore: { ...restore, confirmed: true } };
+  });
+}
+
+/** Enters the new address of a node. @role operator, changes */
+export async function setNodeAddress(context: OpContext, { ip, node }: { node: string; ip: string }): Promise<Changed> {
+  return changeRecord(context, 'node', [idOf('node', node)], (record) => atAddress(record, ip));
+}

@@ -1,0 +1,32 @@
+// Finds instances that are gone: only their nodes still know them.
+import PQueue from 'p-queue';
+import type { GoneInstance } from '#api/agent-protocol.ts';
+import { asPhotonError } from '#model/core/errors.ts';
+import type { Agents, PlacedInstance, Unanswered } from '#ops/core/agents.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { idsOfFound, listKind } from '#ops/store/read.ts';
+
+const nodesAtOnce = 32;
+
+/** Asks all nodes for the instances with this name, or of the service with this name. */
+export async function findGone(
+  context: OpContext,
+  agents: Agents,
+  name: string,
+): Promise<{ gone: (PlacedInstance & GoneInstance)[]; unanswered: Unanswered[] }> {
+  const { signal } = context;
+  const turns = new PQueue({ concurrency: nodesAtOnce });
+  const nodes = (await listKind(context, 'node')).flatMap(idsOfFound);
+  const unanswered: Unanswered[] = [];
+  const ask = async (node_id: string) => {
+    try {
+      return (await agents.goneInstances(node_id, name, signal)).map((one) => ({ ...one, node_id }));
+    } catch (thrown) {
+      if (!signal.aborted)
+        unanswered.push({ node_id, message: `could not ask ${node_id} for instances that are gone: ${asPhotonError(thrown).explain()}` });
+      return [];
+    }
+  };
+  const answers = await Promise.all(nodes.map((id) => turns.add(() => ask(id))));
+  return { gone: answers.flat(), unanswered };
+}

@@ -1,0 +1,107 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { LogItem } from '#api/agent-protocol.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { whenAborted } from '#ops/core/agents.ts';
+import { lineAt, MemoryAgents, type MemoryNode, putWebOn } from '#ops/testing/agents.ts';
+import { collect, opContext, settle } from '#ops/testing/context.ts';
+import { readLastOutput } from '#ops/explain/last-output.ts';
+import type { LogEvent } from './merger.ts';
+import { readLogs } from './read.ts';
+
+/** An instance of `web` on each node, with this output. */
+async function cluster(outputs: Record<string, NonNullable<MemoryNode['logs']>[string]>) {
+  const agents = new MemoryAgents(Object.fromEntries(Object.entries(outputs).map(([id, read]) => [id, { logs: { [`web-${id}`]: read } }])));
+  const context = { ...opContext(), openAgents: agents.openAgents };
+  await putWebOn(context, ...Object.keys(outputs));
+  return { agents, context };
+}
+
+async function nextLine(logs: AsyncGenerator<LogEvent, unknown>): Promise<string> {
+  for (let next = await logs.next(); !next.done; next = await logs.next()) if (next.value.type === 'line') return next.value.text;
+  return assert.fail('the output has ended');
+}
+
+async function* silence(_: unknown, signal: AbortSignal): AsyncGenerator<LogItem[]> {
+  await whenAborted(signal);
+  yield [];
+}
+
+test('a node that answers without any output hides that of the others for seconds only', async () => {
+  const { context } = await cluster({ good: () => [[lineAt(0, 'hello')]], bad: silence });
+  const logs = readLogs(context, { subjects: ['web'] });
+  const texts: string[] = [];
+  void nextLine(logs).then((text) => texts.push(text));
+  await context.clock.advance(9000);
+  assert.deepEqual(texts, []);
+  await context.clock.advance(1000);
+  assert.deepEqual(texts, ['hello']);
+  await logs.return({ failed: false });
+});
+
+test('lines are merged by time, and a node that does not answer is an event', async () => {
+  const { context } = await cluster({ a: () => [[lineAt(1, '1'), lineAt(4, '4')]], b: () => [[lineAt(2, '2')], [lineAt(3, '3')]] });
+  await putWebOn(context, 'down');
+  const { events, result } = await collect(readLogs(context, { subjects: ['web'] }));
+  assert.deepEqual(
+    events.flatMap((event) => (event.type === 'line' ? [event.text] : event.type === 'failed' ? [event.message] : [])),
+    ['web-down: no answer', '1', '2', '3', '4'],
+  );
+  assert.deepEqual(result, { failed: true });
+});
+
+test('if a node does not answer, it is unknown which instances are gone', async () => {
+  const { agents, context } = await cluster({ a: () => [] });
+  const read = async (subject: string) => {
+    const { events, result } = await collect(readLogs(context, { subjects: [subject], previous: true }));
+    return [result.failed, ...events.map(({ type }) => type)];
+  };
+  assert.deepEqual(await read('web'), [false, 'empty']);
+  await putWebOn(context, 'down');
+  for (const subject of ['web', 'web-old', 'instance/web-old']) assert.deepEqual(await read(subject), [true, 'unanswered']);
+  agents.nodes['a'] = { gone: [{ service: 'web', instance_id: 'web-old', ended_at: '2026-12-01T00:00:00Z' }] };
+  assert.deepEqual(await read('web'), [true, 'unanswered', 'instance']);
+  assert.deepEqual(await read('web-old'), [false, 'unanswered', 'instance']);
+});
+
+test('a caller that takes no lines stops the reading, and one that stops iterating releases everything', async () => {
+  const state = { sent: 0, open: 0 };
+  function* flood(): Generator<LogItem[]> {
+    state.open++;
+    try {
+      while (state.sent < 10_000) yield [lineAt(state.sent++, 'more')];
+    } finally {
+      state.open--;
+    }
+  }
+  const { agents, context } = await cluster({ a: flood, b: flood });
+  const logs = readLogs(context, { subjects: ['web'], follow: true });
+  await nextLine(logs);
+  await context.clock.advance(60_000);
+  assert.deepEqual(state, { sent: 3, open: 2 });
+  await logs.return({ failed: false });
+  await context.clock.advance(0);
+  assert.deepEqual([state, agents.opened, context.clock.pending], [{ sent: 3, open: 0 }, 0, 0]);
+});
+
+test('after a lost connection, a follower continues behind its last line', async () => {
+  const { context } = await cluster({
+    *a({ after }) {
+      yield [lineAt(1, `after ${after}`)];
+      throw new PhotonError('api_unreachable', 'the connection closed');
+    },
+  });
+  const logs = readLogs(context, { subjects: ['web'], follow: true });
+  assert.equal(await nextLine(logs), 'after undefined');
+  assert.partialDeepStrictEqual((await logs.next()).value, { type: 'retrying', message: 'web-a: the connection closed; retrying' });
+  assert.equal(await settle(context, nextLine(logs)), 'after 1');
+  await logs.return({ failed: false });
+});
+
+test('invalid input is refused', async () => {
+  const { context } = await cluster({});
+  for (const input of [{ subjects: [] }, { tail: -1 }, { tail: 1e9 }, { sinceMs: 0.5 }, { subjects: ['a/b/c'] }])
+    await assert.rejects(collect(readLogs(context, { subjects: ['web'], ...input })), { code: 'invalid_argument' });
+  const instances = [{ service: '../volumes', instance_id: 'a', node_id: 'a' }];
+  await assert.rejects(readLastOutput(context, { instances }), { code: 'invalid_argument' });
+});

@@ -1,0 +1,198 @@
+// Reads the output of all selected instances at the same time.
+// Guarantees: an instance's lines arrive once and in order, also after lost connections. After the end of an instance, its last lines are
+// read from what its node keeps.
+import { type LogQuery, ownPrograms } from '#api/agent-protocol.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
+import { asPhotonError, type ErrorCode } from '#model/core/errors.ts';
+import type { JobRun } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { type Agents, type PlacedInstance, whenAborted } from '#ops/core/agents.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { entryOf, findRecords, listKind, notFound, readOne } from '#ops/store/read.ts';
+import { lastRun } from '#plan/apps/services/dependencies.ts';
+import { isSelected, type LogSubject } from '#plan/logs/subjects.ts';
+import type { Mirror } from '#store/mirror.ts';
+import { findGone } from './gone.ts';
+import type { LogMerger, MergerInput } from './merger.ts';
+
+/** What a reader reads, and through which agents. */
+export interface ReaderOptions {
+  /** Its signal ends the reading. */
+  context: OpContext;
+  agents: Agents;
+  /** Has the instances of all subjects. */
+  mirror: Mirror;
+  merger: LogMerger;
+  subjects: readonly LogSubject[];
+  query: LogQuery;
+  /** Instances that are gone, instead of those that exist. */
+  previous: boolean;
+  /** As in the input of `readLogs`. */
+  after: Readonly<Record<string, string>> | undefined;
+}
+
+const noneGone = 'no instance is gone. After a restart, an instance still has its earlier output: leave out --previous';
+const againMs = 1000;
+/** An agent that sends nothing for so long delays the lines of other instances no more. */
+const mostSilentMs = 10_000;
+/** How long to ask for the last lines of an instance whose record is deleted. */
+const patienceMs = 60_000;
+/** Errors that may end by themselves. After a pause of this process, agents no longer know its certificate for a moment. */
+const temporary: ReadonlySet<ErrorCode> = new Set(['api_unreachable', 'api_denied', 'store_timeout', 'store_unreachable']);
+
+/** Finds the instances of the subjects, and puts their output into the merger. */
+export class LogReader {
+  readonly #options: ReaderOptions;
+  readonly #isMerged: boolean;
+  readonly #reading = new Map<string, Promise<void>>();
+  #failed = false;
+
+  constructor(options: ReaderOptions) {
+    this.#options = options;
+    const [subject, ...others] = options.subjects;
+    this.#isMerged = others.length > 0 || !(subject?.kind === 'any' || subject?.kind === 'instance');
+  }
+
+  /** Resolves at the end of all output, or when the signal fires, with whether every instance could be found and read. */
+  async run(): Promise<boolean> {
+    const { context, merger, mirror, previous, query, subjects } = this.#options;
+    const found = (await Promise.all(subjects.map((subject) => this.#find(subject)))).flat();
+    if (found.length === 0 && !this.#failed)
+      merger.report({ type: 'empty', message: `no output: ${previous ? noneGone : 'there are no instances'}` });
+    for (const one of found) this.#begin(one, query);
+    // What a new instance has written before is new too.
+    const rest = { follow: true, ...(query.grep !== undefined && { grep: query.grep }) };
+    const join = (): void => {
+      for (const subject of subjects) for (const one of this.#current(subject)) this.#begin(one, rest);
+    };
+    const changes = query.follow && !previous ? mirror.onChange(join) : undefined;
+    const stopped = whenAborted(context.signal);
+    const isEndless = changes && subjects.some(({ kind }) => kind === 'service');
+    await Promise.race([stopped, isEndless ? stopped : this.#ended()]);
+    changes?.cancel();
+    return !this.#failed;
+  }
+
+  async #ended(): Promise<void> {
+    for (let count = -1; count !== this.#reading.size; ) {
+      count = this.#reading.size;
+      await Promise.all(this.#reading.values());
+    }
+  }
+
+  #current(subject: LogSubject): PlacedInstance[] {
+    const { context, mirror } = this.#options;
+    return [...mirror.entries(prefixOf(context.clusterId, 'instance'))].flatMap((kv) => {
+      const parsed = parseEntry(context.clusterId, kv);
+      return parsed?.ok && parsed.kind === 'instance' && isSelected(subject, parsed.entry.record) ? [parsed.entry.record] : [];
+    });
+  }
+
+  /** Instances that are gone are only asked for if the subject names them, or is a job that has ended. */
+  async #find(subject: LogSubject): Promise<PlacedInstance[]> {
+    const { agents, context, merger, mirror, previous } = this.#options;
+    const { signal } = context;
+    if (subject.kind === 'node') {
+      await findRecords(context, 'node', [subject.name]);
+      return (await agents.goneInstances(subject.name, ownPrograms, signal)).map((one) => ({ ...one, node_id: subject.name }));
+    }
+    const current = previous ? [] : this.#current(subject);
+    if (subject.kind === 'job-run') return [...current, ...(await this.#tasksOf(subject.service, subject.run))];
+    if (current.length > 0) return current;
+    if (subject.kind === 'service' && !previous) {
+      const runs = await listKind(context, 'job-run', [subject.name]);
+      return tasksOf(lastRun(runs.flatMap((one) => (entryOf(one)?.record as JobRun | undefined) ?? [])));
+    }
+    const { gone, unanswered } = await findGone(context, agents, subject.name);
+    for (const node of unanswered) merger.report({ type: 'unanswered', ...node });
+    // An instance has only one node, but each node may have instances of a service.
+    const isIncomplete = unanswered.length > 0 && !gone.some(({ instance_id: id }) => id === subject.name);
+    this.#failed ||= isIncomplete;
+    if (gone.length > 0 || isIncomplete || subject.kind === 'service' || signal.aborted) return gone;
+    const known = [...mirror.entries(prefixOf(context.clusterId, 'instance'))].flatMap((kv) => parseEntry(context.clusterId, kv) ?? []);
+    if (subject.kind === 'instance') throw notFound(context, 'instance', [subject.name], known);
+    throw notFound(context, 'service', [subject.name], [...(await listKind(context, 'service')), ...known]);
+  }
+
+  async #tasksOf(service: string, run: string): Promise<PlacedInstance[]> {
+    const { context } = this.#options;
+    const found = await readOne(context, 'job-run', [service, run]);
+    if (!found) throw notFound(context, 'job-run', [service, run], await listKind(context, 'job-run'));
+    return tasksOf(entryOf(found)?.record as JobRun | undefined);
+  }
+
+  #begin({ instance_id, node_id, service }: PlacedInstance, query: LogQuery): void {
+    const { after, context, merger } = this.#options;
+    const instance = { service, instance_id, node_id };
+    const key = keyOf(context.clusterId, 'instance', service, instance_id);
+    const name = `${node_id} ${key}`;
+    if (this.#reading.has(name)) return;
+    merger.report({ type: 'instance', ...instance, merged: this.#isMerged });
+    const source = merger.open(instance, after !== undefined);
+    const position = after && Object.hasOwn(after, instance_id) ? after[instance_id] : undefined;
+    const fail = (thrown: unknown): void => {
+      this.#failed = true;
+      merger.report({ type: 'failed', ...instance, message: `${instance_id}: ${asPhotonError(thrown).explain()}` });
+    };
+    this.#reading.set(
+      name,
+      this.#read(instance, key, position === undefined ? query : continued(query, position), source)
+        .catch(fail)
+        .finally(source.close),
+    );
+  }
+
+  async #read(instance: PlacedInstance, key: string, first: LogQuery, source: MergerInput): Promise<void> {
+    const { agents, context, merger, mirror } = this.#options;
+    const { clock, signal } = context;
+    let query = first;
+    let silentSinceMs: number | undefined;
+    while (!signal.aborted) {
+      // Asked first: the last lines are complete only after the record is deleted.
+      const isGone = !mirror.get(key);
+      let hasMore = false;
+      let inTime = clock.deadline(mostSilentMs, source.live);
+      try {
+        for await (const items of agents.logs(instance, query, signal)) {
+          inTime();
+          for (const item of items) {
+            await source.put(item);
+            if (signal.aborted) return;
+            if (!('at' in item)) continue;
+            hasMore = true;
+            query = continued(query, item.at);
+          }
+          inTime = clock.deadline(mostSilentMs, source.live);
+        }
+        silentSinceMs = undefined;
+      } catch (thrown) {
+        const { code, message } = asPhotonError(thrown);
+        if (signal.aborted || (code === 'not_found' && !query.follow)) return;
+        if (!query.follow || !(temporary.has(code) || code === 'not_found')) throw thrown;
+        if (temporary.has(code)) {
+          if (silentSinceMs === undefined)
+            merger.report({ type: 'retrying', ...instance, message: `${instance.instance_id}: ${message}; retrying` });
+          silentSinceMs ??= clock.monotonic();
+          hasMore = clock.monotonic() - silentSinceMs < patienceMs;
+        }
+      } finally {
+        inTime();
+      }
+      if (!query.follow || (isGone && !hasMore)) return;
+      source.live();
+      await clock.sleep(againMs, signal).catch(() => undefined);
+    }
+  }
+}
+
+function continued({ follow, grep }: LogQuery, after: string): LogQuery {
+  return { follow, after, ...(grep !== undefined && { grep }) };
+}
+
+/** The last attempts of a run's tasks, also if they have ended. */
+function tasksOf(run: JobRun | undefined): PlacedInstance[] {
+  const { service = '', tasks = [] } = run ?? {};
+  return tasks.flatMap(({ instance_id, node_id }) =>
+    instance_id === undefined || node_id === undefined ? [] : [{ service, instance_id, node_id }],
+  );
+}

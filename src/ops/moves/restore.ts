@@ -1,0 +1,145 @@
+// Starts the restore of a backup, which the controller carries out as a move.
+// Guarantees: the service returns to a revision only once all moves have switched, so a restore that fails or is cancelled leaves the
+// revision as it is. If the service can't return, no move starts.
+import { PhotonError } from '#model/core/errors.ts';
+import type { Move, Service } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
+import { timeOf } from '#ops/access/audit.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { confirmedGrants } from '#ops/write/grants.ts';
+import type { Consent } from '#ops/write/grant-requests.ts';
+import { forEverMs } from '#ops/jobs/runs.ts';
+import { createMove, moveRows, type MoveStarted, startedOf } from './moves.ts';
+import { readValid, validated } from '#ops/store/change.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
+import { undoRollout, undoTarget, withRevision } from '#ops/apps/rollouts.ts';
+import { checkVersions, readVersions } from '#ops/write/secret-versions.ts';
+import { type Wait, waitRows } from '#ops/store/wait-rows.ts';
+import { createContext } from '#plan/core/cluster/context.ts';
+import { recordedRevisions } from '#plan/apps/rollouts/requested-revision.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/move-record.ts';
+import { requestRestore, type RestoreRequest } from '#plan/moves/restore-request.ts';
+import { slotsNamed } from '#ops/backups/backups.ts';
+
+export interface RestoreInput {
+  /** `SERVICE` or `SERVICE/SLOT`. */
+  slots: string;
+  /** Default: the newest backup in the repository. */
+  snapshot?: string | undefined;
+  /** A time, a day, or a duration before now. */
+  at?: string | undefined;
+  /** Default: the target that has the backup. */
+  target?: string | undefined;
+  /** Default: the node with the data; if that is lost, another one. */
+  to?: string | undefined;
+  /** A new volume gets the data, and nothing stops. */
+  as?: string | undefined;
+  /** The caller confirms that the machine of a lost node is off. */
+  isMachineOff?: boolean | undefined;
+}
+
+export interface RestoreStarted {
+  service: string;
+  moves: MoveStarted[];
+}
+
+export interface RestoreRevisionInput extends Omit<RestoreInput, 'as' | 'snapshot'>, Consent {
+  /** A number or id from `rolloutHistory`. */
+  toRevision: string;
+}
+
+/**
+ * If the same restore is under way, changes nothing. Throws `not_found`, `invalid_argument`, and `unsupported` with what to do.
+ * @role operator, changes
+ */
+export async function restoreBackup(context: OpContext, input: RestoreInput): Promise<RestoreStarted> {
+  const { moves, service } = await startRestore(context, input);
+  return { service, moves };
+}
+
+/**
+ * Restores all slots of a service, returns it to a revision, and waits until it runs. If it is interrupted before that return,
+ * restored slots stay stopped until the same call completes it. Throws as `restoreBackup` and `undoRollout`.
+ * @role operator, changes
+ */
+export async function* restoreRevision(context: OpContext, input: RestoreRevisionInput): Wait {
+  const { moves, revision, service } = await startRestore(context, input, input);
+  const ids = moves.map(({ id }) => id);
+  const switched = yield* waitRows(context, moveRows(context, ids, 'switched'), forEverMs);
+  if (switched.outcome !== 'done') return switched;
+  await undoRollout(context, { ...input, service, toRevision: revision });
+  return yield* waitRows(context, moveRows(context, ids), forEverMs);
+}
+
+type Undo = Pick<RestoreRevisionInput, 'toRevision'> & Consent;
+
+/** Returns the id of the revision. Throws as `undoRollout`, and writes nothing. */
+async function checkUndo(context: OpContext, tables: ClusterTables, before: Service, undo: Undo): Promise<string> {
+  const revisions = recordedRevisions(tables, before.name);
+  const target = undoTarget(before, revisions, undefined, undo.toRevision);
+  const record = withRevision(before, target, revisions);
+  checkVersions(record, await readVersions(context, [record]), target);
+  const key = keyOf(context.clusterId, 'service', before.name);
+  await confirmedGrants(context, [{ kind: 'service', key, record, before }], { ...undo, isUndo: true });
+  return target.revision;
+}
+
+async function startRestore(
+  context: OpContext,
+  input: RestoreInput,
+  undo?: Undo,
+): Promise<RestoreStarted & { revision: string | undefined }> {
+  const { as, snapshot: id, target, to } = input;
+  if (id !== undefined && input.at !== undefined) throw new PhotonError('invalid_argument', 'an id excludes --at');
+  const at = input.at === undefined ? undefined : timestamp(timeOf(input.at, context.clock.now(), '--at'));
+  const { service: name, slot: named } = await slotsNamed(context, input.slots);
+  if (to !== undefined) await readValid(context, 'node', [to]);
+  if (target !== undefined) await readValid(context, 'backup-target', [target]);
+  const { snapshot } = await readSnapshot(context);
+  const { tables } = snapshot;
+  const service = tables.services.get(name)?.record;
+  if (!service?.run || service.kind === 'job')
+    throw new PhotonError('not_found', 'there is no such service with run, and a restore needs its image and its volumes', {
+      where: `service/${name}`,
+      next: 'Apply it first. With replicas: 0, it does not start before the restore',
+    });
+  const revision = undo && (await checkUndo(context, tables, service, undo));
+  const common = { as, at, revision, snapshot: id?.slice(0, 8), target, to, is_source_off: input.isMachineOff };
+  const underWay = movesOf(tables).flatMap(({ record }) => (hasEnded(record) ? [] : record));
+  const [planning, moves] = [createContext(snapshot), [] as Move[]];
+  for (const slot of slotsOf(tables, service, named, revision !== undefined)) {
+    const request: RestoreRequest = { ...common, service: name, slot, trigger: 'operator' };
+    // Slots may share their volumes.
+    if (moves.some((move) => concerns(move, request))) continue;
+    const move = underWay.find((one) => isSame(one, request)) ?? requestRestore(planning, request, underWay);
+    if ('advice' in move)
+      throw new PhotonError('unsupported', `can't restore ${slotName(request)}: ${move.problem}`, {
+        next: move.advice.replace(/^./, (first) => first.toUpperCase()),
+      });
+    moves.push(underWay.includes(move) ? move : validated('move', move));
+  }
+  const started: MoveStarted[] = [];
+  for (const move of moves)
+    started.push(underWay.includes(move) ? startedOf(move, false, snapshot.revision) : await createMove(context, move));
+  return { service: name, moves: started, revision };
+}
+
+/** `areAll`: a previous revision must find no slot with newer data. */
+function slotsOf({ backups, volumes }: ClusterTables, { name }: Service, named: string | undefined, areAll: boolean): number[] {
+  const known = [...((volumes.get(name) ?? backups.get(name))?.keys() ?? [])].map(Number).sort((a, b) => a - b);
+  if (named !== undefined && !(areAll && known.some((slot) => slot !== Number(named)))) return [Number(named)];
+  if (named === undefined && (areAll || known.length <= 1)) return known.length > 0 ? known : [0];
+  throw new PhotonError('invalid_argument', `${name} has data in the slots ${known.join(', ')}`, {
+    expected: areAll ? `${name}, because --to-revision restores all slots` : `SERVICE/SLOT, such as ${name}/${known[0]}`,
+  });
+}
+
+function isSame({ desired, restore, service, slot, to }: Move, request: RestoreRequest): boolean {
+  if (!restore || desired === 'cancelled' || service !== request.service || slot !== request.slot || (request.to ?? to) !== to)
+    return false;
+  const [{ snapshot, target } = {}] = restore.parts;
+  const isSameBackup = snapshot === request.snapshot && restore.at === request.at && (request.target ?? target) === target;
+  return isSameBackup && restore.as === request.as && restore.revision === request.revision;
+}

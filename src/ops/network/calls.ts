@@ -1,0 +1,60 @@
+// Lists the calls of a stack's services, and how the policies treat each.
+import { dependenciesOf } from '#model/apps/defaults.ts';
+import type { MTLSPolicy, SeenCalls, Service, ServiceInstance } from '#model/core/generated.ts';
+import { shortened } from '#model/apps/unit-names.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { documentKind } from '#ops/store/kinds.ts';
+import { entryOf, listKind } from '#ops/store/read.ts';
+import { isCalled } from '#plan/stacks/policies.ts';
+import { type CallExplanation, explainCall } from './explain.ts';
+
+/** Calls from one service to another. */
+export interface StackCall {
+  source: string;
+  target: string;
+  /** `local`: they stay in the kernel of one node. */
+  security: CallExplanation['speaks'] | 'local' | 'refused';
+  /** The rule that decides about access. */
+  rule: string;
+  /** Only if they are refused: the document for `apply` that allows them. */
+  allowing?: MTLSPolicy & { kind: string };
+}
+
+/**
+ * The calls from and to a stack that nodes have reported, or that a service declares as an upstream or a dependency.
+ * @role viewer for stacks
+ */
+export async function listCalls(context: OpContext, { stack }: { stack: string }): Promise<StackCall[]> {
+  const [found, reports, policies] = await Promise.all([
+    listKind(context, 'service'),
+    listKind(context, 'calls'),
+    listKind(context, 'policy'),
+  ]);
+  const all = found.flatMap((one) => (entryOf(one)?.record as Service | undefined) ?? []);
+  const services = new Map(all.map((one) => [one.name, one]));
+  const declared = all.flatMap((one) =>
+    [...(one.upstreams ?? []).map(({ service }) => service), ...dependenciesOf(one)].map((target) => ({ source: one.name, target })),
+  );
+  const seen = reports.flatMap((one) => (entryOf(one)?.record as SeenCalls | undefined)?.calls ?? []);
+  const pairs = [...declared, ...seen].filter(({ source, target }) => {
+    const [from, to] = [services.get(source), services.get(target)];
+    return from && to && from !== to && to.kind !== 'job' && isCalled(to) && (from.stack === stack || to.stack === stack);
+  });
+  const calls: StackCall[] = [];
+  for (const [, pair] of [...new Map(pairs.map((one) => [`${one.source} ${one.target}`, one]))].sort(([a], [b]) => (a < b ? -1 : 1))) {
+    const call = (await explainCall(context, pair, policies)) as CallExplanation;
+    const callers = call.local_node === undefined ? [] : await listKind(context, 'instance', [pair.source]);
+    const nodes = callers.map((one) => (entryOf(one)?.record as ServiceInstance | undefined)?.node_id);
+    calls.push(summarize(call, nodes.length > 0 && nodes.every((node) => node === call.local_node)));
+  }
+  return calls;
+}
+
+function summarize(call: CallExplanation, isLocal: boolean): StackCall {
+  const { source, target, environment, access, access_rule: rule, enforced, speaks } = call;
+  if (!enforced) return { source, target, security: 'plain', rule: `${target} has no sidecar` };
+  if (access === 'allow') return { source, target, security: isLocal ? 'local' : speaks, rule };
+  // Without a stack, so that the next deployment does not delete it.
+  const policy = { policy_id: shortened(`allow-${source}-to-${target}`, 63), environment, source_service: source, target_service: target };
+  return { source, target, security: 'refused', rule, allowing: { kind: documentKind('policy'), ...policy, access: 'allow' } };
+}

@@ -1,0 +1,72 @@
+// Adds people's devices to the WireGuard mesh, and deletes them. No operation sees a private key.
+import { encodeRecord } from '#model/validation/validate.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { endpointAt, isInRange, wireguardRangeOf } from '#model/network/wireguard.ts';
+import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { readValid, validated } from '#ops/store/change.ts';
+import { listKind } from '#ops/store/read.ts';
+import { recordsOf } from '#plan/core/entries.ts';
+import { assignAddress, hostsOf, peersIn } from '#plan/network/wireguard/addresses.ts';
+
+/** What a device needs for its configuration. */
+export interface AddedDevice {
+  name: string;
+  address: string;
+  /** CIDR of the mesh. */
+  range: string;
+  /** The node that the device dials, at `HOST:PORT`. */
+  via: { node_id: string; public_key: string; endpoint: string };
+  /** URLs of the dashboard in the mesh. */
+  dashboards: string[];
+  /** Addresses of the ingress nodes in the mesh. */
+  ingress: string[];
+}
+
+/**
+ * Throws `unsupported` without a mesh, `invalid_argument`, `already_exists`, and `not_found` if no controller runs on a node.
+ * @role operator, changes
+ */
+export async function addDevice(context: OpContext, { name, publicKey }: { name: string; publicKey: string }): Promise<AddedDevice> {
+  const range = wireguardRangeOf((await readValid(context, 'cluster', [])).record);
+  if (range === undefined)
+    throw new PhotonError('unsupported', 'this cluster has no WireGuard mesh', {
+      next: 'A cluster gets one from: photoncloud-ctl install --network wireguard. To reach one service: photoncloud-ctl port-forward',
+    });
+  const apis = recordsOf(await listKind(context, 'controller'), 'controller').flatMap(({ api }) => api);
+  const dashboards = apis.filter((api) => isInRange(range, hostsOf([api]).join()));
+  const ingress = recordsOf(await listKind(context, 'node'), 'node').flatMap(({ ip, roles }) => (roles?.includes('ingress') ? [ip] : []));
+  return retryOnConflict(async () => {
+    const peers = peersIn(await listKind(context, 'peer'));
+    if (peers.valid.some(({ record }) => record.type === 'device' && record.name === name))
+      throw new PhotonError('already_exists', `the device ${name} exists already`, {
+        next: `Choose another name, or first run: photoncloud-ctl peer delete ${name}`,
+      });
+    const via = peers.valid.find(({ record }) => record.type === 'node' && hostsOf(dashboards).includes(record.address))?.record;
+    if (via?.endpoint === undefined)
+      throw new PhotonError('not_found', 'no controller runs on a node of the mesh, and a device dials such a node', {
+        next: 'Start photoncloud-controller, then run the command again',
+      });
+    const { record } = assignAddress(range, peers, { type: 'device', name, public_key: publicKey, via: via.address });
+    const write = { key: keyOf(context.clusterId, 'peer', record.address), value: encodeRecord(validated('peer', record)), expect: 0 };
+    await commitAudited(context, { writes: [write] }, [{ action: 'device_added', subject: `peer/${record.address}`, reason: name }]);
+    const dialled = { node_id: via.name, public_key: via.public_key, endpoint: endpointAt(via.endpoint) };
+    return { name, address: record.address, range, via: dialled, dashboards, ingress };
+  });
+}
+
+/** Throws `not_found`. @role operator, changes */
+export async function deleteDevice(context: OpContext, { name }: { name: string }): Promise<{ name: string; address: string }> {
+  return retryOnConflict(async () => {
+    const found = peersIn(await listKind(context, 'peer')).valid.find(({ record }) => record.type === 'device' && record.name === name);
+    if (!found)
+      throw new PhotonError('not_found', `there is no device ${name}`, {
+        next: 'See: photoncloud-ctl peer list. A node leaves the mesh with: photoncloud-ctl node leave',
+      });
+    const { address } = found.record;
+    const act = { action: 'device_deleted', subject: `peer/${address}`, reason: name };
+    await commitAudited(context, { writes: [{ key: found.key, expect: found.modRevision }] }, [act]);
+    return { name, address };
+  });
+}

@@ -1,0 +1,147 @@
+// Explains how the policies treat a call between two services.
+import { targetSpecOf } from '#model/network/call-target.ts';
+import { calledProtocolOf, extraPortsOf, hasEveryPort } from '#model/network/ports.ts';
+import { meshModeOf } from '#model/network/defaults.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import type { CallTarget, ClusterMeta, MTLSPolicy, Node, Service, ServiceInstance } from '#model/core/generated.ts';
+import { nearest } from '#model/validation/did-you-mean.ts';
+import { peopleCaller, reservedService } from '#model/network/rules.ts';
+import { accessOf, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
+import { mayCallLocally, needsSidecars, readyOnOneNode } from '#plan/network/policies/local-calls.ts';
+import { anonymousOpenings, describeRule, type PolicyTarget, resolvePolicy } from '#plan/network/policies/mtls-policy.ts';
+import { anyService } from '#plan/network/policies/policy-order.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { parseWholeIds } from '#ops/store/kinds.ts';
+import { entryOf, type Found, idsOfFound, listKind, readOne } from '#ops/store/read.ts';
+import { readMeta } from './meta.ts';
+
+type Resolved = ReturnType<typeof resolvePolicy>;
+
+/** Whether a call is allowed, and by which rule. */
+export interface AccessExplanation {
+  source: string;
+  target: string;
+  environment: ClusterMeta['environment'];
+  access: 'allow' | 'deny';
+  access_rule: string;
+  warnings: string[];
+}
+
+/** Also how the call is secured: the source uses the transport in `speaks`, and the target accepts those in `accepts`. */
+export interface CallExplanation extends AccessExplanation, Pick<Resolved, 'mode' | 'speaks' | 'accepts'> {
+  mtls_required: boolean;
+  rule: string;
+  /** The target learns the identity of the caller. */
+  identified: boolean;
+  /** False if the target has no sidecar, so that nothing enforces its access. */
+  enforced: boolean;
+  /** TCP and UDP calls stay in the kernel, without encryption, if all ready instances of the target are on the caller's node. */
+  local: boolean;
+  /** The node on which that is so now. */
+  local_node?: string;
+  /** Why such calls pass the sidecars on the node that both services share. */
+  local_problem?: string;
+  /** Rules that open the target to callers without an identity. */
+  anonymous_openings: { source: string; transports: Resolved['accepts']; rule: string }[];
+}
+
+/**
+ * Evaluates the policies for a call. The source `*` is a caller without an identity. For `port-forward` only access is explained: agents
+ * always secure the connections of people. Throws `invalid_argument` for a malformed name, and `not_found` without a valid meta record.
+ * @role viewer for stacks
+ */
+export async function explainPolicy(
+  context: OpContext,
+  input: { source: string; target: string },
+): Promise<AccessExplanation | CallExplanation> {
+  return explainCall(context, input, await listKind(context, 'policy'));
+}
+
+/** As `explainPolicy`, with policies that are read already. */
+export async function explainCall(
+  context: OpContext,
+  input: { source: string; target: string },
+  policies: readonly Found[],
+): Promise<AccessExplanation | CallExplanation> {
+  const [source = '', target = ''] = [input.source, input.target].flatMap((name) => parseWholeIds('service', name));
+  const [meta, found, derived] = await Promise.all([
+    readMeta(context),
+    readOne(context, 'service', [target]),
+    readOne(context, 'call-target', [target]),
+  ]);
+  const warnings = found ? [] : [await unknownService(context, target)];
+  const isService = ![anyService, peopleCaller, reservedService].includes(source);
+  const calling = isService ? await readOne(context, 'service', [source]) : undefined;
+  if (isService && !calling) warnings.push(await unknownService(context, source));
+  // Only the controller knows whether a route asks the target for authentication.
+  const routed = derived?.ok && (derived.entry.record as CallTarget).spec?.has_routes && { has_routes: true };
+  const targetService: PolicyTarget = found && (found.ok ? { ...targetSpecOf(found.entry.record as Service), ...routed } : 'unknown');
+  const { environment } = meta;
+  const valid = policies.flatMap((one) => (entryOf(one)?.record as MTLSPolicy | undefined) ?? []);
+  const query = { environment, policies: valid, meshAccess: meshAccessOf(meta), target, targetService };
+  const accessFor = (caller: string | undefined): Pick<AccessExplanation, 'access' | 'access_rule'> => {
+    const { allowed, rule } = accessOf(query, caller);
+    return { access: allowed ? 'allow' : 'deny', access_rule: describeAccess(rule) };
+  };
+  if (source === peopleCaller) return { source, target, environment, ...accessFor(source), warnings };
+  const { mode, mtlsRequired, speaks, accepts, rule } = resolvePolicy({ ...query, source });
+  const identified = source !== anyService && speaks === 'mtls';
+  const openings = anonymousOpenings(query).map((one) => ({
+    source: one.source,
+    transports: one.transports,
+    rule: describeRule(one.rule),
+  }));
+  for (const one of openings)
+    warnings.push(
+      `${one.rule} allows calls to ${target} from anonymous callers (${one.transports.join(', ')}); to refuse them, add a strict policy for ${one.source}`,
+    );
+  const [from, to] = [calling, found].map((one) => one && (entryOf(one)?.record as Service | undefined));
+  const local = isBridged(from) && isBridged(to) && hasLocalPorts(to) && !needsSidecars(to) && mayCallLocally(query, source);
+  const node = local ? await sharedNode(context, source, target) : undefined;
+  const detour = node?.conditions?.find(({ type }) => type === 'local_calls_off');
+  const isLocal = local && node?.policy?.local_calls !== false && !detour;
+  const invalid = policies.filter(({ ok }) => !ok).flatMap(idsOfFound);
+  if (invalid.length > 0) warnings.push(`invalid policies are ignored here: ${invalid.join(', ')}`);
+  return {
+    source,
+    target,
+    environment,
+    mode,
+    mtls_required: mtlsRequired,
+    speaks,
+    accepts,
+    rule: describeRule(rule),
+    ...accessFor(identified ? source : undefined),
+    identified,
+    enforced: typeof targetService !== 'object' || targetService.mesh_mode !== 'none',
+    local: isLocal,
+    ...(node && isLocal && { local_node: node.node_id }),
+    ...(node && detour && { local_problem: `node ${node.node_id}: ${detour.message}` }),
+    anonymous_openings: openings,
+    warnings,
+  };
+}
+
+function isBridged(service: Service | undefined): service is Service {
+  return service?.run !== undefined && abilitiesOf(service.run).hasOwnNetwork && meshModeOf(service) === 'agent';
+}
+
+function hasLocalPorts(service: Service): boolean {
+  return hasEveryPort(service) || [calledProtocolOf(service), ...extraPortsOf(service).map((one) => one.protocol)].includes('tcp');
+}
+
+/** The node with all ready instances of the target, if the source runs there too. */
+async function sharedNode(context: OpContext, source: string, target: string): Promise<Node | undefined> {
+  const instancesOf = async (service: string): Promise<ServiceInstance[]> =>
+    (await listKind(context, 'instance', [service])).flatMap((one) => (entryOf(one)?.record as ServiceInstance | undefined) ?? []);
+  const [callers, called] = await Promise.all([instancesOf(source), instancesOf(target)]);
+  const id = readyOnOneNode(called)[0]?.node_id;
+  if (id === undefined || !callers.some(({ node_id: other }) => other === id)) return undefined;
+  const found = await readOne(context, 'node', [id]);
+  return found && (entryOf(found)?.record as Node | undefined);
+}
+
+async function unknownService(context: OpContext, name: string): Promise<string> {
+  const near = nearest(name, (await listKind(context, 'service')).flatMap(idsOfFound));
+  return `${context.stacks ? 'your stacks have' : 'there is'} no service ${name}${near ? `; did you mean ${near}?` : ''}`;
+}

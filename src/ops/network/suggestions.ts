@@ -1,0 +1,83 @@
+// Reads the calls that nodes have reported, and suggests policies for them.
+import type { ClusterMeta, MTLSPolicy, Service, ServiceInstance } from '#model/core/generated.ts';
+import type { Kind, RecordByKind } from '#model/core/kinds.ts';
+import { meshModeOf } from '#model/network/defaults.ts';
+import { type Suggestions, suggestPolicies } from '#plan/network/policies/suggested-policies.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { entryOf, idsOfFound, listKind } from '#ops/store/read.ts';
+import { documentKind } from '#ops/store/kinds.ts';
+import { readMeta } from './meta.ts';
+
+/** The result of `suggestMissingPolicies`. */
+export interface SuggestedPolicies {
+  /** Each document for `apply`, with the nodes that reported its calls: a node could report calls that never happened. */
+  policies: { record: MTLSPolicy & { kind: string }; nodes: string[] }[];
+  /** The existing policies allow all reported calls. */
+  all_allowed: boolean;
+  /** Callers that no policy can allow, or that may be missing. */
+  warnings: string[];
+}
+
+/** The policies that would allow the calls of the last day. Throws `not_found` without a valid meta record. @role viewer for stacks */
+export async function suggestMissingPolicies(context: OpContext): Promise<SuggestedPolicies> {
+  const found = await readSuggestions(context, await readMeta(context));
+  const policies = found.policies.map(({ policy, nodes }) => ({ record: { kind: documentKind('policy'), ...policy }, nodes: [...nodes] }));
+  const anonymous = found.anonymous.map(
+    ({ target, nodes }) =>
+      `${target} has callers without an identity on ${nodes.join(', ')}, which no policy can name: require mTLS for ${target}, and repeat the command a day later`,
+  );
+  const incomplete = describeIncomplete(found);
+  const warnings = incomplete === undefined ? anonymous : [...anonymous, incomplete];
+  return { policies, all_allowed: policies.length + anonymous.length === 0, warnings };
+}
+
+/** Policies for the calls of the last day. `written`: policies that are about to be written, which replace those in the store. */
+export async function readSuggestions(
+  context: OpContext,
+  { environment }: Pick<ClusterMeta, 'environment'>,
+  written: readonly MTLSPolicy[] = [],
+): Promise<Suggestions> {
+  const [reports, policies, instances, services] = await Promise.all([
+    recordsOf(context, 'calls'),
+    policiesWith(context, written),
+    recordsOf(context, 'instance'),
+    listKind(context, 'service'),
+  ]);
+  const meshed = new Set(
+    services.flatMap((found) => {
+      const service = entryOf(found)?.record as Service | undefined;
+      return service && meshModeOf(service) === 'agent' ? [service.name] : [];
+    }),
+  );
+  return suggestPolicies({
+    nowMs: context.clock.now(),
+    environment,
+    policies,
+    reports,
+    services: new Set(services.map((found) => idsOfFound(found)[0] ?? '')),
+    places: placesOf(instances.filter(({ service }) => meshed.has(service))),
+  });
+}
+
+/** The policies in the store after others are written. */
+export async function policiesWith(context: OpContext, written: readonly MTLSPolicy[]): Promise<MTLSPolicy[]> {
+  const existing = await recordsOf(context, 'policy');
+  return [...new Map([...existing, ...written].map((policy) => [policy.policy_id, policy])).values()];
+}
+
+/** Nodes that may have missed callers, as a sentence; undefined if there are none. */
+export function describeIncomplete({ incomplete }: Suggestions): string | undefined {
+  if (incomplete.length === 0) return undefined;
+  const nodes = incomplete.map(({ node, services }) => `${node} (${services.join(', ')})`).join(', ');
+  return `callers may be missing, as these nodes have not reported them for a whole day: ${nodes}`;
+}
+
+async function recordsOf<K extends Kind>(context: OpContext, kind: K): Promise<RecordByKind[K][]> {
+  return (await listKind(context, kind)).flatMap((found) => (entryOf(found)?.record as RecordByKind[K] | undefined) ?? []);
+}
+
+function placesOf(instances: readonly ServiceInstance[]): Map<string, Set<string>> {
+  const places = new Map<string, Set<string>>();
+  for (const { service, node_id: node } of instances) places.set(service, (places.get(service) ?? new Set()).add(node));
+  return places;
+}

@@ -1,0 +1,144 @@
+// Leads a person's connections to an app, through the agent of its node. The caller carries the bytes.
+// Guarantees: if an instance does not accept a connection, others are tried before it fails.
+import { highestPort, type TunnelRequest } from '#api/tunnel-protocol.ts';
+import { hasEveryPort } from '#model/network/ports.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service, ServiceInstance } from '#model/core/generated.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { parseIds } from '#ops/store/kinds.ts';
+import { checkExists, entryOf, findRecords, idsOfFound, listKind, notFound, readOne } from '#ops/store/read.ts';
+import { chooseInstance, isReady } from '#plan/network/tunnels/choice.ts';
+import type { Agents } from '#ops/core/agents.ts';
+
+/** Where tunnels lead. */
+export interface TunnelDestination {
+  service: string;
+  /** Absent: any ready instance of the service. */
+  instance?: string;
+  /** The port that callers of the service reach; absent if it has none, or if its record is unreadable. */
+  service_port?: number;
+  /** Set for a service of a stack that declares no port: a local port then leads to the same port of the app. */
+  same_ports?: true;
+}
+
+/** The app and the ports that a person wants to reach. */
+export interface TunnelInput {
+  /** SERVICE or INSTANCE. */
+  subject: string;
+  /** The ports to reach. Without `remote`: that of the service. */
+  ports: readonly { local?: number; remote?: number }[];
+}
+
+/**
+ * Throws `not_found`, and `invalid_argument` for an invalid port, for several instances, or if the service lacks a port that is needed.
+ * @role viewer for stacks
+ */
+export async function findTunnelDestination(context: OpContext, { ports, subject }: TunnelInput): Promise<TunnelDestination> {
+  for (const { remote = 1 } of ports)
+    if (!Number.isInteger(remote) || remote < 1 || remote > highestPort)
+      throw new PhotonError('invalid_argument', `${JSON.stringify(remote)} is not a port`, { expected: `1 to ${highestPort}` });
+  // Reads once first: an unreachable store fails at once.
+  await checkExists(context);
+  const destination = await destinationOf(context, subject);
+  const found = await readOne(context, 'service', [destination.service]);
+  const service = found && (entryOf(found)?.record as Service | undefined);
+  const port = service?.ports[service.protocol];
+  if (service && port === undefined && hasEveryPort(service) && ports.every(({ local, remote }) => remote ?? local))
+    return { ...destination, same_ports: true };
+  if (service && port === undefined && ports.some(({ remote }) => remote === undefined))
+    throw new PhotonError('invalid_argument', `the service ${destination.service} has no port`, {
+      next: `If its app listens on one, name it: photoncloud-ctl port-forward ${destination.service} :PORT`,
+    });
+  return { ...destination, ...(port !== undefined && { service_port: port }) };
+}
+
+/** Parses `db`, `service/db`, `db-0-k3f9x2`, `db/db-0-k3f9x2` and `instance/db-0-k3f9x2`. */
+async function destinationOf(context: OpContext, text: string): Promise<TunnelDestination> {
+  const isPlain = !text.includes('/');
+  if (isPlain || text.startsWith('service/')) {
+    const ids = parseIds('service', text);
+    const [service = ''] = ids;
+    if (await readOne(context, 'service', ids)) return { service };
+    const instances = isPlain ? await listKind(context, 'instance') : [];
+    const found = instances.map(idsOfFound).find((one) => one[1] === text);
+    if (found?.[0] === undefined) throw notFound(context, 'service', ids, await listKind(context, 'service'));
+    return { service: found[0], instance: text };
+  }
+  const { found, one } = await findRecords(context, 'instance', parseIds('instance', text));
+  const [service = '', instance = ''] = found[0] ? idsOfFound(found[0]) : [];
+  if (one) return { service, instance };
+  throw new PhotonError('invalid_argument', `${JSON.stringify(text)} names several instances`, { expected: 'SERVICE or INSTANCE' });
+}
+
+interface TunnelsOptions<Channel> {
+  agents: Pick<Agents<Channel>, 'checkTunnel' | 'openTunnel'>;
+  /** Those that the service has now. */
+  instances: () => readonly ServiceInstance[];
+  destination: TunnelDestination;
+}
+
+/** Instances to try for one connection: its client waits. */
+const mostTries = 3;
+
+/** Tunnels to one destination. Each call throws `not_found` if there is no instance, else the error of the last one that it tried. */
+export class Tunnels<Channel> {
+  readonly #options: TunnelsOptions<Channel>;
+  readonly #failed = new Set<string>();
+  #worked: string | undefined;
+
+  constructor(options: TunnelsOptions<Channel>) {
+    this.#options = options;
+  }
+
+  /** Throws if `open` would be refused. */
+  check(port: number | undefined, signal: AbortSignal): Promise<void> {
+    return this.#withInstance((nodeId, request) => this.#options.agents.checkTunnel(nodeId, request, signal), port, signal);
+  }
+
+  /** A channel for one connection. `port`: undefined for that of the service. */
+  open(port: number | undefined, signal: AbortSignal): Promise<Channel> {
+    return this.#withInstance((nodeId, request) => this.#options.agents.openTunnel(nodeId, request, signal), port, signal);
+  }
+
+  /** Uses the best instance that works. */
+  async #withInstance<T>(
+    use: (nodeId: string, request: TunnelRequest) => Promise<T>,
+    port: number | undefined,
+    signal: AbortSignal,
+  ): Promise<T> {
+    const isNamed = port !== undefined && port !== this.#options.destination.service_port;
+    const tried = new Set<string>();
+    let last: unknown;
+    while (tried.size < mostTries) {
+      const experience = { failed: this.#failed, ...(this.#worked !== undefined && { worked: this.#worked }) };
+      const instance = chooseInstance(this.#candidates(), experience, tried);
+      if (!instance) break;
+      const { instance_id: instanceId, service } = instance;
+      tried.add(instanceId);
+      try {
+        const result = await use(instance.node_id, { service, instanceId, ...(isNamed && { port }) });
+        this.#failed.delete(instanceId);
+        this.#worked = instanceId;
+        return result;
+      } catch (thrown) {
+        if (signal.aborted) throw thrown;
+        this.#failed.add(instanceId);
+        last = thrown;
+      }
+    }
+    throw last ?? this.#noInstance();
+  }
+
+  /** An instance that the operator has named is used in any state. */
+  #candidates(): ServiceInstance[] {
+    const { destination, instances } = this.#options;
+    const { instance } = destination;
+    return instances().filter((one) => (instance === undefined ? isReady(one) : one.instance_id === instance));
+  }
+
+  #noInstance(): PhotonError {
+    const { instance, service } = this.#options.destination;
+    if (instance !== undefined) return new PhotonError('not_found', `${instance} does not exist any more`);
+    return new PhotonError('not_found', `no instance of ${service} is ready`, { next: `To see why: photoncloud-ctl why ${service}` });
+  }
+}

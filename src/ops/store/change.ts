@@ -1,0 +1,102 @@
+// Changes one record for operations such as `rollout pause` and `node drain`.
+// Guarantees: writes only if the record has not changed since the read, keeps all other fields, and never writes an invalid record.
+import type { Entry } from '#model/store/entry.ts';
+import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import type { AnyRecord, Kind, RecordByKind } from '#model/core/kinds.ts';
+import { describeProblem } from '#model/core/problem.ts';
+import { validateInput } from '#model/validation/input.ts';
+import { type ServiceRequest, requestIn } from '#plan/apps/rollouts/request.ts';
+import { type UpdateOptions, updateRecord } from '#store/update.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { changeOf, commitAudited, commitChange, retryOnConflict } from './audited-commit.ts';
+import { sameJson } from '#model/core/json.ts';
+import { nameOf } from './kinds.ts';
+import { entryOf, type Found, listKind, notFound, readOne } from './read.ts';
+
+/** The result of an operation that changes one record. */
+export interface Changed {
+  kind: Kind;
+  id: string;
+  /** False if the record already had the desired state. */
+  changed: boolean;
+  /** The mod_revision that has the desired state. */
+  mod_revision: number;
+  /** Only of a service: a wait fails if a later change replaces this. */
+  request?: ServiceRequest;
+}
+
+/** Reads a record. If the record is missing or invalid, throws an error that names the next step. */
+export async function readValid<K extends Kind>(context: OpContext, kind: K, ids: readonly string[]): Promise<Entry<RecordByKind[K]>> {
+  const found = await readOne(context, kind, ids);
+  if (!found) throw notFound(context, kind, ids, await listKind(context, kind));
+  return validOf(found, kind, ids);
+}
+
+function validOf<K extends Kind>(found: Found, kind: K, ids: readonly string[]): Entry<RecordByKind[K]> {
+  const entry = entryOf(found);
+  if (entry) return entry as Entry<RecordByKind[K]>;
+  const [problem] = found.ok ? [] : found.invalid.problems;
+  throw new PhotonError('invalid_record', `is invalid: ${problem?.path ?? '$'} ${problem?.message ?? ''}`, {
+    where: nameOf(kind, ids),
+    next: `Fix it first: photoncloud-ctl edit ${kind} ${ids.join('/')}`,
+  });
+}
+
+/** Validates a record that is made from the input of an operation. Throws `invalid_argument`. */
+export function validated<K extends Kind>(kind: K, record: RecordByKind[K]): RecordByKind[K] {
+  const result = validateInput(kind, record);
+  if (result.ok) return result.record;
+  throw new PhotonError('invalid_argument', `the options give an invalid record: ${result.problems.map(describeProblem).join('; ')}`);
+}
+
+/** Throws `invalid_record` if a changed record is invalid. */
+export function checkChange(kind: Kind, ids: readonly string[], next: AnyRecord): void {
+  const checked = validateRecord(kind, next, { unknownFields: 'keep' });
+  if (checked.ok) return;
+  const problems = checked.problems.map(({ path, message }) => `${path} ${message}`).join('; ');
+  throw new PhotonError('invalid_record', `this change would make the record invalid: ${problems}`, { where: nameOf(kind, ids) });
+}
+
+/** Changes a record with its audit record; may call `change` several times. Throws `not_found`, `invalid_record`, and as `write`. */
+export async function changeRecord<K extends Kind>(
+  context: OpContext,
+  kind: K,
+  ids: readonly string[],
+  change: (record: RecordByKind[K]) => RecordByKind[K],
+  write: UpdateOptions['write'] = (one, text) => commitChange(context, one, text),
+): Promise<Changed> {
+  const all = await listKind(context, kind);
+  const key = keyOf(context.clusterId, kind, ...ids);
+  let next!: AnyRecord;
+  const { before, changed, revision } = await updateRecord(
+    context.store,
+    key,
+    (kv) => {
+      const parsed = kv && parseEntry(context.clusterId, kv);
+      if (!kv || !parsed) throw notFound(context, kind, ids, all);
+      const current = validOf(parsed, kind, ids).record;
+      next = change(current);
+      if (sameJson(current, next)) return { keep: true };
+      checkChange(kind, ids, next);
+      return { put: encodeRecord(next), ...(kv.lease !== '0' && { lease: kv.lease }) };
+    },
+    { write },
+  );
+  const request = kind === 'service' && { request: requestIn(next as Service) };
+  return { kind, id: ids.join('/'), changed, mod_revision: changed ? revision : (before?.modRevision ?? revision), ...request };
+}
+
+/** Creates or replaces a record; without `value` it deletes the record. Returns whether there was one. */
+export function writeNamed(context: OpContext, kind: Kind, name: string, value?: string): Promise<boolean> {
+  const key = keyOf(context.clusterId, kind, name);
+  return retryOnConflict(async () => {
+    const { kv } = await context.store.get(key);
+    const write = { key, expect: kv?.modRevision ?? 0, ...(value !== undefined && { value }) };
+    if (kv || value !== undefined) await commitAudited(context, { writes: [write] }, [changeOf(context, write, kv?.value)]);
+    return kv !== undefined;
+  });
+}

@@ -1,0 +1,168 @@
+// Reads records from the store, and turns them into documents.
+import type { Entry, InvalidRecord, ParsedEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service } from '#model/core/generated.ts';
+import { idFields, isReportedKind, keyOf, prefixOf, type ReportedKind, reportsPrefix, root } from '#model/core/keys.ts';
+import type { AnyRecord, Kind, RecordByKind } from '#model/core/kinds.ts';
+import { withRunSpecs } from '#model/apps/run-specs.ts';
+import { nearest } from '#model/validation/did-you-mean.ts';
+import { schemaOf } from '#model/validation/schema.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import type { KeyValue } from '#platform/ports.ts';
+import { readJoined } from '#store/assignments.ts';
+import { documentKind, nameOf } from './kinds.ts';
+
+/** A valid or invalid record. */
+export type Found = ParsedEntry;
+
+/** Throws if the cluster does not exist. Otherwise a typo in --cluster would stay unnoticed. */
+export async function checkExists({ store, clusterId }: OpContext): Promise<void> {
+  if ((await store.get(keyOf(clusterId, 'cluster'))).kv) return;
+  // A client with access to only one cluster can't list the others.
+  const { kvs } = await store.list(`${root}/`, { keysOnly: true }).catch(() => ({ kvs: [] }));
+  const keys = new Set(kvs.map(({ key }) => key));
+  const ids = new Set(kvs.map(({ key }) => key.slice(root.length + 1).split('/')[0] ?? ''));
+  const known = [...ids].filter((id) => keys.has(keyOf(id, 'cluster')));
+  throw new PhotonError('invalid_argument', `cluster ${clusterId} has no meta record, so no controller manages it`, {
+    ...(known.length > 0 && { expected: `one of ${known.join(', ')}` }),
+    next: 'Check --cluster, or create the cluster: photoncloud-ctl init --environment ENV',
+  });
+}
+
+/** All records of a kind, or those below the given ids, sorted by key. */
+export async function listKind(context: OpContext, kind: Kind, ids: readonly string[] = []): Promise<Found[]> {
+  const { store, clusterId } = context;
+  if (isReportedKind(kind)) return listReported(context, kind, ids);
+  if (ids.length === idFields(kind).length) {
+    const found = await readOne(context, kind, ids);
+    return found ? [found] : [];
+  }
+  // The run specs of a service are beside its assignments.
+  const { kvs } = await store.list(prefixOf(clusterId, kind, ...(kind === 'assignment' ? ids.slice(0, 1) : ids)));
+  // Other kinds may share the prefix.
+  return (await parseAll(context, kvs)).filter((found) => isAmong(found, kind, ids));
+}
+
+function isAmong(found: Found, kind: Kind, ids: readonly string[]): boolean {
+  return kindOfFound(found) === kind && ids.every((id, at) => idsOfFound(found)[at] === id);
+}
+
+/** The records among these values, which must include the run specs of their assignments. Thousands of them do not block the event loop. */
+export async function parseAll({ clusterId, giveWay }: OpContext, kvs: readonly KeyValue[]): Promise<Found[]> {
+  const all: Found[] = [];
+  for (const kv of kvs) {
+    if (giveWay) await giveWay();
+    const found = parseEntry(clusterId, kv);
+    if (found) all.push(found);
+  }
+  return withRunSpecs(clusterId, all);
+}
+
+/** Prefixes of the records of a kind that agents write. Controllers write events too. */
+export function reportedPrefixes(clusterId: string, kind: ReportedKind, ids: readonly string[] = []): string[] {
+  return [...(kind === 'event' ? [prefixOf(clusterId, kind, ...ids)] : []), reportsPrefix(clusterId)];
+}
+
+async function listReported(context: OpContext, kind: ReportedKind, ids: readonly string[]): Promise<Found[]> {
+  const { store, clusterId } = context;
+  const lists = await Promise.all(reportedPrefixes(clusterId, kind, ids).map((prefix) => store.list(prefix)));
+  const all = await parseAll(
+    context,
+    lists.flatMap(({ kvs }) => kvs),
+  );
+  return all.filter((found) => isAmong(found, kind, ids));
+}
+
+/** Returns the valid services. */
+export async function readServices(context: OpContext): Promise<Service[]> {
+  return (await listKind(context, 'service')).flatMap((found) => (entryOf(found)?.record as Service | undefined) ?? []);
+}
+
+/** One record; undefined if it does not exist. */
+export async function readOne(
+  context: Pick<OpContext, 'clusterId' | 'store'>,
+  kind: Kind,
+  ids: readonly string[],
+): Promise<Found | undefined> {
+  return readJoined(context, keyOf(context.clusterId, kind, ...ids));
+}
+
+/** Finds records by their first ids, their whole id, or only the last part of it. `one`: the argument identifies a single record. */
+export async function findRecords(context: OpContext, kind: Kind, ids: readonly string[]): Promise<{ found: Found[]; one: boolean }> {
+  const found = await listKind(context, kind, ids);
+  if (found.length > 0) return { found, one: ids.length === idFields(kind).length };
+  const all = await listKind(context, kind);
+  const [last = ''] = ids.slice(-1);
+  const byLast = ids.length === 1 ? all.filter((candidate) => idsOfFound(candidate).at(-1) === last) : [];
+  if (byLast.length > 0) return { found: byLast, one: byLast.length === 1 };
+  const isOfService = ids.length === 1 && idFields(kind).length > 1 && idFields(kind)[0] === 'service';
+  if (isOfService && (await readOne(context, 'service', ids)))
+    throw new PhotonError(
+      'not_found',
+      `${last} has no ${kind}s`,
+      kind === 'instance' ? { next: `To see why: photoncloud-ctl why ${last}` } : {},
+    );
+  throw notFound(context, kind, ids, all);
+}
+
+/** The `not_found` error for a record, with the nearest id among `among`. `ifNone`: the advice if `among` is empty. */
+export function notFound(
+  { clusterId }: OpContext,
+  kind: Kind,
+  ids: readonly string[],
+  among: readonly Found[],
+  ifNone = `This cluster has no ${kind}: check --cluster`,
+): PhotonError {
+  // An incomplete id is the first part of an id, or the last one.
+  const known = among.map(idsOfFound).flatMap((all) => [all.slice(0, ids.length).join('/'), all.at(-1) ?? '']);
+  const near = nearest(ids.join('/'), known);
+  return new PhotonError('not_found', `there is no ${nameOf(kind, ids)} in cluster ${clusterId}${near ? `; did you mean ${near}?` : ''}`, {
+    ...(among.length === 0 && { next: ifNone }),
+  });
+}
+
+/** The kind of a record, valid or not. */
+export function kindOfFound(found: Found): Kind {
+  return found.ok ? found.kind : found.invalid.kind;
+}
+
+/** The ids in a record's key, in their order. */
+export function idsOfFound(found: Found): string[] {
+  return Object.values(found.ok ? found.ids : found.invalid.ids);
+}
+
+/** The entry of a valid record, typed for code that handles all kinds alike. */
+export function entryOf(found: Found): Entry<AnyRecord> | undefined {
+  return found.ok ? found.entry : undefined;
+}
+
+/** An entry as a document: `kind`, the fields in the order of the schema, and the mod_revision of the read. */
+export function documentOf(kind: Kind, entry: Pick<Entry<AnyRecord>, 'record' | 'modRevision'>): Record<string, unknown> {
+  const fields = entry.record as unknown as Record<string, unknown>;
+  const order = Object.keys(schemaOf(kind).properties ?? {});
+  const names = [...order.filter((name) => Object.hasOwn(fields, name)), ...Object.keys(fields).filter((name) => !order.includes(name))];
+  const title = kind === 'service' && fields['kind'] === 'job' ? 'Job' : documentKind(kind);
+  const document: Record<string, unknown> = kind === 'event' ? {} : { kind: title };
+  // A service's own field `kind` is already part of the document's `kind`: Service or Job.
+  for (const name of names) if (kind !== 'service' || name !== 'kind') document[name] = fields[name];
+  document['mod_revision'] = entry.modRevision;
+  return document;
+}
+
+/** The inverse of `documentOf`, for reading fields: the result keeps `mod_revision`, and the `kind` of other documents. */
+export function recordOfDocument<K extends Kind>(kind: K, document: object): RecordByKind[K] {
+  if (kind !== 'service') return document as RecordByKind[K];
+  const { kind: title, ...fields } = document as Record<string, unknown>;
+  return (title === 'Job' ? { ...fields, kind: 'job' } : fields) as unknown as RecordByKind[K];
+}
+
+/** The document that is printed for an invalid record. */
+export function invalidDocument({ kind, key, modRevision, problems, text }: InvalidRecord): Record<string, unknown> {
+  return { kind: documentKind(kind), key, invalid: true, problems, ...(text !== undefined && { text }), mod_revision: modRevision };
+}
+
+/** The document of a record, valid or not. */
+export function printable(found: Found): Record<string, unknown> {
+  return found.ok ? documentOf(found.kind, found.entry) : invalidDocument(found.invalid);
+}

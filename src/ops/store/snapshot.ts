@@ -1,0 +1,60 @@
+// Reads the cluster once as a controller sees it, so that operations can run the planner without writing.
+import { cronSchedules } from '#platform/time/cron.ts';
+import type { KeyValue } from '#platform/ports.ts';
+import type { Entry, ParsedEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
+import type { Event } from '#model/core/generated.ts';
+import { clusterPrefix, leaderKey } from '#model/core/keys.ts';
+import { type ClusterSnapshot, type ClusterTables, emptyTables, putParsed } from '#plan/core/cluster/snapshot.ts';
+import { memoryOfRecords } from '#plan/explain/why/why.ts';
+import { holdCluster, type OpContext } from '#ops/core/context.ts';
+import { parseAll } from './read.ts';
+
+/** All records of the cluster, as they are stored and parsed. */
+export function readCluster(context: OpContext): Promise<{ kvs: KeyValue[]; revision: number; all: ParsedEntry[] }> {
+  return holdCluster(context, async () => {
+    const { kvs, revision } = await context.store.list(clusterPrefix(context.clusterId));
+    return { kvs, revision, all: await parseAll(context, kvs) };
+  });
+}
+
+/** `leader`: the value of the leader key. */
+export async function readSnapshot(
+  context: OpContext,
+): Promise<{ all: ParsedEntry[]; snapshot: ClusterSnapshot; events: Entry<Event>[]; leader: string | undefined }> {
+  const { clock, clusterId } = context;
+  const { all, kvs, revision } = await readCluster(context);
+  const tables = emptyTables(clusterId);
+  const events: Entry<Event>[] = [];
+  for (const parsed of all) {
+    if (parsed.ok && parsed.kind === 'event') events.push(parsed.entry);
+    else putParsed(tables, parsed);
+  }
+  const [nowMs, monotonicMs] = [clock.now(), clock.monotonic()];
+  const leader = kvs.find(({ key }) => key === leaderKey(clusterId));
+  const memory = memoryOfRecords(tables, events, leader?.createRevision, { nowMs, monotonicMs });
+  const snapshot = { revision, nowMs, monotonicMs, nonce: 'why', newUid: 'preview0', schedules: cronSchedules, tables, memory };
+  return { all, snapshot: { ...snapshot, isPartial: context.stacks !== undefined }, events, leader: leader?.value };
+}
+
+/** Builds tables from a mirror. Parses a record only if it has changed. */
+export function tableReader(
+  clusterId: string,
+  prefixes: readonly string[],
+): (mirror: { entries(prefix: string): Iterable<KeyValue> }) => ClusterTables {
+  let known = new Map<string, { modRevision: number; parsed: ParsedEntry | undefined }>();
+  return (mirror) => {
+    const tables = emptyTables(clusterId);
+    const now: typeof known = new Map();
+    for (const prefix of prefixes) {
+      for (const kv of mirror.entries(prefix)) {
+        const before = known.get(kv.key);
+        const one = before?.modRevision === kv.modRevision ? before : { modRevision: kv.modRevision, parsed: parseEntry(clusterId, kv) };
+        now.set(kv.key, one);
+        if (one.parsed) putParsed(tables, one.parsed);
+      }
+    }
+    known = now;
+    return tables;
+  };
+}

@@ -1,0 +1,103 @@
+// Waits until the records of a cluster show that a change is complete.
+// Guarantees: evaluates only after all watched records are listed. Reports an unreachable store and waits for it.
+import { sameJson } from '#model/core/json.ts';
+import { covers, leaderKey } from '#model/core/keys.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { type StoreEvent, stream, withMirror } from '#ops/core/stream.ts';
+import type { Mirror } from '#store/mirror.ts';
+import type { Progress } from '#plan/apps/rollouts/progress.ts';
+
+/** One thing to wait for. */
+export interface Row {
+  name: string;
+  /** The argument of `why` that explains it. */
+  about?: string;
+  /** The service whose output may explain a failure. */
+  service?: string;
+  evaluate: (mirror: Mirror) => Progress;
+}
+
+/** Rows, and the prefixes of the records that they depend on. */
+export interface Rows {
+  rows: Row[];
+  watched: string[];
+}
+
+/** `progress` has every row, in the same order each time. */
+export type WaitEvent = { type: 'progress'; rows: (Progress & { name: string })[] } | StoreEvent;
+
+/** How a wait ended. */
+export interface WaitResult {
+  outcome: 'done' | 'failed' | 'timed_out' | 'interrupted';
+  /** The first row that failed, else the first that is blocked, else the first that still waits. */
+  pending?: { about?: string; advice?: string };
+  /** The services that failed or are blocked; after a timeout, all that are not done. */
+  unfinished?: string[];
+  /** Why nothing could progress until the timeout. */
+  cause?: 'store_unreachable' | 'no_leader';
+}
+
+export type Wait = AsyncGenerator<WaitEvent, WaitResult>;
+
+/** Waits until every row is done, one fails, or `timeoutMs` has passed. Throws nothing. */
+export function waitRows(context: OpContext, { rows, watched }: Rows, timeoutMs: number): Wait {
+  return stream(context.signal, async (emit, signal) => {
+    // The prefixes of a mirror must not overlap.
+    const prefixes = [...new Set(watched)].filter((one) => !watched.some((other) => other !== one && covers(other, one)));
+    const result = await withMirror(context, prefixes, emit, (mirror) =>
+      evaluateRows({ ...context, signal }, mirror, rows, timeoutMs, emit),
+    );
+    if (result.outcome !== 'timed_out' || result.cause) return result;
+    const leader = await context.store.get(leaderKey(context.clusterId)).catch(() => undefined);
+    return leader && !leader.kv ? { ...result, cause: 'no_leader' } : result;
+  });
+}
+
+async function evaluateRows(
+  { clock, signal }: OpContext,
+  mirror: Mirror,
+  rows: readonly Row[],
+  timeoutMs: number,
+  emit: (event: WaitEvent) => void,
+): Promise<WaitResult> {
+  const { promise, resolve } = Promise.withResolvers<WaitResult['outcome']>();
+  let isListed = false;
+  let all: (Progress & { name: string })[] = [];
+  const evaluate = (): void => {
+    if (!isListed) return;
+    const next = rows.map((row) => ({ name: row.name, ...row.evaluate(mirror) }));
+    if (!sameJson(all, next)) emit({ type: 'progress', rows: next });
+    all = next;
+    if (all.some(({ state }) => state === 'failed')) resolve('failed');
+    else if (all.every(({ state }) => state === 'done')) resolve('done');
+  };
+  mirror.ready.then(
+    () => {
+      isListed = true;
+      evaluate();
+    },
+    () => undefined,
+  );
+  const changes = mirror.onChange(evaluate);
+  const timer = clock.after(timeoutMs, () => resolve('timed_out'));
+  const interrupt = (): void => resolve('interrupted');
+  if (signal.aborted) interrupt();
+  signal.addEventListener('abort', interrupt);
+  const outcome = await promise;
+  signal.removeEventListener('abort', interrupt);
+  timer.cancel();
+  changes.cancel();
+  const isUnreachable = outcome === 'timed_out' && mirror.state() !== 'live';
+  const open = rows.map((row, at) => ({ ...row, ...all[at] })).filter(({ state }) => state !== 'done');
+  const blocked = open.filter(({ advice, state }) => state === 'failed' || advice !== undefined);
+  const first = blocked.find(({ state }) => state === 'failed') ?? blocked[0] ?? open[0];
+  const unfinished = (outcome === 'failed' ? blocked : open).flatMap(({ service }) => service ?? []);
+  return {
+    outcome,
+    ...(first && {
+      pending: { ...(first.about !== undefined && { about: first.about }), ...(first.advice !== undefined && { advice: first.advice }) },
+    }),
+    ...(unfinished.length > 0 && { unfinished }),
+    ...(isUnreachable && { cause: 'store_unreachable' }),
+  };
+}

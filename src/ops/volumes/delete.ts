@@ -1,0 +1,144 @@
+// Deletes a volume with its data, through the agents of its nodes.
+// Guarantees: deletes nothing while a service uses the volume, or while one of its nodes does not answer. The volume records change only after
+// the data is gone, so that a repeated command completes an interrupted one.
+import { encodeRecord } from '#model/validation/validate.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { Volume } from '#model/core/generated.ts';
+import { machineOf } from '#plan/nodes/node-health.ts';
+import { isLeftBehind, type VolumeRow } from '#plan/explain/usage/volume-rows.ts';
+import { type Agents, type AgentsContext, withAgents } from '#ops/core/agents.ts';
+import { changeOf, commitAudited } from '#ops/store/audited-commit.ts';
+import { refuseNewerCluster } from '#store/format-guard.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { nameOf } from '#ops/store/kinds.ts';
+import { bytesText } from '#model/core/bytes.ts';
+import { checkExists } from '#ops/store/read.ts';
+import { withoutCopies } from '#plan/volumes/copies.ts';
+import { releaseVolumeCommand } from '#model/core/commands.ts';
+import { readVolumes, rowsNamed, type Volumes } from './read.ts';
+
+/** Selects the volume, and confirms its deletion. */
+export interface DeleteVolumeInput {
+  name: string;
+  /** Only on this node. */
+  node?: string | undefined;
+  /** Confirms that the data is deleted for good. Without it, the error says how much data that is. */
+  force?: boolean | undefined;
+}
+
+/** One copy of a volume that was deleted. */
+export interface DeletedVolume {
+  volume: string;
+  node_id: string;
+  action: 'deleted';
+}
+
+/**
+ * Throws `not_found`; `unsupported` with the reason if it refuses, and then nothing is deleted; `conflict` if a container uses the volume
+ * or a record has changed meanwhile; and the errors of `Agents`.
+ * @role operator for stacks, changes
+ */
+export async function deleteVolume(context: AgentsContext, input: DeleteVolumeInput): Promise<DeletedVolume[]> {
+  await checkExists(context);
+  // Agents delete the data before any record is written.
+  await refuseNewerCluster(context.store, context.clusterId);
+  return withAgents(context, (agents) => deleteThrough(context, agents, input));
+}
+
+async function deleteThrough(context: OpContext, agents: Agents, { force, name, node }: DeleteVolumeInput): Promise<DeletedVolume[]> {
+  const found = await readVolumes(context, agents);
+  const named = rowsNamed(found, name);
+  const rows = named.filter((row) => node === undefined || row.node_id === node);
+  const problem = found.problems.get(node ?? '');
+  if (rows.length === 0 && problem !== undefined)
+    throw new PhotonError('api_unreachable', `could not ask ${node} for the volume ${name}: ${problem}`, {
+      next: `To see the cause: photoncloud-ctl why node/${node}`,
+    });
+  if (rows.length === 0) throw new PhotonError('not_found', `there is no volume ${name} on ${node}`);
+  // Several agents may use the engine of one machine.
+  const machines = new Set(rows.map((row) => machineOf(found.tables, row.node_id)));
+  const outdated = named.find((row) => isLeftBehind(row) && row.services.length === 0);
+  if (node === undefined && outdated && named.some((row) => row.services.length > 0))
+    stopAt(
+      outdated,
+      'a service uses the current copy',
+      `To delete only this one: photoncloud-ctl volume delete ${name} --node ${outdated.node_id}`,
+    );
+  for (const row of named) if (machines.has(machineOf(found.tables, row.node_id))) refuseUsed(row, found);
+  for (const row of rows) refuse(row, found);
+  if (force !== true) {
+    const what = rows.map((row) => `${row.size_bytes === undefined ? 'its data' : bytesText(row.size_bytes)} on ${row.node_id}`).join(', ');
+    const only = node === undefined ? '' : ` --node ${node}`;
+    const unique = rows.some(({ mark }) => mark === 'diverged') ? ', with writes that no other copy or backup may have' : '';
+    throw new PhotonError('unsupported', `this deletes ${what} for good${unique}`, {
+      where: `volume ${name}`,
+      next: `To confirm: photoncloud-ctl volume delete ${name}${only} --force`,
+    });
+  }
+  for (const row of rows) {
+    await deleteAt(context, agents, row);
+    await forget(context, found, row);
+  }
+  return rows.map((row) => ({ volume: name, node_id: row.node_id, action: 'deleted' }));
+}
+
+function stopAt({ node_id: node, volume }: VolumeRow, problem: string, next: string): never {
+  throw new PhotonError('unsupported', problem, { where: `volume ${volume} on ${node}`, next });
+}
+
+/** Throws if a service uses the volume, or may use it. */
+function refuseUsed(row: VolumeRow, { tables }: Volumes): void {
+  const { in_use: isUsed, node_id: node, services, volume } = row;
+  // The agent then removes only the mark, once the directory is gone.
+  if (volume.startsWith('/') && row.mark === undefined)
+    stopAt(row, 'it is a directory of the machine, which PhotonCloud never deletes', `Delete its files on ${node}`);
+  if (services.length > 0) {
+    const [first = ''] = services;
+    stopAt(
+      row,
+      `${services.join(', ')} ${services.length === 1 ? 'uses' : 'use'} it`,
+      `Delete the service first: photoncloud-ctl delete service ${first} --wait; or remove the volume from its record`,
+    );
+  }
+  const invalid = [...tables.invalid.values()].find(({ kind }) => kind === 'service' || kind === 'assignment');
+  if (invalid) {
+    const name = nameOf(invalid.kind, Object.values(invalid.ids));
+    stopAt(row, `nothing was deleted, because ${name} is invalid and may use it`, 'Fix or delete this record first');
+  }
+  if (isUsed) stopAt(row, 'an instance that uses it has not ended yet', 'Run the command again in a while');
+}
+
+/** Throws if the agent of its node does not answer, or did not create the volume. */
+function refuse(row: VolumeRow, { problems, tables }: Volumes): void {
+  const { is_own: isOwn, node_id: node, volume } = row;
+  const problem = tables.nodes.has(node) ? problems.get(node) : 'the record of its node is missing or invalid';
+  if (problem !== undefined)
+    stopAt(
+      row,
+      `nothing was deleted, because the node can't be asked: ${problem}`,
+      tables.nodes.has(node)
+        ? `Run the command again when that is fixed. To see the cause: photoncloud-ctl why node/${node}`
+        : `If the node is deleted, release its data: ${releaseVolumeCommand(...row.data_of)}`,
+    );
+  if (isOwn === false && !(row.mark && volume.startsWith('/')))
+    stopAt(row, 'PhotonCloud did not create it, so it does not delete it', `Delete it on ${node}: docker volume rm ${volume}`);
+}
+
+async function deleteAt(context: OpContext, agents: Agents, { node_id: node, volume }: VolumeRow): Promise<void> {
+  await agents.deleteVolume(node, volume, context.signal).catch((thrown: unknown) => {
+    // An earlier command, or another program, has deleted it.
+    if (asPhotonError(thrown).code !== 'not_found') throw thrown;
+  });
+}
+
+/** Removes the volume from the records of the data on its node. */
+async function forget(context: OpContext, { tables }: Volumes, { node_id: node, volume }: VolumeRow): Promise<void> {
+  const entries = [...tables.volumes.values()].flatMap((row) => [...row.values()]);
+  const concerned = entries.filter(({ record }) => record.node_id === node && record.sources.includes(volume));
+  for (const { key, modRevision, record } of concerned) {
+    const sources = record.sources.filter((source) => source !== volume);
+    const next: Volume = { ...withoutCopies(record, [volume]), sources };
+    const write = { key, expect: modRevision, ...(sources.length > 0 && { value: encodeRecord(next) }) };
+    await commitAudited(context, { writes: [write] }, [changeOf(context, write, encodeRecord(record))]);
+  }
+}

@@ -1,0 +1,77 @@
+// Reads the volumes of the cluster: from the records, and their sizes from the agents.
+// Guarantees: a node that does not answer delays the others by a few seconds at most.
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { type VolumeRow, volumeRows } from '#plan/explain/usage/volume-rows.ts';
+import type { NodeVolume } from '#plan/volumes/report.ts';
+import { type Agents, type AgentsContext, type UnansweredEvent, withAgents, withTimeLimit } from '#ops/core/agents.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { checkExists } from '#ops/store/read.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
+
+/** Why some sizes are absent: a node did not answer, or its agent is still `measuring`. */
+export type VolumeEvent = UnansweredEvent | { type: 'measuring'; message: string };
+
+/** The volumes of a cluster, with the records that they were read from. */
+export interface Volumes {
+  rows: VolumeRow[];
+  tables: ClusterTables;
+  /** Why a node has not answered, by node. */
+  problems: ReadonlyMap<string, string>;
+}
+
+/** An agent needs three seconds if it measures a size. */
+const answerMs = 8000;
+
+/** The volumes of all nodes, sorted by name and node. Throws `api_denied`. @role viewer for stacks */
+export function listVolumes(context: AgentsContext): AsyncGenerator<VolumeEvent, VolumeRow[]> {
+  return selectVolumes(context, ({ rows }) => rows);
+}
+
+/** The volume on each node that has it. Throws as `rowsNamed`, and `api_denied`. @role viewer for stacks */
+export function showVolume(context: AgentsContext, { name }: { name: string }): AsyncGenerator<VolumeEvent, VolumeRow[]> {
+  return selectVolumes(context, (found) => rowsNamed(found, name));
+}
+
+async function* selectVolumes(context: AgentsContext, select: (found: Volumes) => VolumeRow[]): AsyncGenerator<VolumeEvent, VolumeRow[]> {
+  await checkExists(context);
+  const found = await withAgents(context, (agents) => readVolumes(context, agents));
+  const rows = select(found);
+  for (const [node, problem] of found.problems)
+    yield { type: 'unanswered', node_id: node, message: `the sizes on ${node} are unknown: ${problem}` };
+  const pending = rows.filter((row) => row.is_own !== undefined && row.size_bytes === undefined && !found.problems.has(row.node_id));
+  if (pending.some((row) => row.in_use || row.is_own))
+    yield { type: 'measuring', message: 'some sizes are still being measured: run the command again in a while' };
+  return rows;
+}
+
+/** Asks all nodes at the same time, and then reads the records. */
+export async function readVolumes(context: OpContext, agents: Agents): Promise<Volumes> {
+  const { nodes } = (await readSnapshot(context)).snapshot.tables;
+  const reports = new Map<string, NodeVolume[]>();
+  const problems = new Map<string, string>();
+  await Promise.all(
+    [...nodes.keys()].map(async (node) => {
+      try {
+        reports.set(node, await withTimeLimit(context, answerMs, (signal) => agents.volumes(node, signal)));
+      } catch (thrown) {
+        problems.set(node, asPhotonError(thrown).message);
+      }
+    }),
+  );
+  // Answers take seconds, in which a service may have been applied.
+  const { tables } = (await readSnapshot(context)).snapshot;
+  return { rows: volumeRows(tables, reports), tables, problems };
+}
+
+/** Throws `not_found` if there is none, and `api_unreachable` if a node that has not answered may have it. */
+export function rowsNamed({ problems, rows }: Pick<Volumes, 'problems' | 'rows'>, name: string): VolumeRow[] {
+  const found = rows.filter(({ volume }) => volume === name);
+  if (found.length > 0) return found;
+  const [node, problem] = [...problems][0] ?? [];
+  if (node !== undefined)
+    throw new PhotonError('api_unreachable', `could not ask ${[...problems.keys()].join(', ')} for the volume ${name}: ${problem}`, {
+      next: `No other node has it. To see the cause: photoncloud-ctl why node/${node}`,
+    });
+  throw new PhotonError('not_found', `there is no volume ${name}`, { next: 'To see all volumes: photoncloud-ctl volume list' });
+}

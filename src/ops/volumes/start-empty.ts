@@ -1,0 +1,88 @@
+// Lets a service start although its node lacks its data.
+// Guarantees: changes no file, and abandons only the copies that an instance or `install --restore` reports as missing.
+import { PhotonError } from '#model/core/errors.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import type { Assignment, Volume } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { normalizePath } from '#model/core/path.ts';
+import { timestamp } from '#model/core/time.ts';
+import { changeOf, commitAudited } from '#ops/store/audited-commit.ts';
+import { changeRecord } from '#ops/store/change.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
+import { slotsNamed } from '#ops/backups/backups.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { withMissingPaths } from '#plan/install/recovery/total-loss.ts';
+import { copiesOf, uncheckedCopy } from '#plan/volumes/copy-ids.ts';
+import { isOnlyRead, missingCopies, withoutCopies } from '#plan/volumes/copies.ts';
+import { backupOf } from '#plan/moves/restore-request.ts';
+
+/** The volumes that are no longer expected on a node. */
+export interface StartedEmpty {
+  node_id: string;
+  volumes: string[];
+  /** The id of the last backup with that data. Later backups lack it. */
+  last_backup?: string;
+}
+
+/**
+ * `slots`: `SERVICE`, `SERVICE/SLOT`, or a path that `install --restore` has listed. Throws `invalid_argument` unless that path, or the data
+ * of exactly one of these slots, is missing.
+ * @role operator, changes
+ */
+export async function startEmpty(context: OpContext, { slots }: { slots: string }): Promise<StartedEmpty> {
+  if (slots.startsWith('/')) return abandonPath(context, slots);
+  const { service, slot } = await slotsNamed(context, slots);
+  const { tables } = (await readSnapshot(context)).snapshot;
+  const instances = [...(tables.instances.get(service)?.values() ?? [])].map(({ record }) => record);
+  const waiting = instances.filter((one) => (slot === undefined || String(one.slot) === slot) && missingCopies(one).length > 0);
+  const [first] = waiting;
+  if (!first)
+    throw new PhotonError('invalid_argument', `no instance of ${slots} reports missing data; nothing was written`, {
+      next: `See what it waits for: photoncloud-ctl why ${service}`,
+    });
+  if (waiting.some((one) => one.slot !== first.slot))
+    throw new PhotonError('invalid_argument', `several slots of ${service} lack their data`, {
+      expected: `SERVICE/SLOT, such as ${service}/${first.slot}`,
+    });
+  const { instance_id: id, node_id: node } = first;
+  const assignment = tables.assignments.get(service)?.get(keyOf(context.clusterId, 'assignment', node, service, id));
+  const volumes = missingCopies(first).filter((source) => copiesOf(assignment?.record).has(source));
+  const change = ({ key, modRevision, record }: Entry<Assignment | Volume>, next: Assignment | Volume) => ({
+    record,
+    write: { key, expect: modRevision, value: encodeRecord(next) },
+  });
+  // With the new time, an overdue backup waits for the schedule, and does not at once save the empty volume.
+  const changes = [...tables.volumes.values()]
+    .flatMap((row) => [...row.values()])
+    .filter(({ record }) => record.node_id === node && volumes.some((source) => copiesOf(record).has(source)))
+    .map((entry) => change(entry, { ...withoutCopies(entry.record, volumes), created_at: timestamp(context.clock.now()) }));
+  const read = volumes.filter((source) => assignment && isOnlyRead(tables, assignment.record, source));
+  if (assignment && read.length > 0) {
+    // The next report would add a removed identity again.
+    const copies = { ...assignment.record.copies, ...Object.fromEntries(read.map((source) => [source, uncheckedCopy])) };
+    changes.push(change(assignment, { ...assignment.record, copies }));
+  }
+  const audited = changes.map(({ record, write }) => changeOf(context, write, encodeRecord(record)));
+  if (changes.length > 0) await commitAudited(context, { writes: changes.map(({ write }) => write) }, audited);
+  const backup = backupOf(tables, { service, slot: first.slot ?? 0 });
+  const last = (backup?.saved_sources ?? backup?.sources)?.some((source) => volumes.includes(source)) && backup?.snapshots[0];
+  return { node_id: node, volumes, ...(last && { last_backup: last.id }) };
+}
+
+/** Ends the wait of all services for a bind mount that `install --restore` has found missing or empty. */
+async function abandonPath(context: OpContext, given: string): Promise<StartedEmpty> {
+  const path = normalizePath(given);
+  let node = '';
+  await changeRecord(context, 'cluster', [], (meta) => {
+    const { node_id: id = '', paths = [] } = meta.restore?.missing ?? {};
+    const others = paths.filter((one) => normalizePath(one) !== path);
+    if (others.length === paths.length)
+      throw new PhotonError('invalid_argument', `no restore of the cluster waits for ${path}; nothing was written`, {
+        expected: 'a path that install --restore has listed, SERVICE or SERVICE/SLOT',
+      });
+    node = id;
+    return withMissingPaths(meta, id, others);
+  });
+  return { node_id: node, volumes: [path] };
+}

@@ -1,0 +1,78 @@
+// Refuses changes before the first of them is written. The planner and the API enforce quotas and roles again later.
+import { encodeRecord } from '#model/validation/validate.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Quota, Service } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import type { AnyRecord, Kind } from '#model/core/kinds.ts';
+import type { Explained } from '#model/explain/reasons.ts';
+import { nextStep } from '#model/explain/advice.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { refuseScaledServer } from './database-guards.ts';
+import { entryOf, listKind } from '#ops/store/read.ts';
+import { changeBeyondQuota } from '#plan/apps/services/quotas.ts';
+import { changeBeyondSize } from '#plan/apps/services/sizes.ts';
+
+/** In one request to the API. Its checks compare records with each other, and each two services on a network have two policies. */
+const mostRecords = 5000;
+
+interface Planned {
+  kind: Kind;
+  key: string;
+  record: AnyRecord;
+  before: AnyRecord | undefined;
+}
+
+function changedOf(planned: readonly Planned[]): Planned[] {
+  return planned.filter(({ before, record }) => !sameJson(before, record));
+}
+
+/** Throws `too_large` if a controller should not check so many records for one request. */
+export function checkCount({ person }: Pick<OpContext, 'person'>, records: number): void {
+  if (!person || records <= mostRecords) return;
+  throw new PhotonError('too_large', `the input has ${records} records, and the API takes ${mostRecords} at once; nothing was written`, {
+    next: 'Split it into smaller files, stacks or networks, or use direct access to the store',
+  });
+}
+
+/** Throws `store_denied` if a role for stacks does not allow one of the changes. */
+export async function checkClaims({ stackView }: OpContext, planned: readonly Planned[]): Promise<void> {
+  await stackView?.checkWrites(changedOf(planned).map(({ key, record }) => ({ key, value: encodeRecord(record) })));
+}
+
+/** Throws `invalid_argument` if a database server would get further instances. */
+export async function checkServers(context: OpContext, planned: readonly Planned[]): Promise<void> {
+  for (const { before, kind, record } of planned)
+    if (kind === 'service') await refuseScaledServer(context, before as Service | undefined, record as Service);
+}
+
+/**
+ * Throws `invalid_argument` if a stack would exceed its quota, or if a service or a stack would be too large. `deleted`: the services that
+ * the same operation deletes.
+ */
+export async function checkQuotas(context: OpContext, planned: readonly Planned[], deleted: readonly string[] = []): Promise<void> {
+  const changed = changedOf(planned).filter(({ kind }) => kind === 'service');
+  const services = changed.map(({ record }) => record as Service);
+  for (const { before, record } of changed)
+    refuse(changeBeyondSize('service', (record as Service).name, before ? [before as Service] : [], [record as Service]));
+  const stacks = new Set(services.flatMap(({ stack }) => stack ?? []));
+  if (stacks.size === 0) return;
+  const stored = async <R>(kind: Kind): Promise<R[]> =>
+    (await listKind(context, kind)).flatMap((found) => (entryOf(found)?.record as R | undefined) ?? []);
+  const given = planned.flatMap(({ kind, record }) => (kind === 'quota' ? [record as Quota] : []));
+  const quotas = new Map([...(await stored<Quota>('quota')), ...given].map((quota) => [quota.stack, quota]));
+  const before = await stored<Service>('service');
+  const replaced = new Set([...deleted, ...services.map(({ name }) => name)]);
+  const after = [...before.filter(({ name }) => !replaced.has(name)), ...services];
+  for (const name of stacks) {
+    const isMember = ({ stack }: Service): boolean => stack === name;
+    const [quota, was, is] = [quotas.get(name), before.filter(isMember), after.filter(isMember)];
+    refuse((quota && changeBeyondQuota(quota, was, is)) ?? changeBeyondSize('stack', name, was, is));
+  }
+}
+
+function refuse(refusal: Explained | undefined): void {
+  if (!refusal) return;
+  throw new PhotonError('invalid_argument', `${refusal.message}; nothing was written`, {
+    next: nextStep(refusal.reason, {}, refusal.details),
+  });
+}

@@ -1,0 +1,44 @@
+// A record that an operation is about to write, compared with the store.
+import type { AnyRecord } from '#model/core/kinds.ts';
+import type { Difference } from '#ops/store/differences.ts';
+import type { Subject } from './grants.ts';
+import type { Written } from '#ops/store/written.ts';
+import type { WriteFacts } from './field-ownership.ts';
+import type { Manifest } from './manifest.ts';
+
+/** What a write does to its record. */
+export type Verdict = 'create' | 'update' | 'unchanged';
+
+/** The difference between a manifest and the store at the time of the read. */
+export interface Change {
+  manifest: Manifest;
+  /** The mod_revision of the read; 0 if the record does not exist. */
+  readAt: number;
+  base: AnyRecord | undefined;
+  /** Whether `base` is the stored record, and not only its valid fields. */
+  isValid: boolean;
+  record: AnyRecord;
+  verdict: Verdict;
+  differences: Difference[];
+  /** Notes for the operator, such as fields of the document that are ignored. */
+  notes: string[];
+  facts: WriteFacts;
+  /** Replaces the whole record, including the fields of controllers and agents. */
+  whole: boolean;
+}
+
+/** A change as the operator sees it before the write. */
+export interface PlannedChange extends Pick<Written, 'kind' | 'id' | 'key' | 'notes'> {
+  action: Verdict;
+  differences: Difference[];
+}
+
+/** A change as the planning of grants reads it. */
+export function subjectOf({ base, isValid, manifest: { isStored = false, key, kind, supplied = [] }, record }: Change): Subject {
+  return { kind, key, record, before: isValid ? base : undefined, isStored, supplied };
+}
+
+/** The plain data of a change. */
+export function plannedOf({ manifest: { kind, ids, key }, verdict, differences, notes }: Change): PlannedChange {
+  return { kind, id: ids.join('/'), key, action: verdict, differences, ...(notes.length > 0 && { notes }) };
+}

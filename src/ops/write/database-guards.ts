@@ -1,0 +1,46 @@
+// Refuses changes that would leave an app with an empty database or none, or warns of them.
+// Guarantees: writes nothing. Each refusal is an `invalid_argument`.
+import { PhotonError } from '#model/core/errors.ts';
+import type { Backup, Service } from '#model/core/generated.ts';
+import { compute, type OpContext } from '#ops/core/context.ts';
+import { entryOf, listKind, readServices } from '#ops/store/read.ts';
+import {
+  checkRenames,
+  deletionRefusal,
+  type Objection,
+  scaleRefusal,
+  scalesOut,
+  scalesServer,
+  scaleWarning,
+} from '#plan/databases/guards.ts';
+
+function errorOf({ message, next, service }: Objection, verb: 'written' | 'deleted'): PhotonError {
+  return new PhotonError('invalid_argument', `${message}; nothing was ${verb}`, { where: `service/${service}`, next });
+}
+
+/** Throws if the change adds instances to a database server. */
+export async function refuseScaledServer(context: OpContext, before: Service | undefined, after: Service): Promise<void> {
+  if (scalesServer(before, after)) throw errorOf(scaleRefusal(after, await readServices(context)), 'written');
+}
+
+/** Throws if one of the deleted services is a database server whose consumers stay. */
+export async function refuseServerInUse(context: OpContext, deleted: readonly string[]): Promise<void> {
+  const services = await readServices(context);
+  const refusal = await compute(context, () => deletionRefusal(deleted, services, context.stacks));
+  if (refusal) throw errorOf(refusal, 'deleted');
+}
+
+/** Returns a warning if the change adds instances to a service that holds a database. */
+export async function scaledDatabaseNote(context: OpContext, before: Service | undefined, after: Service): Promise<string | undefined> {
+  if (!scalesOut(before, after)) return undefined;
+  const found = after.run?.volumes ? await listKind(context, 'backup', [after.name]) : [];
+  const backups = found.flatMap((one) => (entryOf(one)?.record as Backup | undefined) ?? []);
+  return compute(context, () => scaleWarning(after, backups));
+}
+
+/** Throws the first refusal of `checkRenames`, or returns its warnings. */
+export async function refuseRenames(context: OpContext, stored: readonly Service[], desired: readonly Service[]): Promise<string[]> {
+  const { refusals, warnings } = await compute(context, () => checkRenames(stored, desired));
+  if (refusals[0]) throw errorOf(refusals[0], 'written');
+  return warnings.map(({ message, next, service }) => `service/${service} ${message}. ${next}`);
+}

@@ -1,0 +1,134 @@
+// Deletes records, unless the cluster still needs them.
+// Guarantees: deletes a record only if it has not changed since the read.
+import { encodeRecord } from '#model/validation/validate.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { idFields } from '#model/core/keys.ts';
+import { type Kind, kinds } from '#model/core/kinds.ts';
+import { dataOf, toStartWithout } from './warnings.ts';
+import { changeOf, commitActs } from '#ops/store/audited-commit.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { refuseServerInUse } from './database-guards.ts';
+import { GrantRecords } from './grant-records.ts';
+import type { Outcome } from '#store/commit.ts';
+import { isOperatorKind, kindOf, nameOf, parseWholeIds, idsFormat, refuseSecrets, writerOf } from '#ops/store/kinds.ts';
+import { refuseNodeInUse } from './node-in-use.ts';
+import { type Found, idsOfFound, kindOfFound, listKind, notFound, readOne } from '#ops/store/read.ts';
+import type { Written } from '#ops/store/written.ts';
+
+/** The input of `deleteRecords`. */
+export interface DeleteInput {
+  kind: string;
+  /** Whole ids, such as `web` or `web/web-0-k3f9x2`; none for the cluster's record. */
+  ids: readonly string[];
+  /** Also deletes records of controllers and agents, and records that the cluster still needs. */
+  force?: boolean;
+}
+
+/**
+ * Deletes records of one kind; `notes` in the result name data that remains. Looks up all of them first, and deletes none if it throws:
+ * `not_found`, `invalid_argument`, or `unsupported` for a volume and for a record that the cluster needs.
+ * @role deployer for stacks, changes
+ */
+export async function deleteRecords(context: OpContext, { force, ids: args, ...input }: DeleteInput): Promise<Written[]> {
+  const kind = kindOf(input.kind);
+  refuseSecrets(kind);
+  if (kind === 'volume')
+    throw new PhotonError('unsupported', 'there are two commands for volumes; nothing was deleted', {
+      where: 'delete volume',
+      next: 'To keep the data and let the next instance start on another node: photoncloud-ctl volume release SERVICE/SLOT. To destroy the data: photoncloud-ctl volume delete NAME',
+    });
+  if (!isOperatorKind(kind) && force !== true) {
+    throw new PhotonError('unsupported', `${kinds[kind].title} is written by ${writerOf(kind)}, which may need it or write it again`, {
+      where: kind,
+      next: 'Delete the record that it results from, or use --force',
+    });
+  }
+  const single = idFields(kind).length === 0;
+  if (args.length === 0 && !single)
+    throw new PhotonError('invalid_argument', `the id of the ${kind} is missing`, {
+      expected: `photoncloud-ctl delete ${kind} ${idsFormat(kind)}, with one or more ids`,
+    });
+  const named = args.length === 0 ? [[]] : [...new Set(args)].map((argument) => parseWholeIds(kind, argument));
+  const deletions: [Found, string | undefined][] = [];
+  for (const ids of named) {
+    const found = await readOne(context, kind, ids);
+    if (!found) throw notFound(context, kind, ids, await listKind(context, kind));
+    if (force !== true) await checkMayGo(context, kind, ids, found);
+    deletions.push([found, kind === 'service' ? await describeData(context, ids[0] ?? '') : undefined]);
+  }
+  if (kind === 'service' && force !== true) await refuseServerInUse(context, named.flat());
+  return Promise.all(deletions.map(([found, note]) => deleteFound(context, found, note)));
+}
+
+/** Describes the data that remains of a service; undefined if it has none. */
+async function describeData(context: OpContext, service: string): Promise<string | undefined> {
+  const places = await dataOf(context, service);
+  return places && `its data is kept, and used if the service is applied again: ${places}; ${toStartWithout}`;
+}
+
+/** Refuses to delete the cluster's meta record, a node that still has instances or data, its peer, or a grant without a confirmation. */
+async function checkMayGo(context: OpContext, kind: Kind, ids: readonly string[], found: Found): Promise<void> {
+  if (kind === 'cluster') {
+    throw new PhotonError('unsupported', 'without this record, agents and controllers freeze', {
+      where: nameOf(kind, ids),
+      next: 'To delete it anyway, use --force',
+    });
+  }
+  if (kind === 'grant') {
+    throw new PhotonError('unsupported', 'without this record, the instances that use it stop', {
+      where: nameOf(kind, ids),
+      next: `To see them and revoke it: photoncloud-ctl grant revoke ${ids[0]}`,
+    });
+  }
+  if (found.ok && found.kind === 'peer' && found.entry.record.type === 'node') {
+    throw new PhotonError('unsupported', 'without this record, the node reaches no store, and must join again', {
+      where: nameOf(kind, ids),
+      next: `To remove the node from the cluster: photoncloud-ctl node leave ${found.entry.record.name}`,
+    });
+  }
+  if (kind === 'node') await refuseNodeInUse(context, ids[0] ?? '', found);
+}
+
+const placeOf = (found: Found): { key: string; modRevision: number } => (found.ok ? found.entry : found.invalid);
+
+/** Deletes the records in one audited transaction. */
+function commitDeletions(context: OpContext, all: readonly Found[]): Promise<Outcome> {
+  const deletions = all.map((found) => ({
+    write: { key: placeOf(found).key, expect: placeOf(found).modRevision },
+    before: found.ok ? encodeRecord(found.entry.record) : found.invalid.text,
+  }));
+  const acts = deletions.map(({ before, write }) => changeOf(context, write, before));
+  return commitActs(context, { writes: deletions.map(({ write }) => write) }, acts);
+}
+
+/** Deletes a record; a service together with its grant, if this person may write grants. Adds to `notes` what became of the grant. */
+async function deleteWithGrant(context: OpContext, found: Found, notes: string[]): Promise<Outcome> {
+  const ids = idsOfFound(found);
+  const grant = kindOfFound(found) === 'service' ? await readOne(context, 'grant', ids) : undefined;
+  const isOperator = grant !== undefined && (await new GrantRecords(context).mayGrant());
+  const outcome = await commitDeletions(context, isOperator ? [found, grant] : [found]);
+  const { key, modRevision } = placeOf(found);
+  // Only the grant has changed: the controller adds its image once.
+  if (isOperator && outcome.status === 'conflict' && outcome.current.get(key)?.modRevision === modRevision)
+    return deleteWithGrant(context, found, notes);
+  if (grant && outcome.status === 'done')
+    notes.push(isOperator ? 'its grant is deleted too' : `its grant stays until an operator runs: photoncloud-ctl grant revoke ${ids[0]}`);
+  return outcome;
+}
+
+/** Deletes a record if it has not changed since the read. `note` describes what remains of it. Never rejects. */
+export async function deleteFound(context: OpContext, found: Found, note?: string): Promise<Written> {
+  const { key, modRevision } = placeOf(found);
+  const notes = note === undefined ? [] : [note];
+  const outcome = await deleteWithGrant(context, found, notes).catch(
+    (thrown: unknown): Outcome => ({ status: 'failed', error: asPhotonError(thrown) }),
+  );
+  const record = { kind: kindOfFound(found), id: idsOfFound(found).join('/'), key };
+  if (outcome.status === 'failed')
+    return { ...record, action: 'failed', error: { code: outcome.error.code, message: outcome.error.explain() } };
+  if (outcome.status === 'fenced') return { ...record, action: 'failed', error: { code: 'internal', message: 'was not deleted' } };
+  const current = outcome.status === 'conflict' ? outcome.current.get(key) : undefined;
+  if (!current) return { ...record, action: 'deleted', ...(notes.length > 0 && { notes }) };
+  const message = `was changed meanwhile (mod_revision ${modRevision} → ${current.modRevision}) and was not deleted`;
+  return { ...record, action: 'conflict', error: { code: 'conflict', message } };
+}

@@ -1,0 +1,123 @@
+// Reads the records that decisions about grants need.
+// Guarantees: lists each kind at most once, and only if a decision asks for it.
+import type { Grant, Service } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Kind, RecordByKind } from '#model/core/kinds.ts';
+import { secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { isOver } from '#plan/jobs/progress.ts';
+import { entryOf, type Found, listKind } from '#ops/store/read.ts';
+import { testWrite } from '#ops/store/write-access.ts';
+import { grantsDuring, type InUse, type OthersSecret, type Requested, reservedAfter } from '#plan/apps/services/grant-changes.ts';
+import { type Reserved, reservedBy } from '#plan/grants/reserved.ts';
+import { secretsOf } from '#plan/secrets/access.ts';
+
+/** A record that an operation is about to write. */
+export interface Pending {
+  kind: Kind;
+  key: string;
+  record: RecordByKind[Kind];
+}
+
+/** The records of a cluster, as they are after the pending writes. */
+export class GrantRecords {
+  readonly #context: OpContext;
+  readonly #pending: readonly Pending[];
+  readonly #lists = new Map<Kind, Promise<Found[]>>();
+  readonly #laterRevisions: boolean;
+  #reserved: Promise<Reserved> | undefined;
+  #grants: Promise<Grant[]> | undefined;
+  #mayGrant: Promise<boolean> | undefined;
+
+  constructor(context: OpContext, pending: readonly Pending[] = [], laterRevisions = false) {
+    this.#laterRevisions = laterRevisions;
+    this.#context = context;
+    this.#pending = pending;
+  }
+
+  /** The stored records of a kind, also invalid ones; with `service`, only its own. */
+  async stored(kind: Kind, service?: string): Promise<Found[]> {
+    const all = this.#lists.get(kind) ?? listKind(this.#context, kind);
+    this.#lists.set(kind, all);
+    return (await all).filter((found) => {
+      const ids: Readonly<Record<string, string>> = found.ok ? found.ids : found.invalid.ids;
+      return service === undefined || (ids['service'] ?? ids['name']) === service;
+    });
+  }
+
+  /** The valid records of a kind, with the pending ones; with `service`, only its own. */
+  async valid<K extends Kind>(kind: K, service?: string): Promise<RecordByKind[K][]> {
+    const stored = (await this.stored(kind, service)).flatMap((found) => entryOf(found) ?? []);
+    const pending = this.#pending.filter((one) => one.kind === kind && (service === undefined || serviceOf(one) === service));
+    return [...new Map([...stored, ...pending].map(({ key, record }) => [key, record])).values()] as RecordByKind[K][];
+  }
+
+  /** What is reserved once the pending services have their grants. Only an operator's change frees a granted alias. */
+  reserved(): Promise<Reserved> {
+    return (this.#reserved ??= this.valid('grant').then(async (grants) => {
+      const stored = reservedBy(grants);
+      const isUnchanged = stored.names.length > 0 && !(await this.mayGrant());
+      return isUnchanged ? stored : reservedAfter(grants, this.#services(), this.#laterRevisions);
+    }));
+  }
+
+  /** The grants as they count for the pending services. */
+  grants(): Promise<Grant[]> {
+    return (this.#grants ??= this.valid('grant').then((grants) => grantsDuring(grants, this.#services(), this.#laterRevisions)));
+  }
+
+  #services(): Service[] {
+    return this.#pending.flatMap(({ kind, record }) => (kind === 'service' ? [record as Service] : []));
+  }
+
+  async requested({ name, run }: Service): Promise<Requested> {
+    const reserved = await this.reserved();
+    if (run) return { reserved, revisions: await this.valid('revision', name), registered: [] };
+    // The controller ends the instances that it has started.
+    const instances = (await this.valid('instance', name)).filter(({ revision }) => revision === undefined);
+    const nodes = instances.length === 0 ? [] : await this.valid('node');
+    const registered = instances.map((instance) => ({ instance, node: nodes.find(({ node_id: id }) => id === instance.node_id) }));
+    return { reserved, revisions: [], registered };
+  }
+
+  /** The versions in `after` that this person neither supplies now nor has set. */
+  async othersSecrets(after: Service, before: Service | undefined, supplied: readonly SecretVersionId[]): Promise<OthersSecret[]> {
+    const used = new Map(secretsOf(after).flatMap(({ version, ...id }) => (version === undefined ? [] : [[version, id] as const])));
+    const secrets = used.size === 0 ? [] : await this.valid('secret');
+    return [...used].flatMap(([version, id]) => {
+      const person = secrets.find((one) => secretKey(one) === secretKey(id))?.versions.find((one) => one.version === version)?.created_by;
+      if (person === this.#context.operator || supplied.some((one) => one.version === version)) return [];
+      const isNew = !secretsOf(before ?? {}).some((one) => one.version === version);
+      return { name: id.name, version, ...(person !== undefined && { created_by: person }), is_new: isNew };
+    });
+  }
+
+  async inUse(name: string): Promise<InUse> {
+    const kinds = ['assignment', 'service-status', 'job-run', 'revision'] as const;
+    const found = await Promise.all(kinds.map((kind) => this.stored(kind, name)));
+    return {
+      assignments: await this.valid('assignment', name),
+      fromRevision: (await this.valid('service-status', name))[0]?.rollout?.from_revision,
+      runs: (await this.valid('job-run', name)).filter((run) => !isOver(run)),
+      isIncomplete: found.flat().some(({ ok }) => !ok),
+    };
+  }
+
+  /** Whether the store lets this person write grants. */
+  mayGrant(): Promise<boolean> {
+    const { clusterId, store } = this.#context;
+    return (this.#mayGrant ??= testWrite(store, [keyOf(clusterId, 'grant', 'any')]).then(
+      () => true,
+      (thrown: unknown) => {
+        if (thrown instanceof PhotonError && thrown.code === 'store_denied') return false;
+        throw thrown;
+      },
+    ));
+  }
+}
+
+/** The service that a record belongs to; undefined if it belongs to none. */
+export function serviceOf({ kind, record }: Omit<Pending, 'key'>): string | undefined {
+  return kind === 'service' ? (record as Service).name : (record as { service?: string }).service;
+}

@@ -1,0 +1,254 @@
+// Plans the grants that go with changes of services, registered instances and runs of jobs.
+// Guarantees: a grant is written in the transaction of the change that needs it, and has exactly the terms that the operator confirmed.
+import { backupCommandsOf } from '#model/backups/backups.ts';
+import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
+import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Grant, Service } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import type { AnyRecord } from '#model/core/kinds.ts';
+import type { SecretVersionId } from '#model/secrets/secrets.ts';
+import { timestamp } from '#model/core/time.ts';
+import { describeProblem } from '#model/core/problem.ts';
+import { checkClaims, checkQuotas, checkServers } from './admission.ts';
+import { changeOf, commitActs } from '#ops/store/audited-commit.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { entryOf } from '#ops/store/read.ts';
+import { escapeInvisible } from '#plan/grants/describe-access.ts';
+import {
+  gapAfter,
+  grantAfter,
+  grantVerdict,
+  requestedWorkload,
+  type ServiceChange,
+  termsAfter,
+} from '#plan/apps/services/grant-changes.ts';
+import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
+import { accessBeyond } from '#plan/grants/host-access.ts';
+import { beyondCeiling } from '#plan/grants/node-policy.ts';
+import type { Outcome, Write } from '#store/commit.ts';
+import { GrantRecords, type Pending, serviceOf } from './grant-records.ts';
+import { type AccessRequest, type Consent, GrantNeeded } from './grant-requests.ts';
+import { isIndirect, nameAccessOf, reservedBy } from '#plan/grants/reserved.ts';
+import { sameJson } from '#model/core/json.ts';
+
+/** A record of an operation, changed or not. */
+export interface Subject extends Pending {
+  /** The stored record; undefined if it is absent or invalid. */
+  before: AnyRecord | undefined;
+  /** As in `Manifest`. */
+  supplied?: readonly SecretVersionId[];
+  isStored?: boolean;
+}
+
+/** The write of a grant. */
+export interface GrantChange {
+  service: string;
+  /** Key of the record in whose transaction it is written. */
+  with: string;
+  write: Write;
+  before: Grant | undefined;
+  /** Undefined if it is deleted. */
+  after: Grant | undefined;
+}
+
+/** `changes` assumes that an operator confirms all `requests`. */
+export interface GrantPlan {
+  changes: GrantChange[];
+  requests: AccessRequest[];
+  /** False if there are requests, and this person can't confirm them. */
+  mayGrant: boolean;
+}
+
+/** `isUndo`: as in `ServiceChange`. `deleted`: the services that the same operation deletes. */
+export type GrantOptions = Consent & { isUndo?: boolean; deleted?: readonly string[] };
+
+/**
+ * Writes nothing. Throws as `checkServers` and `checkQuotas`, and `invalid_argument` if every node refuses a service, or if a Grant among the
+ * subjects does not cover its service.
+ */
+export async function planGrants(context: OpContext, subjects: readonly Subject[], options: GrantOptions): Promise<GrantPlan> {
+  await checkServers(context, subjects);
+  await checkQuotas(context, subjects, options.deleted);
+  const records = new GrantRecords(context, subjects, options.laterRevisions);
+  const plan: GrantPlan = { changes: [], requests: [], mayGrant: true };
+  for (const [name, own] of Map.groupBy(subjects, serviceOf)) {
+    await context.giveWay?.();
+    const found = name === undefined ? undefined : await changeOfService(records, name, own, options);
+    if (!found) continue;
+    const { change, carrier } = found;
+    await checkPolicies(records, change);
+    if (own.some(({ kind }) => kind === 'grant')) {
+      await checkDocument(records, change, own);
+      continue;
+    }
+    const verdict = grantVerdict(change);
+    if (verdict === 'keep') continue;
+    const mayGrant = await records.mayGrant();
+    if (!mayGrant && verdict === 'renew' && !gapAfter(change)) continue;
+    if (!mayGrant) plan.mayGrant = false;
+    if (!mayGrant || verdict === 'ask')
+      plan.requests.push({ ...requestOf(change), ...(own.some(({ isStored }) => isStored) && { is_stored: true }) });
+    plan.changes.push({ ...(await grantChangeOf(context, records, change)), with: carrier });
+  }
+  const hasGrants = plan.changes.length > 0 || subjects.some(({ kind }) => kind === 'grant');
+  if (hasGrants && plan.mayGrant)
+    await checkOthers(records, [
+      ...subjects.flatMap((one) => (one.kind === 'service' && serviceOf(one)) || []),
+      ...(options.deleted ?? []),
+    ]);
+  return plan;
+}
+
+/** The instances of another service would stop if a grant reserved what it uses. A deployer may have written it, so it is never granted along. */
+async function checkOthers(records: GrantRecords, own: readonly string[]): Promise<void> {
+  // The same listing as for `after`: another operator may write a grant between two.
+  const stored = (await records.stored('grant')).flatMap((found) => (entryOf(found)?.record as Grant | undefined) ?? []);
+  const before = { grants: stored, reserved: reservedBy(stored) };
+  const after = { grants: await records.grants(), reserved: await records.reserved() };
+  if (sameJson(before, after)) return;
+  const services = await records.valid('service');
+  const others = services.flatMap((service) => {
+    const [had, has] = [before, after].map(({ grants, reserved }) =>
+      requestGap(
+        grants.find((one) => one.service === service.name),
+        service,
+        requestedWorkload(service, { reserved, registered: [], revisions: [] }),
+      ),
+    );
+    return own.includes(service.name) || had || !has ? [] : [{ name: service.name, access: has.access.filter(isIndirect) }];
+  });
+  if (others.length === 0) return;
+  const uses = others.map(({ access, name }) => `service/${name} uses ${escapeInvisible(access.join(', '))}`);
+  throw new PhotonError('invalid_argument', `a grant would reserve what other services use: ${uses.join('; ')}; nothing was written`, {
+    next: 'Apply them in the same file, or name them all in photoncloud-ctl grant add; or remove the volume, alias or join from them',
+  });
+}
+
+/** As `planGrants` and `checkClaims`, and throws `GrantNeeded` unless an operator has confirmed every request. */
+export async function confirmedGrants(context: OpContext, subjects: readonly Subject[], options: GrantOptions): Promise<GrantChange[]> {
+  await checkClaims(context, subjects);
+  const { changes, mayGrant, requests } = await planGrants(context, subjects, options);
+  if (!mayGrant || requests.some(({ id }) => !options.confirmed?.includes(id))) throw new GrantNeeded(requests, mayGrant);
+  return changes;
+}
+
+/** Undefined if the subjects of a service have nothing to do with its grant. */
+async function changeOfService(
+  records: GrantRecords,
+  name: string,
+  own: readonly Subject[],
+  { isUndo = false, laterRevisions = false }: GrantOptions,
+): Promise<{ change: ServiceChange; carrier: string } | undefined> {
+  const given = own.find(({ kind }) => kind === 'service');
+  const other = own.find(({ before, kind }) => kind === 'instance' || (kind === 'job-run' && !before));
+  const carrier = given ?? other;
+  if (!carrier) return undefined;
+  const after = (given?.record as Service | undefined) ?? (await records.valid('service', name))[0];
+  if (!after || (carrier.kind === 'instance' && after.run)) return undefined;
+  const before = given ? (given.before as Service | undefined) : after;
+  const reserved = await records.reserved();
+  if (after.run && [after, before].every((one) => !one || workloadOfService(one, reserved).access.length === 0)) return undefined;
+  const { registered } = await records.requested(after);
+  if (!after.run && !before?.run && registered.length === 0 && nameAccessOf(after, reserved).length === 0) return undefined;
+  const [grants, revisions] = await Promise.all([records.grants(), records.valid('revision', name)]);
+  const grant = grants.find(({ service }) => service === name);
+  const othersSecrets = await records.othersSecrets(after, before, given?.supplied ?? []);
+  return { change: { grant, before, after, registered, reserved, revisions, isUndo, laterRevisions, othersSecrets }, carrier: carrier.key };
+}
+
+/** No grant goes beyond the policy of a node. Without `host_access`, a policy allows everything. */
+async function checkPolicies(records: GrantRecords, change: ServiceChange): Promise<void> {
+  const { access } = requestedWorkload(change.after, change);
+  if (access.length === 0) return;
+  const nodes = await records.valid('node');
+  const refusals = nodes.flatMap(({ node_id: node, policy }) => {
+    const refused = policy?.host_access && beyondCeiling(policy.host_access, access);
+    return refused === undefined ? [] : [`${node} refuses ${escapeInvisible(refused)}`];
+  });
+  if (nodes.length === 0 || refusals.length < nodes.length) return;
+  throw new PhotonError(
+    'invalid_argument',
+    `the policy of every node refuses it: ${refusals.slice(0, 3).join('; ')}; nothing was written`,
+    {
+      where: `service/${change.after.name}`,
+      next: 'Allow it in policy.host_access in the configuration of an agent and restart that agent, or remove it from the service',
+    },
+  );
+}
+
+/** A Grant document is written as it is, so it must cover its service. */
+async function checkDocument(records: GrantRecords, change: ServiceChange, own: readonly Subject[]): Promise<void> {
+  const { after } = change;
+  const gap = gapAfter(change);
+  const stored = own.find(({ kind }) => kind === 'grant')?.before as Grant | undefined;
+  if (gapAfter({ ...change, grant: stored }) && !(await records.mayGrant()))
+    throw new GrantNeeded([requestOf({ ...change, grant: stored })], false);
+  if (!gap) return;
+  const expected = {
+    grant: 'a grant',
+    access: `access: ${escapeInvisible(gap.access.join(', '))}`,
+    spec: `spec_sha256: ${workloadOfService(after, change.reserved).spec}, or later_revisions: true`,
+    image: `image: ${requestedWorkload(after, change).image}`,
+    placement: 'no role and no constraint that the service lacks',
+  }[gap.lacks];
+  throw new PhotonError('invalid_argument', `does not cover service/${after.name}; nothing was written`, {
+    where: `grant/${after.name}`,
+    expected,
+  });
+}
+
+function requestOf(change: ServiceChange): AccessRequest {
+  const terms = termsAfter(change);
+  const secrets = [...change.othersSecrets];
+  const names = ['run', 'ports', 'protocol', 'extra_ports', 'health', 'pre_stop', 'mesh_mode'];
+  const executes = {
+    ...Object.fromEntries(Object.entries(change.after).filter(([name]) => names.includes(name))),
+    ...backupCommandsOf(change.after),
+  };
+  const beyond = accessBeyond(change.grant?.access ?? [], terms.access);
+  const granted = terms.access.filter((one) => !beyond.includes(one));
+  const { stack } = change.after;
+  const about = { ...(secrets.length > 0 && { secrets }), ...(stack !== undefined && { stack }) };
+  return { ...terms, id: sha256Hex(canonicalJson({ terms, executes })), granted, executes, ...about };
+}
+
+async function grantChangeOf(context: OpContext, records: GrantRecords, change: ServiceChange): Promise<Omit<GrantChange, 'with'>> {
+  const { name: service } = change.after;
+  const [found] = await records.stored('grant', service);
+  const next = grantAfter(change, await records.inUse(service));
+  const after = next && { ...next, granted_by: context.operator, granted_at: timestamp(context.clock.now()) };
+  const checked = after && validateRecord('grant', after, { unknownFields: 'refuse' });
+  if (checked && !checked.ok)
+    throw new PhotonError('invalid_record', `its grant would be invalid: ${checked.problems.map(describeProblem).join('; ')}`, {
+      where: `service/${service}`,
+      next: 'Wait until the instances of previous revisions have ended',
+    });
+  const expect = found ? (found.ok ? found.entry : found.invalid).modRevision : 0;
+  const write = { key: keyOf(context.clusterId, 'grant', service), expect, ...(after && { value: encodeRecord(after) }) };
+  return { service, write, before: found && (entryOf(found)?.record as Grant | undefined), after };
+}
+
+/**
+ * Writes a record and its grant in one audited transaction. `before`: the text of the record. A write without `value` is only compared.
+ * Never rejects.
+ */
+export function commitGranted(context: OpContext, write: Write, before: string | undefined, grant?: GrantChange): Promise<Outcome> {
+  const own = write.value === undefined ? [] : [{ write, before }];
+  const writes = grant
+    ? [...own, { write: grant.write, before: grant.write.expect === 0 ? undefined : JSON.stringify(grant.before ?? {}) }]
+    : own;
+  const guards = own.length === 0 ? [{ key: write.key, modRevision: write.expect }] : [];
+  return commitActs(
+    context,
+    { writes: writes.map((one) => one.write), guards },
+    writes.map((one) => changeOf(context, one.write, one.before)),
+  );
+}
+
+/** Throws `GrantNeeded` if the stored service would not be placed, and as `planGrants`. For operations that can't confirm. */
+export async function checkGranted(context: OpContext, service: Service): Promise<void> {
+  const subject = { kind: 'service', key: keyOf(context.clusterId, 'service', service.name), record: service, before: service } as const;
+  const { mayGrant, requests } = await planGrants(context, [subject], {});
+  if (requests.length > 0) throw new GrantNeeded(requests, mayGrant, `photoncloud-ctl grant add ${service.name}`);
+}

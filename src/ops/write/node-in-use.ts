@@ -1,0 +1,41 @@
+// Checks that the cluster no longer needs a node.
+import { count } from '#model/core/count.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Node } from '#model/core/generated.ts';
+import { clusterPrefix } from '#model/core/keys.ts';
+import { releaseVolumeCommand } from '#model/core/commands.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { leftOnNodes } from '#plan/placement/drain.ts';
+import { type ClusterTables, emptyTables, putParsed } from '#plan/core/cluster/snapshot.ts';
+import { dataOn } from '#plan/volumes/placement.ts';
+import { nameOf } from '#ops/store/kinds.ts';
+import { entryOf, type Found } from '#ops/store/read.ts';
+
+/** Throws `unsupported` if the node still has instances or data. */
+export async function refuseNodeInUse(context: OpContext, id: string, found: Found): Promise<void> {
+  const tables = await readTables(context);
+  const left = leftOnNodes(tables, new Set([id])).get(id)?.length ?? 0;
+  const data = dataOn(tables, id);
+  if (left === 0 && data.length > 0)
+    throw new PhotonError('unsupported', `the node has the data of ${data.join(', ')}, and the service would wait for it`, {
+      where: nameOf('node', [id]),
+      next: `Release the data: ${releaseVolumeCommand(...data)}; or use --force`,
+    });
+  if (left === 0) return;
+  const node = entryOf(found)?.record as Node | undefined;
+  const next =
+    node?.state === 'failed'
+      ? `The node has failed, and they wait for it. If the machine is lost for good, first restore what has backups, as photoncloud-ctl status says. Then delete it; services with data on its disk keep waiting: photoncloud-ctl node delete ${id} --force`
+      : `Drain it first: photoncloud-ctl node drain ${id} --wait; or use --force`;
+  throw new PhotonError('unsupported', `the node has ${count(left, 'instance')}`, { where: nameOf('node', [id]), next });
+}
+
+async function readTables({ clusterId, store }: OpContext): Promise<ClusterTables> {
+  const tables = emptyTables(clusterId);
+  for (const kv of (await store.list(clusterPrefix(clusterId))).kvs) {
+    const parsed = parseEntry(clusterId, kv);
+    if (parsed) putParsed(tables, parsed);
+  }
+  return tables;
+}

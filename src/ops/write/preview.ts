@@ -1,0 +1,183 @@
+// Previews the controller's reaction to changes: runs the controller's planner on the current records plus the changes.
+// Guarantees: writes nothing. The preview ends before the first action that depends on an agent.
+import { checkClaims } from './admission.ts';
+import { type Change, type PlannedChange, plannedOf, subjectOf } from './change.ts';
+import { cronSchedules } from '#platform/time/cron.ts';
+import type { KeyValue } from '#platform/ports.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
+import { clusterPrefix, keyOf } from '#model/core/keys.ts';
+import { secretKey } from '#model/secrets/secrets.ts';
+import { timestamp } from '#model/core/time.ts';
+import { hasRole } from '#plan/access/person.ts';
+import { type ClusterAction, specsOf } from '#plan/core/cluster/actions.ts';
+import { planCluster } from '#plan/loops/cluster/cluster.ts';
+import type { Blocked } from '#plan/core/plan.ts';
+import { type ClusterTables, emptyMemory, emptyTables, putParsed, removeKey } from '#plan/core/cluster/snapshot.ts';
+import { compute, holdCluster, type OpContext } from '#ops/core/context.ts';
+import { type GrantChange, planGrants } from './grants.ts';
+import type { AccessRequest, Consent } from './grant-requests.ts';
+import { differences } from '#ops/store/differences.ts';
+
+/** Changes, and what the controller would do after them. */
+export interface Preview {
+  changes: PlannedChange[];
+  /** What an operator must confirm. The rest of the preview assumes that. */
+  host_access: AccessRequest[];
+  /** Actions that only the changes cause. */
+  actions: Pick<ClusterAction, 'kind' | 'key' | 'reason'>[];
+  blocked: Pick<Blocked, 'key' | 'reason' | 'message'>[];
+  /** Number of actions that are due even without the changes. */
+  due_anyway: number;
+  /** The rollout continues after these actions, when instances become ready. */
+  rollout: boolean;
+  /** The changed services whose rollout starts canaries, and then waits for `rollout promote`. */
+  canaries?: string[];
+}
+
+/** The reason of a rollout that waits for its instances. */
+const rolloutReason = 'rollout_deadline';
+/** Reasons that only wait for time to pass. */
+const timers: ReadonlySet<string> = new Set([rolloutReason, 'job_timer', 'schedule', 'reboot_turn']);
+
+/** Reasons of work that a change meets, although it does not cause it. */
+const underWay: ReadonlySet<string> = new Set(['moving', 'rebalancing']);
+
+/** Limit of planning passes. Each pass assumes that the writes of the previous pass succeeded. */
+const maxPasses = 8;
+
+/** Runs the controller's planner with and without the changes, and returns the difference. */
+export async function previewChanges(context: OpContext, changes: readonly Change[], consent: Consent = {}): Promise<Preview> {
+  const { person } = context;
+  // A viewer may preview what it can't write.
+  const isDeployed = ({ record }: Change): boolean => !!person && 'stack' in record && hasRole(person, 'deployer', record.stack);
+  await checkClaims(context, changes.filter(isDeployed).map(subjectOf));
+  const planned = await planGrants(context, changes.map(subjectOf), consent);
+  // A deployer can't write the grants, so the preview shows that its services would wait for them.
+  const grants = planned.mayGrant ? planned : { ...planned, changes: [] };
+  return holdCluster(context, () => comparePlans(context, changes, grants));
+}
+
+async function comparePlans(
+  context: OpContext,
+  changes: readonly Change[],
+  grants: { changes: readonly GrantChange[]; requests: AccessRequest[] },
+): Promise<Preview> {
+  const { kvs, revision } = await context.store.list(clusterPrefix(context.clusterId));
+  const without = await passes(context, await Draft.of(context, kvs), revision);
+  const draft = await Draft.of(context, kvs);
+  for (const { manifest, record, verdict } of changes) {
+    await context.giveWay?.();
+    if (verdict !== 'unchanged') draft.put(manifest.key, encodeRecord(record), revision + 1);
+  }
+  for (const { name, scope, version } of new Set(changes.flatMap(({ manifest }) => manifest.supplied ?? []))) {
+    const kept = draft.tables.secrets.get(secretKey({ scope, name }))?.record.versions ?? [];
+    const versions = [{ version, created_at: timestamp(context.clock.now()), created_by: context.operator }, ...kept];
+    draft.put(keyOf(context.clusterId, 'secret', scope, name), encodeRecord({ scope, name, versions }), revision + 1);
+  }
+  for (const { write } of grants.changes) {
+    if (write.value === undefined) draft.remove(write.key);
+    else draft.put(write.key, write.value, revision + 1);
+  }
+  const withChanges = await passes(context, draft, revision + 1);
+  const dueActions = new Set(without.actions.map(nameOfAction));
+  const waiting = new Set(without.blocked.map(nameOfBlocked));
+  const fresh = withChanges.actions.filter((action) => !dueActions.has(nameOfAction(action)));
+  return {
+    changes: [...changes.map(plannedOf), ...grants.changes.map(plannedGrant)],
+    host_access: grants.requests,
+    // Later passes write the same status again: show it once.
+    actions: [...new Map(fresh.map((action) => [nameOfAction(action), action])).values()].map(({ kind, key, reason }) => ({
+      kind,
+      key,
+      reason,
+    })),
+    blocked: withChanges.blocked
+      .filter((one) => underWay.has(one.reason) || (!waiting.has(nameOfBlocked(one)) && !timers.has(one.reason)))
+      .map(({ key, reason, message }) => ({ key, reason, message })),
+    due_anyway: withChanges.actions.filter((action) => dueActions.has(nameOfAction(action))).length,
+    rollout: withChanges.blocked.some((one) => one.reason === rolloutReason),
+    canaries: changes.flatMap(({ manifest: { ids, kind }, verdict }) =>
+      kind === 'service' && verdict !== 'unchanged' ? ids.filter((name) => draft.tables.statuses.get(name)?.record.rollout?.canary) : [],
+    ),
+  };
+}
+
+function plannedGrant({ after, before, service, write: { expect, key } }: GrantChange): PlannedChange {
+  const changed = differences(before ?? {}, after ?? {});
+  return { kind: 'grant', id: service, key, action: expect === 0 ? 'create' : 'update', differences: changed };
+}
+
+function nameOfAction(action: ClusterAction): string {
+  return `${action.kind} ${action.key} ${action.reason}`;
+}
+
+function nameOfBlocked(blocked: Blocked): string {
+  return `${blocked.key} ${blocked.reason} ${blocked.message}`;
+}
+
+/** The records of a cluster with changes that exist only in memory. */
+class Draft {
+  readonly tables: ClusterTables;
+  readonly #createRevisions = new Map<string, number>();
+
+  private constructor(clusterId: string) {
+    this.tables = emptyTables(clusterId);
+  }
+
+  static async of({ clusterId, giveWay }: OpContext, kvs: readonly KeyValue[]): Promise<Draft> {
+    const draft = new Draft(clusterId);
+    for (const kv of kvs) {
+      await giveWay?.();
+      draft.#createRevisions.set(kv.key, kv.createRevision);
+      const parsed = parseEntry(clusterId, kv);
+      if (parsed) putParsed(draft.tables, parsed);
+    }
+    return draft;
+  }
+
+  put(key: string, value: string, revision: number): void {
+    const createRevision = this.#createRevisions.get(key) ?? revision;
+    this.#createRevisions.set(key, createRevision);
+    const parsed = parseEntry(this.tables.clusterId, { key, value, createRevision, modRevision: revision, lease: '0' });
+    if (parsed) putParsed(this.tables, parsed);
+  }
+
+  remove(key: string): void {
+    this.#createRevisions.delete(key);
+    removeKey(this.tables, key);
+  }
+}
+
+/** Plans until there is nothing left to write. Applies the writes of each pass to the draft. */
+async function passes(context: OpContext, draft: Draft, revision: number): Promise<{ actions: ClusterAction[]; blocked: Blocked[] }> {
+  const { clock } = context;
+  const actions: ClusterAction[] = [];
+  let blocked: Blocked[] = [];
+  for (let pass = 0; pass < maxPasses; pass++) {
+    const at = revision + pass;
+    const plan = await compute(context, () =>
+      planCluster({
+        revision: at,
+        nowMs: clock.now(),
+        monotonicMs: clock.monotonic(),
+        nonce: 'preview',
+        newUid: 'preview0',
+        schedules: cronSchedules,
+        tables: draft.tables,
+        memory: emptyMemory(),
+        isPartial: context.stacks !== undefined,
+      }),
+    );
+    blocked = plan.blocked;
+    actions.push(...plan.actions);
+    const writes = [...specsOf(plan.actions), ...plan.actions.flatMap((action) => action.writes)];
+    if (writes.length === 0) break;
+    for (const { key, record } of writes) {
+      await context.giveWay?.();
+      if (record) draft.put(key, encodeRecord(record), at + 1);
+      else draft.remove(key);
+    }
+  }
+  return { actions, blocked };
+}

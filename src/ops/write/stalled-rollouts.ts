@@ -1,0 +1,37 @@
+// Adds notes to the output of apply about rollouts that do not continue by themselves: paused, failed or rolled back.
+// Guarantees: reads statuses once, and only if a service does not change.
+import type { Change } from './change.ts';
+import { updateOf } from '#model/apps/defaults.ts';
+import type { Service, ServiceStatus } from '#model/core/generated.ts';
+import { adviceOn } from '#model/explain/advice.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { entryOf, idsOfFound, listKind } from '#ops/store/read.ts';
+import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';
+
+/** Adds notes to the changes. */
+export async function noteStalledRollouts(context: OpContext, changes: readonly Change[]): Promise<void> {
+  const services = changes.filter(({ manifest }) => manifest.kind === 'service');
+  const isPaused = ({ record }: Change): boolean => updateOf(record as Service).paused;
+  for (const change of services) {
+    if (change.verdict === 'update' && isPaused(change)) change.notes.push(`its rollout is paused; to resume it: ${resume(change)}`);
+  }
+  const unchanged = services.filter(({ verdict }) => verdict === 'unchanged');
+  if (unchanged.length === 0) return;
+  const statuses = new Map((await listKind(context, 'service-status')).map((found) => [idsOfFound(found)[0], found]));
+  for (const change of unchanged) {
+    const found = statuses.get(change.manifest.ids[0]);
+    const status = found && (entryOf(found)?.record as ServiceStatus | undefined);
+    const state = status?.rollout?.state;
+    if (!status || status.observed_mod_revision < change.readAt || (state !== 'failed' && state !== 'rolled_back')) continue;
+    const update = failedUpdateOf(status);
+    if (update) {
+      change.notes.push(`nothing changes, and its update failed; ${adviceOn(update.type, {}, update.details)}`);
+      continue;
+    }
+    const how = isPaused(change) ? resume(change) : `photoncloud-ctl rollout restart ${nameOf(change)}`;
+    change.notes.push(`nothing changes, and its rollout ${state === 'failed' ? 'failed' : 'was rolled back'}; to retry: ${how}`);
+  }
+}
+
+const nameOf = ({ manifest }: Change): string => manifest.ids.join('/');
+const resume = (change: Change): string => adviceOn('rollout_paused', { service: nameOf(change) });

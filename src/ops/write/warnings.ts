@@ -1,0 +1,398 @@
+// Checks records against each other: dependency cycles, contradictory limits, data that stays on a node, routes of two services, and
+// policies without effect, or with more effect than expected.
+// Guarantees: refuses a dependency cycle and upstreams without ports, and only adds notes for other problems. Reads the store only if a
+// document needs the check. No note takes a service for absent that a role for stacks may hide.
+import type { Change } from './change.ts';
+import { changingFilesAdvice } from '#model/backups/words.ts';
+import { targetSpecOf } from '#model/network/call-target.ts';
+import { dependenciesOf, dependencyFieldOf, replicasOf } from '#model/apps/defaults.ts';
+import { calledProtocolOf, extraPortsOf, hasEveryPort } from '#model/network/ports.ts';
+import { dataVolumes, shareableVolumes } from '#model/volumes/mounts.ts';
+import { timingsOf } from '#model/nodes/defaults.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { ClusterMeta, MTLSPolicy, Node, Service, ServiceInstance, ServiceStatus, Volume } from '#model/core/generated.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { adviceOn, nextStep } from '#model/explain/advice.ts';
+import { enableDriver } from '#model/nodes/reasons.ts';
+import { editCommand } from '#model/core/commands.ts';
+import { peopleCaller, reservedService } from '#model/network/rules.ts';
+import { copiesChangingFiles, settingsTablesOf } from '#plan/backups/settings.ts';
+import { cycleOf } from '#plan/apps/services/dependencies.ts';
+import { duplicateInstancesWarning } from '#plan/nodes/disconnect.ts';
+import { missingModuleDriver } from '#plan/placement/filters.ts';
+import { describeConflict, settleRoutes } from '#plan/ingress/cluster/ingress.ts';
+import { settleStreams, streamClaims } from '#plan/ingress/cluster/streams.ts';
+import { type AccessQuery, accessOf, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
+import { describeRule, type PolicyQuery, resolvePolicy } from '#plan/network/policies/mtls-policy.ts';
+import { anyService } from '#plan/network/policies/policy-order.ts';
+import { leftByUpdate } from '#plan/volumes/left-behind.ts';
+import { reservedLocalName, wildcardNote } from '#plan/explain/why/local-names.ts';
+import { compute, type OpContext } from '#ops/core/context.ts';
+import { scaledDatabaseNote } from './database-guards.ts';
+import { entryOf, idsOfFound, listKind, readOne } from '#ops/store/read.ts';
+import { describeIncomplete, policiesWith, readSuggestions } from '#ops/network/suggestions.ts';
+
+const serviceOf = (change: Change): Service => change.record as Service;
+
+/** Whether a service may exist, and have policies, although the user does not see it. */
+function mayBeHidden({ stacks }: OpContext, known: { has(name: string): boolean } | undefined, name: string): boolean {
+  return stacks !== undefined && !known?.has(name);
+}
+
+/** Adds notes to the changes; throws `invalid_record` for a cycle, and for an upstream without ports. */
+export async function addWarnings(context: OpContext, changes: readonly Change[]): Promise<void> {
+  const changed = (kind: string): Change[] => changes.filter(({ manifest, verdict }) => manifest.kind === kind && verdict !== 'unchanged');
+  const services = changed('service');
+  await checkDependencies(
+    context,
+    changes,
+    services.filter((change) => [...dependenciesOf(serviceOf(change)), ...(serviceOf(change).upstreams ?? [])].length > 0),
+  );
+  await checkPorts(context, changes, services);
+  for (const change of services) await remarkData(context, change);
+  for (const change of services) await remarkScaled(context, change);
+  await remarkShared(context, changes, services);
+  await remarkRoutes(context, changes, services);
+  await remarkModules(context, services);
+  await remarkBackups(context, services);
+  for (const change of changed('cluster')) await checkProxyProtocol(context, change);
+  const limited = services.filter((change) => serviceOf(change).disconnect?.stop_after_s !== undefined);
+  const policies = changed('policy');
+  const closing = changed('cluster').filter(({ base, record }) => isClosed(record) && !isClosed(base));
+  const calling = services.filter((change) => (serviceOf(change).upstreams ?? []).length > 0);
+  if ([limited, policies, closing, calling].every(({ length }) => length === 0)) return;
+  const given = changes.find(({ manifest }) => manifest.kind === 'cluster')?.record as ClusterMeta | undefined;
+  const found = given ? undefined : await readOne(context, 'cluster', []);
+  const meta = given ?? ((found && entryOf(found)?.record) as ClusterMeta | undefined);
+  for (const change of limited) {
+    const warning = duplicateInstancesWarning(serviceOf(change), timingsOf(meta).node_grace_s);
+    if (warning !== undefined) change.notes.push(`$.disconnect: ${warning}`);
+  }
+  const written = policies.map((change) => change.record as MTLSPolicy);
+  for (const change of closing) await remarkClosing(context, change, written);
+  const isOfMesh = policies.length + calling.length > 0;
+  const all = isOfMesh ? await policiesWith(context, written) : [];
+  const known = isOfMesh ? await servicesWith(context, changes) : undefined;
+  for (const change of calling) {
+    await context.giveWay?.();
+    if (meta) remarkRefused(context, change, { environment: meta.environment, policies: all, meshAccess: meshAccessOf(meta) }, known);
+  }
+  for (const change of policies) {
+    await context.giveWay?.();
+    const { access, environment, mode, mtls_required: required, ...pair } = change.record as MTLSPolicy;
+    const { source_service: source, target_service: target } = pair;
+    if (mode === 'disabled' && required)
+      change.notes.push('$.mtls_required: true has no effect with mode disabled: these calls are in plaintext');
+    for (const name of new Set([source, target]))
+      if (![anyService, peopleCaller, reservedService].includes(name) && !known?.has(name) && !mayBeHidden(context, known, name))
+        change.notes.push(`this policy has no effect until the service ${name} exists`);
+    if (access !== undefined && source !== peopleCaller && known?.get(target)?.mesh_mode === 'none')
+      change.notes.push(`$.access has no effect: ${target} has mesh_mode none, so no sidecar checks its callers`);
+    if (meta && environment !== meta.environment)
+      change.notes.push(`$.environment: a policy for ${environment} has no effect here: this cluster is ${meta.environment}`);
+    else if (meta && !mayBeHidden(context, known, target)) {
+      const [own, called] = [meta.environment, known?.get(target)];
+      remarkAnonymous(change, {
+        environment: own,
+        policies: all,
+        meshAccess: meshAccessOf(meta),
+        target,
+        targetService: called && targetSpecOf(called),
+      });
+    }
+  }
+}
+
+/** Throws if a service has an upstream that can't be called, and adds a note to each service that can't be called any more. */
+async function checkPorts(context: OpContext, changes: readonly Change[], changed: readonly Change[]): Promise<void> {
+  const isPortless = (record: Change['base']): boolean => record !== undefined && calledProtocolOf(record as Service) === undefined;
+  const portless = changed.filter(({ record }) => isPortless(record));
+  for (const change of portless)
+    if (
+      serviceOf(change).kind !== 'job' &&
+      !hasEveryPort(serviceOf(change)) &&
+      !serviceOf(change).run?.join?.network &&
+      change.base !== undefined &&
+      !isPortless(change.base)
+    )
+      change.notes.push('it no longer has ports, so no other service can call it');
+  const hadExtraPorts = changed.some(({ base }) => ((base as Service | undefined)?.extra_ports ?? []).length > 0);
+  if (portless.length === 0 && !hadExtraPorts && changed.every((change) => (serviceOf(change).upstreams ?? []).length === 0)) return;
+  const [all, names] = [await servicesWith(context, changes), new Set(changed.map((change) => serviceOf(change).name))];
+  for (const [name, caller] of all)
+    for (const [at, { port, service }] of (caller?.upstreams ?? []).entries()) {
+      const target = all.get(service);
+      if (!names.has(name) && !names.has(service)) continue;
+      if (target && port !== undefined && hasEveryPort(target)) continue;
+      if (target && port !== undefined && !extraPortsOf(target).some((one) => one.port === port))
+        throw new PhotonError(
+          'invalid_record',
+          `$.upstreams[${at}]: ${name} can't call port ${port} of ${service}, which does not have it`,
+          {
+            where: `service/${name}`,
+            expected: `one of the extra_ports of ${service}, or no port for its main one`,
+          },
+        );
+      if (!isPortless(target)) continue;
+      throw new PhotonError('invalid_record', `$.upstreams[${at}]: ${name} can't call ${service}, which has no ports`, {
+        where: `service/${name}`,
+        expected: 'a service with protocol and ports',
+      });
+    }
+}
+
+/** Adds a note for each upstream that refuses the service's calls. */
+function remarkRefused(
+  context: OpContext,
+  change: Change,
+  query: Omit<AccessQuery, 'target'>,
+  known: Awaited<ReturnType<typeof servicesWith>> | undefined,
+): void {
+  const { name, upstreams = [] } = serviceOf(change);
+  for (const { service: target } of upstreams) {
+    if (mayBeHidden(context, known, target)) continue;
+    const targetService = known?.get(target);
+    const { allowed, rule } = accessOf({ ...query, target, targetService: targetService && targetSpecOf(targetService) }, name);
+    if (allowed || targetService?.mesh_mode === 'none') continue;
+    change.notes.push(
+      `$.upstreams: ${target} refuses calls of ${name}, by ${describeAccess(rule)}; to allow them, apply an MTLSPolicy with access: allow`,
+    );
+  }
+}
+
+/** Adds a note if a target refuses its callers only because they use no certificates. */
+function remarkAnonymous({ notes }: Change, query: Omit<PolicyQuery, 'source'>): void {
+  const { speaks, rule } = resolvePolicy({ ...query, source: anyService });
+  const access = accessOf(query, undefined);
+  if (query.target === anyService || speaks === 'mtls' || access.allowed) return;
+  notes.push(
+    `${describeRule(rule)} lets callers of ${query.target} use ${speaks}, which does not identify them: all are refused by ${describeAccess(access.rule)}`,
+  );
+}
+
+const isClosed = (record: Change['base']): boolean => (record as ClusterMeta | undefined)?.mesh_access === 'deny';
+
+/** Adds notes about calls of the last day that a cluster with `mesh_access: deny` refuses. */
+async function remarkClosing(context: OpContext, { notes, record }: Change, written: readonly MTLSPolicy[]): Promise<void> {
+  const found = await readSuggestions(context, record as ClusterMeta, written);
+  const calls = [
+    ...found.policies.map(({ policy }) => `${policy.source_service} → ${policy.target_service}`),
+    ...found.anonymous.map(({ target }) => `callers without an identity → ${target}`),
+  ];
+  const [count, some] = [calls.length, calls.slice(0, 10).join(', ')];
+  if (count > 0)
+    notes.push(
+      `$.mesh_access: deny refuses calls that were seen in the last day: ${some}${count > 10 ? `, and ${count - 10} more` : ''}; to allow them: photoncloud-ctl policy suggest`,
+    );
+  const incomplete = describeIncomplete(found);
+  if (incomplete !== undefined) notes.push(`$.mesh_access: ${incomplete}`);
+}
+
+/** Adds a note to each changed service that does not get one of its routes. */
+async function remarkRoutes(context: OpContext, changes: readonly Change[], services: readonly Change[]): Promise<void> {
+  if (!services.some((change) => (serviceOf(change).routes ?? []).length > 0)) return;
+  const entries = new Map<string, Entry<Service>>();
+  for (const found of await listKind(context, 'service')) {
+    const entry = entryOf(found) as Entry<Service> | undefined;
+    if (entry) entries.set(entry.key, entry);
+  }
+  for (const { manifest, record } of changes) {
+    const { key, kind } = manifest;
+    const created = { key, createRevision: Number.MAX_SAFE_INTEGER, lease: '0', unknown: [] };
+    if (kind === 'service')
+      entries.set(key, { ...(entries.get(key) ?? created), modRevision: Number.MAX_SAFE_INTEGER, record: record as Service });
+  }
+  const statuses = new Map<string, Entry<ServiceStatus>>();
+  for (const found of await listKind(context, 'service-status'))
+    if (found.ok) statuses.set(idsOfFound(found)[0] ?? '', found.entry as Entry<ServiceStatus>);
+  for (const conflict of (await compute(context, () => settleRoutes([...entries.values()], statuses))).conflicts) {
+    const change = services.find(({ manifest }) => manifest.key === conflict.key);
+    const advice = adviceOn(conflict.owner ? 'host_taken' : 'route_conflict', { edit: editCommand('service', conflict.claim.service) });
+    change?.notes.push(`$.routes[${conflict.at}]: ${describeConflict(conflict)}; ${advice}`);
+  }
+  await remarkStreams(context, [...entries.values()], services);
+  await remarkLocalNames(context, services);
+}
+
+/** Adds a note for each route whose host is a `.local` wildcard, or the name of a node that cannot announce it. */
+async function remarkLocalNames(context: OpContext, services: readonly Change[]): Promise<void> {
+  const local = services.flatMap((change) =>
+    (serviceOf(change).routes ?? []).flatMap(({ host = '' }, at) => (host.endsWith('.local') ? [{ at, change, host }] : [])),
+  );
+  if (local.length === 0) return;
+  const nodes = await readNodes(context);
+  for (const { at, change, host } of local) {
+    const reserved = reservedLocalName(host, nodes);
+    const note = reserved ? `${reserved.message}; ${adviceOn('local_name_reserved')}` : wildcardNote(host);
+    if (note !== undefined) change.notes.push(`$.routes[${at}]: ${note}`);
+  }
+}
+
+/** The same for TCP and UDP routes. Nodes report which service has a port. */
+async function remarkStreams(context: OpContext, all: readonly Entry<Service>[], services: readonly Change[]): Promise<void> {
+  const claims = streamClaims(all);
+  if (claims.length < 2) return;
+  const served = (await listKind(context, 'node')).map((found) => (entryOf(found)?.record as Node | undefined)?.streams);
+  for (const { at, conflict, key, stream } of settleStreams(claims, (name) => served.find((one) => one?.[name])?.[name]).conflicts) {
+    const advice = adviceOn('route_conflict', { edit: editCommand('service', stream.service) });
+    services.find(({ manifest }) => manifest.key === key)?.notes.push(`$.routes[${at}]: ${conflict.message}; ${advice}`);
+  }
+}
+
+/** Adds a note to each module that no node can run. */
+async function remarkModules(context: OpContext, services: readonly Change[]): Promise<void> {
+  const modules = services.filter((change) => abilitiesOf(serviceOf(change).run ?? {}).isModule);
+  if (modules.length === 0) return;
+  const nodes = await readNodes(context);
+  for (const change of modules) {
+    const problem = missingModuleDriver(serviceOf(change), nodes);
+    if (problem !== undefined) change.notes.push(`$.run.driver: ${problem}; ${enableDriver}`);
+  }
+}
+
+/** Adds a note to each service whose backups begin to copy changing files. */
+async function remarkBackups(context: OpContext, services: readonly Change[]): Promise<void> {
+  if (services.every((change) => dataVolumes(serviceOf(change).run).length === 0)) return;
+  const tables = settingsTablesOf([...(await listKind(context, 'cluster')), ...(await listKind(context, 'backup-target'))]);
+  for (const { base, notes, record } of services) {
+    const service = record as Service;
+    if (!copiesChangingFiles(service, tables) || (base && copiesChangingFiles(base as Service, tables))) continue;
+    const exception = service.backup?.dump ? '' : 'PostgreSQL, MariaDB, MySQL and SQLite get their own tools. For other data, ';
+    notes.push(`$.backup: ${exception}${changingFilesAdvice}`);
+  }
+}
+
+async function readNodes(context: OpContext): Promise<Node[]> {
+  return (await listKind(context, 'node')).flatMap((found) => (entryOf(found)?.record as Node | undefined) ?? []);
+}
+
+/** Throws if the change turns on the PROXY protocol, and the Caddy of an ingress node lacks it. */
+async function checkProxyProtocol(context: OpContext, { base, record }: Change): Promise<void> {
+  const [before, after] = [base, record].map((meta) => (meta as ClusterMeta | undefined)?.ingress?.proxy_protocol);
+  if (before || !after) return;
+  for (const found of await listKind(context, 'node')) {
+    const node = entryOf(found)?.record as Node | undefined;
+    if (node?.caddy?.features.includes('proxy_protocol') !== false) continue;
+    throw new PhotonError('invalid_record', `$.ingress.proxy_protocol: the Caddy of node ${node.node_id} lacks the PROXY protocol`, {
+      where: 'cluster',
+      next: 'install Caddy 2.7 or newer there, or let the load balancer send X-Forwarded-For',
+    });
+  }
+}
+
+/** Adds a note about existing data if a service is applied again, has fewer instances, or no longer uses a volume. */
+async function remarkData(context: OpContext, { base, notes, record }: Change): Promise<void> {
+  const [before, after] = [base as Service | undefined, record as Service];
+  const [had, has] = [before, after].map((service) => dataVolumes(service?.run).map(({ source }) => source)) as [string[], string[]];
+  const hadImageVolumes = before?.run?.image_volumes !== undefined;
+  if (had.length === 0 && !hadImageVolumes && (before || has.length === 0)) return;
+  const places = await dataOf(context, after.name);
+  if (places === undefined) return;
+  if (!before) notes.push(`it needs its previous data: ${places}; ${toStartWithout}`);
+  const left = hadImageVolumes
+    ? leftByUpdate({ before, after }, await readVolumes(context, after.name), await readInstances(context, after.name))
+    : [];
+  const dropped = had.filter((source) => !has.includes(source));
+  const unused = [...new Set([...dropped, ...left.map(({ source }) => source)])];
+  if (unused.length > 0) notes.push(unusedDataNote(unused, places));
+  else if (before && replicasOf(after) < replicasOf(before))
+    notes.push(`$.replicas: the data of removed instances is kept for the next ones: ${places}`);
+}
+
+export function unusedDataNote(sources: readonly string[], places: string): string {
+  return `$.run.volumes: the data in ${sources.join(', ')} is no longer used, but kept: ${places}`;
+}
+
+async function readVolumes(context: OpContext, service: string): Promise<Volume[]> {
+  return (await listKind(context, 'volume', [service])).flatMap((found) => (entryOf(found)?.record as Volume | undefined) ?? []);
+}
+
+export async function readInstances(context: OpContext, service: string): Promise<ServiceInstance[]> {
+  return (await listKind(context, 'instance', [service])).flatMap((found) => (entryOf(found)?.record as ServiceInstance | undefined) ?? []);
+}
+
+/** Adds a note if a service that holds a database gets further instances. */
+async function remarkScaled(context: OpContext, { base, notes, record }: Change): Promise<void> {
+  const note = await scaledDatabaseNote(context, base as Service | undefined, record as Service);
+  if (note !== undefined) notes.push(note);
+}
+
+/** Adds a note to each service that now shares a volume with a service which these documents do not contain, if one of them writes to it. */
+async function remarkShared(context: OpContext, changes: readonly Change[], services: readonly Change[]): Promise<void> {
+  const added = services.map((change) => {
+    const before = new Set(shareableVolumes((change.base as Service | undefined)?.run));
+    return [change, shareableVolumes(serviceOf(change).run).filter((source) => !before.has(source))] as const;
+  });
+  if (added.every(([, sources]) => sources.length === 0)) return;
+  const given = new Set(changes.filter(({ manifest }) => manifest.kind === 'service').map((change) => serviceOf(change).name));
+  const others = [...(await servicesWith(context, []))].filter(([name]) => !given.has(name));
+  for (const [change, sources] of added)
+    for (const source of sources) {
+      const sharing = others.filter(([, service]) => shareableVolumes(service?.run).includes(source));
+      const mounts = [serviceOf(change), ...sharing.map(([, service]) => service)].flatMap((service) => dataVolumes(service?.run));
+      if (sharing.length > 0 && mounts.some((one) => one.source === source))
+        change.notes.push(
+          `$.run.volumes: ${source} is also used by ${sharing.map(([name]) => name).join(', ')}: they share its data, on the same node; for data of its own, choose another name`,
+        );
+    }
+}
+
+/** The advice after a list of `dataOf`. */
+export const toStartWithout = 'to start without it, an operator deletes its volumes: see photoncloud-ctl volume list';
+
+/** Locations of a service's data, such as `db/0 on node-1`; undefined if it has none. */
+export async function dataOf(context: OpContext, service: string): Promise<string | undefined> {
+  const places = (await readVolumes(context, service)).map(({ node_id: node, slot }) => `${service}/${slot} on ${node}`);
+  return places.length === 0 ? undefined : places.join(', ');
+}
+
+/** The services in the store and in the changes, by name; undefined for an invalid record. */
+async function servicesWith(context: OpContext, changes: readonly Change[]): Promise<ReadonlyMap<string, Service | undefined>> {
+  const there = (await listKind(context, 'service')).map(
+    (found) => [idsOfFound(found)[0] ?? '', entryOf(found)?.record as Service | undefined] as const,
+  );
+  const changed = changes.filter(({ manifest }) => manifest.kind === 'service').map(serviceOf);
+  return new Map([...there, ...changed.map((service) => [service.name, service] as const)]);
+}
+
+async function checkDependencies(context: OpContext, changes: readonly Change[], dependent: readonly Change[]): Promise<void> {
+  if (dependent.length === 0) return;
+  const after = new Map<string, readonly string[]>();
+  const known = new Set<string>();
+  for (const found of await listKind(context, 'service')) {
+    const ids = found.ok ? found.ids : found.invalid.ids;
+    known.add(ids['name'] ?? '');
+    const record = entryOf(found)?.record as Service | undefined;
+    if (record) after.set(record.name, dependenciesOf(record));
+  }
+  for (const change of changes) {
+    if (change.manifest.kind !== 'service') continue;
+    const service = serviceOf(change);
+    known.add(service.name);
+    after.set(service.name, dependenciesOf(service));
+  }
+  const isAbsent = (name: string): boolean => !known.has(name) && !mayBeHidden(context, known, name);
+  for (const change of dependent) {
+    await context.giveWay?.();
+    const service = serviceOf(change);
+    const { name, upstreams = [] } = service;
+    const way = cycleOf(name, (one) => after.get(one) ?? []);
+    if (way)
+      throw new PhotonError(
+        'invalid_record',
+        `$.${dependencyFieldOf(service, way[1])}: ${explain('dependency_cycle', { services: way }).message}`,
+        {
+          where: `${change.manifest.where}: ${change.manifest.name}`,
+          expected: 'services that do not wait for each other',
+          next: nextStep('dependency_cycle'),
+        },
+      );
+    const unknown = dependenciesOf(service).filter(isAbsent);
+    for (const [field, missing] of Map.groupBy(unknown, (one) => dependencyFieldOf(service, one)))
+      change.notes.push(`$.${field}: no instance starts until these services exist: ${missing.join(', ')}`);
+    const uncalled = upstreams.map((one) => one.service).filter(isAbsent);
+    if (uncalled.length > 0) change.notes.push(`$.upstreams: calls fail until these services exist: ${uncalled.join(', ')}`);
+  }
+}

@@ -1,0 +1,281 @@
+// Writes records without overwriting concurrent changes.
+// Guarantees: writes a record only if its mod_revision has not changed since the read. Reports a concurrent change to the operator's fields
+// as a conflict, keeps the fields of controllers and agents, and does not write unchanged records.
+import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { Service } from '#model/core/generated.ts';
+import { prefixOf } from '#model/core/keys.ts';
+import type { AnyRecord, Kind } from '#model/core/kinds.ts';
+import type { SecretVersionId } from '#model/secrets/secrets.ts';
+import { withoutDefaults } from '#model/validation/strip-defaults.ts';
+import { requestIn } from '#plan/apps/rollouts/request.ts';
+import type { KeyValue } from '#platform/ports.ts';
+import type { Outcome } from '#store/commit.ts';
+import { commitGranted, confirmedGrants, type GrantChange } from './grants.ts';
+import { type Consent, GrantNeeded } from './grant-requests.ts';
+import { checkCount } from './admission.ts';
+import { addWarnings } from './warnings.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { testWrite } from '#ops/store/write-access.ts';
+import { type Difference, describeDifference, differences } from '#ops/store/differences.ts';
+import { isObject, sameJson } from '#model/core/json.ts';
+import { desiredRecord, operatorPart, type WriteFacts } from './field-ownership.ts';
+import type { Manifest } from './manifest.ts';
+import { lastReadable, previousRecord } from '#ops/store/history.ts';
+import type { Written } from '#ops/store/written.ts';
+import { outdatedVersions, pinVersions, readVersions } from './secret-versions.ts';
+import { noteStalledRollouts } from './stalled-rollouts.ts';
+import { type Change, subjectOf, type Verdict } from './change.ts';
+
+/** Limit of retries for a record that other writers change at the same time. */
+const maxRounds = 20;
+const readsAtOnce = 32;
+
+/**
+ * Compares each manifest with the store without writing. Throws `conflict` if an operator has changed the record since the document's
+ * mod_revision. Unless `whole`, services get the versions of their secrets, and it throws as `pinVersions`. `supplied`: the versions that
+ * the caller stores before it writes the changes.
+ */
+export async function planChanges(
+  context: OpContext,
+  given: readonly Manifest[],
+  { supplied = [], whole = false }: { whole?: boolean; supplied?: readonly SecretVersionId[] } = {},
+): Promise<Change[]> {
+  checkCount(context, given.length);
+  const services = whole ? [] : given.flatMap(({ kind, record }) => (kind === 'service' ? [record as Service] : []));
+  const versionsOf = await readVersions(context, services, supplied);
+  const manifests = given.map((manifest) => {
+    if (manifest.kind !== 'service') return manifest;
+    return { ...manifest, supplied, ...(!whole && { record: pinVersions(manifest.record as Service, versionsOf) }) };
+  });
+  const changes: Change[] = [];
+  for (let at = 0; at < manifests.length; at += readsAtOnce) {
+    const part = manifests.slice(at, at + readsAtOnce);
+    changes.push(...(await Promise.all(part.map((manifest) => planChange(context, manifest, whole)))));
+  }
+  if (!whole) {
+    for (const { manifest, notes } of changes)
+      if (manifest.kind === 'service') notes.push(...outdatedVersions(manifest.record as Service, versionsOf));
+    await addWarnings(context, changes);
+    await noteStalledRollouts(context, changes);
+  }
+  return changes;
+}
+
+async function planChange(context: OpContext, manifest: Manifest, whole: boolean): Promise<Change> {
+  const [{ kv }, facts] = await Promise.all([context.store.get(manifest.key), readWriteFacts(context, manifest)]);
+  if (manifest.readAt !== undefined) await checkReadAt(context, manifest, kv, facts);
+  return decide(context, manifest, kv, facts, whole, kv && (await recordBefore(context, kv)));
+}
+
+/** The last valid version of an invalid record, if the store still has it. Provides the fields of controllers and agents. */
+async function recordBefore(context: OpContext, kv: KeyValue): Promise<AnyRecord | undefined> {
+  return parseEntry(context.clusterId, kv)?.ok ? undefined : (await lastReadable(context, kv.key, kv.modRevision))?.entry.record;
+}
+
+function decide(
+  context: OpContext,
+  manifest: Manifest,
+  kv: KeyValue | undefined,
+  facts: WriteFacts,
+  whole: boolean,
+  before?: AnyRecord,
+): Change {
+  const notes: string[] = [];
+  const existing = kv && existingRecord(context, kv, manifest.kind);
+  const base = existing && !existing.valid && before ? { record: before, valid: false } : existing;
+  const desired = whole ? { record: manifest.record, notes: [] } : desiredRecord(manifest.kind, manifest.record, base?.record, facts);
+  notes.push(...desired.notes);
+  if (base && !base.valid)
+    notes.push(
+      `replaces an invalid record${before && !whole ? '; fields of controllers and agents are restored from its last valid version' : ''}`,
+    );
+  const unchanged = base?.valid === true && sameMeaning(manifest.kind, base.record, desired.record);
+  const verdict = unchanged ? 'unchanged' : kv ? 'update' : 'create';
+  // Valid parts can still break a rule or exceed the store's size limit when merged.
+  const merged = validateRecord(manifest.kind, desired.record, { unknownFields: 'keep' });
+  if (!merged.ok) {
+    const [problem] = merged.problems;
+    const message = `merged with the current record, ${manifest.name} is invalid: ${problem?.path} ${problem?.message}`;
+    throw new PhotonError('invalid_record', message, { where: manifest.where });
+  }
+  return {
+    manifest,
+    readAt: kv?.modRevision ?? 0,
+    base: base?.record,
+    isValid: base?.valid === true,
+    record: desired.record,
+    verdict,
+    differences: differences(base?.record ?? {}, desired.record),
+    notes,
+    facts,
+    whole,
+  };
+}
+
+/** Whether two records differ only in the order of keys, or in defaults that one of them omits. */
+function sameMeaning(kind: Kind, base: AnyRecord | undefined, desired: AnyRecord): boolean {
+  return base !== undefined && sameJson(withoutDefaults(kind, base), withoutDefaults(kind, desired));
+}
+
+/** The current record of a key; if it is invalid, its valid fields. */
+function existingRecord({ clusterId }: OpContext, kv: KeyValue, kind: Kind): { record: AnyRecord | undefined; valid: boolean } {
+  const parsed = parseEntry(clusterId, kv);
+  if (parsed?.ok) return { record: parsed.entry.record, valid: true };
+  try {
+    const raw: unknown = JSON.parse(kv.value);
+    // A repair keeps the valid fields of controllers and agents.
+    if (isObject(raw)) return { record: soundFields(kind, raw), valid: false };
+  } catch {
+    // Not JSON: there are no fields to keep.
+  }
+  return { record: undefined, valid: false };
+}
+
+function soundFields(kind: Kind, raw: Record<string, unknown>): AnyRecord {
+  const result = validateRecord(kind, raw, { unknownFields: 'keep' });
+  const broken = result.ok ? [] : result.problems.map(({ path }) => /^\$\.([A-Za-z0-9_]+)/.exec(path)?.[1]);
+  return Object.fromEntries(Object.entries(raw).filter(([name]) => !broken.includes(name))) as unknown as AnyRecord;
+}
+
+/** An instance without an assignment has no agent that reports its state: the operator sets it. */
+async function readWriteFacts({ store, clusterId, clock }: OpContext, { kind, record }: Manifest): Promise<WriteFacts> {
+  const nowMs = clock.now();
+  if (kind !== 'instance') return { nowMs, unattended: false };
+  const { node_id, service, instance_id } = record as { node_id: string; service: string; instance_id: string };
+  const { kv } = await store.get(`${prefixOf(clusterId, 'assignment', node_id, service)}${instance_id}`);
+  return { nowMs, unattended: kv === undefined };
+}
+
+/** Refuses a document that would undo changes made since its mod_revision. */
+async function checkReadAt(context: OpContext, manifest: Manifest, kv: KeyValue | undefined, facts: WriteFacts): Promise<void> {
+  const { readAt = 0, kind, key, name, where } = manifest;
+  if (kv?.modRevision === readAt) return;
+  const changed = `changed since it was read at mod_revision ${readAt}`;
+  if (!kv)
+    throw new PhotonError('conflict', `${name} was deleted since it was read at mod_revision ${readAt}`, {
+      where,
+      next: 'Leave mod_revision out to create it again',
+    });
+  const previous = await previousRecord(context, key, readAt);
+  const current = parseEntry(context.clusterId, kv);
+  if (!previous?.ok || !current?.ok) {
+    throw new PhotonError('conflict', `${name} has ${changed} (now ${kv.modRevision})`, {
+      where,
+      next: 'Read it again and repeat the change',
+    });
+  }
+  const changes = differences(operatorPart(kind, previous.entry.record, facts), operatorPart(kind, current.entry.record, facts));
+  if (changes.length > 0) {
+    throw new PhotonError('conflict', `${name} has ${changed} (now ${kv.modRevision}): ${changes.map(describeDifference).join('; ')}`, {
+      where,
+      next: 'Read it again and repeat the change',
+    });
+  }
+}
+
+/**
+ * Writes each changed record separately, so that a conflict does not stop the others. Returns results in the order of the changes, then
+ * those of the grants that they need. Throws as `confirmedGrants`, before the first write. `planned`: its result for an
+ * operation of which these changes are only a part.
+ */
+export async function writeChanges(
+  context: OpContext,
+  changes: readonly Change[],
+  consent: Consent = {},
+  planned?: readonly GrantChange[],
+): Promise<Written[]> {
+  const results = new Map<Manifest, Written>();
+  const granted: Written[] = [];
+  let grants = planned ?? (await confirmedGrants(context, changes.map(subjectOf), consent));
+  let open = [...changes];
+  // The first record of each kind: rights depend on nothing else.
+  const kinds = new Map(
+    changes.toReversed().flatMap(({ manifest, verdict }) => (verdict === 'unchanged' ? [] : [[manifest.kind, manifest.key]])),
+  );
+  if (kinds.size > 1) await testWrite(context.store, [...kinds.values()]);
+  for (let round = 0; open.length > 0; round++) {
+    const grantOf = new Map(grants.map((grant) => [grant.with, grant]));
+    const writeOne = async (change: Change): Promise<{ manifest: Manifest; next: Change | Written }> => {
+      const { base, manifest, readAt, record, verdict } = change;
+      const grant = grantOf.get(manifest.key);
+      if (verdict === 'unchanged' && !grant) return { manifest, next: done(change, readAt) };
+      const write = { key: manifest.key, expect: readAt, ...(verdict !== 'unchanged' && { value: encodeRecord(record) }) };
+      const outcome = await commitGranted(context, write, readAt === 0 ? undefined : JSON.stringify(base ?? {}), grant);
+      if (grant && outcome.status === 'done') granted.push(writtenGrant(grant, outcome.revision));
+      return { manifest, next: settle(context, change, outcome, round) };
+    };
+    // Writing an instance grants its port for the service as it is stored then.
+    const { first = [], last = [] } = Object.groupBy(open, ({ manifest }) => (manifest.kind === 'instance' ? 'last' : 'first'));
+    const settled = [...(await Promise.all(first.map(writeOne))), ...(await Promise.all(last.map(writeOne)))];
+    open = [];
+    for (const { manifest, next } of settled) {
+      if ('verdict' in next) open.push(next);
+      else results.set(manifest, next);
+    }
+    // Grant documents still count for their services.
+    const subjects = [...open, ...changes.filter(({ manifest }) => manifest.kind === 'grant' && results.has(manifest))].map(subjectOf);
+    grants = await confirmedGrants(context, subjects, consent).catch((thrown: unknown) => {
+      const error = thrown instanceof GrantNeeded ? new PhotonError('conflict', 'its grant was changed meanwhile') : asPhotonError(thrown);
+      for (const change of open.splice(0)) results.set(change.manifest, failed(change, error));
+      return [];
+    });
+  }
+  return [...changes.flatMap((change) => results.get(change.manifest) ?? []), ...granted];
+}
+
+function writtenGrant({ after, service, write: { expect, key } }: GrantChange, revision: number): Written {
+  const record = { kind: 'grant', id: service, key } as const;
+  return after ? { ...record, action: expect === 0 ? 'created' : 'updated', mod_revision: revision } : { ...record, action: 'deleted' };
+}
+
+/** The result of a write, or a new change to write if only controllers or agents have changed the record. */
+function settle(context: OpContext, change: Change, outcome: Outcome, round: number): Written | Change {
+  if (outcome.status === 'done') return done(change, change.verdict === 'unchanged' ? change.readAt : outcome.revision);
+  if (outcome.status === 'failed') return failed(change, outcome.error);
+  if (outcome.status !== 'conflict') return failed(change, new PhotonError('internal', 'the store returned no result for the write'));
+  const { manifest, facts, whole } = change;
+  const kv = outcome.current.get(manifest.key);
+  const current = kv && parseEntry(context.clusterId, kv);
+  const conflict = (message: string): Written =>
+    resultOf(change, {
+      action: 'conflict',
+      error: { code: 'conflict', message, where: manifest.where, next: 'Read it again and repeat the change' },
+    });
+  // Only its grant has changed, for example when the controller added the image.
+  if ((kv?.modRevision ?? 0) === change.readAt && round < maxRounds) return change;
+  if (!kv) return conflict('was deleted meanwhile');
+  if (!current?.ok) return conflict('was replaced by an invalid record meanwhile');
+  const decided = decide(context, manifest, kv, facts, whole);
+  if (decided.verdict === 'unchanged') return decided;
+  if (change.readAt === 0) return conflict(`was created meanwhile: ${describeDifferences(decided.differences)}`);
+  const before = change.base ? operatorPart(manifest.kind, change.base, facts, manifest.record) : {};
+  const meanwhile = whole
+    ? differences(change.base, current.entry.record)
+    : differences(before, operatorPart(manifest.kind, current.entry.record, facts, manifest.record));
+  if (meanwhile.length > 0)
+    return conflict(`was changed meanwhile (mod_revision ${change.readAt} → ${kv.modRevision}): ${describeDifferences(meanwhile)}`);
+  if (round >= maxRounds) return conflict(`was changed by other clients during all ${maxRounds + 1} attempts to write it`);
+  return decided;
+}
+
+function describeDifferences(found: readonly Difference[]): string {
+  const shown = found.slice(0, 8).map(describeDifference).join('; ');
+  return found.length > 8 ? `${shown}; and ${found.length - 8} more` : shown;
+}
+
+const pastOf = { create: 'created', update: 'updated', unchanged: 'unchanged' } as const satisfies Record<Verdict, string>;
+
+function resultOf({ manifest: { kind, ids, key }, notes }: Change, result: Pick<Written, 'action' | 'mod_revision' | 'error'>): Written {
+  return { kind, id: ids.join('/'), key, ...result, ...(notes.length > 0 && { notes }) };
+}
+
+function done(change: Change, modRevision: number): Written {
+  const request = change.manifest.kind === 'service' && { request: requestIn(change.record as Service) };
+  return { ...resultOf(change, { action: pastOf[change.verdict], mod_revision: modRevision }), ...request };
+}
+
+function failed(change: Change, error: PhotonError): Written {
+  return resultOf(change, { action: 'failed', error: { code: error.code, message: error.explain() } });
+}

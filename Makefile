@@ -6,7 +6,7 @@ export PATH := $(CURDIR)/node_modules/.bin:$(PATH)
 
 # Keeps compiled code: compilation takes most of a Node.js start, and the tests start hundreds of processes.
 NODE_TEST := NODE_COMPILE_CACHE=$(CURDIR)/.work/compiled node --test --test-reporter=spec
-UNIT := 'src/**/*.test.ts' 'agent/**/*.test.ts' 'controller/**/*.test.ts' 'mesh-agent/**/*.test.ts' 'generators/**/*.test.ts'
+UNIT := 'src/**/*.test.ts' 'agent/**/*.test.ts' 'controller/**/*.test.ts' 'mesh-agent/**/*.test.ts' 'schemas/generators/**/*.test.ts'
 COVERAGE := --experimental-test-coverage --test-coverage-include='src/**/*.ts' --test-coverage-include='agent/**/*.ts' \
 	--test-coverage-include='controller/**/*.ts' --test-coverage-include='mesh-agent/**/*.ts' --test-coverage-exclude='**/*.test.ts' \
 	--test-coverage-exclude='**/*validator*.ts'
@@ -31,8 +31,8 @@ node_modules/.setup: package-lock.json
 	npm ci --no-fund --no-audit
 	@touch $@
 
-$(validators): node_modules/.setup generators/validators.ts src/model/core/drivers.ts $(wildcard schemas/*.json schemas/api/* generators/api/* controller/api/openapi/document.ts */config/config-schema.ts src/cli/core/config-schema.ts)
-	node generators/validators.ts
+$(validators): node_modules/.setup schemas/generators/validators.ts src/model/core/drivers.ts $(wildcard schemas/*.json schemas/api/* schemas/generators/api/* controller/api/openapi/document.ts */config/config-schema.ts src/cli/core/config-schema.ts)
+	node schemas/generators/validators.ts
 	@touch $@
 
 build: $(validators) ## Build the single-file executables in dist/
@@ -48,11 +48,11 @@ check: $(validators) ## Check types, lint and import rules, format, dead code, g
 	oxlint -c .oxlintrc.json --type-aware --deny-warnings
 	biome format .
 	knip
-	node generators/generate.ts --check
-	node generators/etcd-messages.ts --check
+	node schemas/generators/generate.ts --check
+	node schemas/generators/etcd-messages.ts --check
 	node .ci/words.ts
 	node .ci/drivers.ts
-	node generators/docs.ts --check
+	node schemas/generators/docs.ts --check
 
 # The tests run beside the checks, some of which use a single processor.
 test: $(validators) ## Check the sources and run all tests that need only npm, as any user
@@ -132,10 +132,10 @@ bench-mesh: $(validators) ## Compare the mesh agent with HAProxy, nginx, stunnel
 	node bench/mesh/main.ts $(BENCH)
 
 generate: node_modules/.setup ## Regenerate types and docs from schemas/ and etcd's .proto files, and the schemas of operations
-	node generators/generate.ts
+	node schemas/generators/generate.ts
 	@$(MAKE) --no-print-directory $(validators)
-	node generators/etcd-messages.ts
-	node generators/docs.ts
+	node schemas/generators/etcd-messages.ts
+	node schemas/generators/docs.ts
 
 format: $(validators) ## Format the sources
 	biome format --write .

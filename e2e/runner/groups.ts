@@ -60,7 +60,7 @@ export const shared = [
   'agent/',
   'controller/',
   'mesh-agent/',
-  'generators/',
+  'schemas/generators/',
   'src/',
 ];
 

@@ -46,7 +46,7 @@ export const isTier = (name: string): boolean => tiers.has(name);
 
 /** Returns the test files of tiers, directories and files, as paths from `root`. Throws for a name that has none. */
 export function filesOf(names: readonly string[], root: string): string[] {
-  const patterns = ['src', 'agent', 'controller', 'mesh-agent', 'generators', 'e2e'].map((dir) => `${dir}/**/*.test.ts`);
+  const patterns = ['src', 'agent', 'controller', 'mesh-agent', 'schemas', 'e2e'].map((dir) => `${dir}/**/*.test.ts`);
   const all = globSync(patterns, { cwd: root });
   const find = (name: string): string[] => {
     const tier = tiers.get(name);

@@ -1,4 +1,4 @@
-// Generated from etcd's .proto files by `make generate` (generators/etcd-messages.ts). Do not edit.
+// Generated from etcd's .proto files by `make generate` (schemas/generators/etcd-messages.ts). Do not edit.
 import { message } from './protobuf.ts';
 
 export const sortOrders = { none: 0, ascend: 1, descend: 2 } as const;

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { parse } from 'yaml';
 
-const rules = join(import.meta.dirname, '../examples/alerts.yaml');
+const rules = join(import.meta.dirname, '../../examples/alerts.yaml');
 const { groups } = parse(readFileSync(rules, 'utf8')) as { groups: { rules: { alert: string }[] }[] };
 const alerts = groups.flatMap((group) => group.rules.map(({ alert }) => alert));
 

@@ -67,13 +67,13 @@ const root = new protobuf.Root().loadSync(fileURLToPath(import.meta.resolve('etc
 protobuf.parse(health, root, { keepCase: true });
 const all = descendants(root.resolveAll());
 const source = `${[
-  "// Generated from etcd's .proto files by `make generate` (generators/etcd-messages.ts). Do not edit.",
-  "import { message } from '#generators/protobuf.ts';\n",
+  "// Generated from etcd's .proto files by `make generate` (schemas/generators/etcd-messages.ts). Do not edit.",
+  "import { message } from '#schemas/generators/protobuf.ts';\n",
   ...all.filter((one) => one instanceof protobuf.Enum).map(enumSource),
   ...new Set(all.filter((one) => one instanceof protobuf.Type).map(messageSource)),
 ].join('\n')}\n`;
 
-const path = `${import.meta.dirname}/../${out}`;
+const path = `${import.meta.dirname}/../../${out}`;
 if (!process.argv.includes('--check')) writeFileSync(path, source);
 else if (readFileSync(path, 'utf8') !== source) {
   process.stderr.write(`${out} does not match etcd's .proto files: run \`make generate\`\n`);

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { allMetrics } from './metrics.ts';
 
-const root = join(import.meta.dirname, '..');
+const root = join(import.meta.dirname, '../..');
 
 test('each metric says what it counts, with its unit', () => {
   for (const { name, help } of allMetrics.filter((one) => one.name.startsWith('photoncloud_'))) {

@@ -7,7 +7,7 @@ import { Ajv2020, type Options } from 'ajv/dist/2020.js';
 import standalone from 'ajv/dist/standalone/index.js';
 import { formats } from '#model/validation/formats.ts';
 
-const root = join(import.meta.dirname, '..');
+const root = join(import.meta.dirname, '../..');
 /** Directories whose config-schema.ts exports the schema of a configuration as `schema`. */
 const configs = ['agent/config', 'controller/config', 'mesh-agent/config', 'src/cli/core'];
 
@@ -98,5 +98,5 @@ const modules: [file: string, source: string][] = [
 for (const dir of configs) modules.push([`${dir}/config-validator.ts`, await configModule(dir)]);
 for (const [name, source] of modules) writeFileSync(join(root, name), source);
 // The document needs the validators of records.
-const { dashboardTypes } = await import('./api/dashboard-types.ts');
+const { dashboardTypes } = await import('#schemas/generators/api/dashboard-types.ts');
 writeFileSync(join(root, 'src/dashboard/api/api-types.ts'), await dashboardTypes());

@@ -8,7 +8,7 @@ import { boundsOf, maxEntries } from './bounds.ts';
 
 type Json = Record<string, unknown>;
 
-const root = join(import.meta.dirname, '../..');
+const root = join(import.meta.dirname, '../../..');
 const index = 'src/ops/index.ts';
 /** Types of the protocol that no operation names. */
 const protocol = {

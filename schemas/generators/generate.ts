@@ -1,9 +1,9 @@
 // Generates the types of records from their schemas, and the schemas of operations from their types; with --check it only compares.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { compile } from 'json-schema-to-typescript';
-import { describeOperations } from './api/describe.ts';
+import { describeOperations } from '#schemas/generators/api/describe.ts';
 
-const root = `${import.meta.dirname}/..`;
+const root = `${import.meta.dirname}/../..`;
 const names = readdirSync(`${root}/schemas`)
   .filter((f) => f.endsWith('.json') && f !== 'common.json')
   .sort();

@@ -7,7 +7,7 @@ import { type Kind, type KindInfo, kinds } from '#model/core/kinds.ts';
 import { resolveSchema, type Schema, schemaOf } from '#model/validation/schema.ts';
 import { metricsPage } from './metrics.ts';
 
-const docs = `${import.meta.dirname}/../docs`;
+const docs = `${import.meta.dirname}/../../docs`;
 
 const formats: Record<string, string> = {
   'date-time': 'date and time of RFC 3339',

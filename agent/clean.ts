@@ -3,11 +3,10 @@
 import { existsSync } from 'node:fs';
 import { defaultServiceRange } from '#model/network/service-range.ts';
 import { hostsAfter } from '#plan/network/firewall/hosts-file.ts';
-import { tableOf } from '#plan/network/firewall/packet-filter.ts';
-import { pullTableOf } from '#plan/network/firewall/pulls.ts';
+import { tableOf } from '#plan/network/firewall/table-names.ts';
+import { pullTableOf } from '#plan/network/nftables/pulls.ts';
 import type { Engine } from '#platform/ports.ts';
 import { silentLog } from '#platform/silent-log.ts';
-import { runTool } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { listTable, removeTable } from '#platform/system/packet-filter.ts';
 import { createStateFiles } from '#platform/system/state-files.ts';
@@ -59,9 +58,7 @@ async function removeRules(table: string): Promise<void> {
   const hosts = await filter.readHosts();
   if (hostsAfter(hosts, table, []) !== hosts) await filter.writeHosts(hostsAfter(hosts, table, []));
   await removeTable(pullTableOf(table));
-  if ((await listTable(table)) === undefined) return;
-  // The store may be unreachable, so the range of services is that local route which the rules name.
-  const rules = (await runTool('nft', ['list', 'table', 'inet', table])).out;
-  const routes = (await runTool('ip', ['-4', 'route', 'show', 'table', 'local', 'type', 'local', 'proto', 'boot'])).out;
-  await filter.remove(routes.match(/[\d.]+\/\d+/g)?.find((range) => rules.includes(range)) ?? defaultServiceRange);
+  const listed = await listTable(table);
+  // The store may be unreachable, so the kernel names the range of services.
+  if (listed) await filter.remove(listed.range ?? defaultServiceRange);
 }

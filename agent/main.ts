@@ -35,7 +35,7 @@ import { checkWireguard, machineAddresses, machineFacts, outwardAddress } from '
 import { type DebugParts, openDebug } from '#agent/apps/debug/index.ts';
 import { findParts } from './join/initial-config.ts';
 import { type Flags, readFlags } from './flags.ts';
-import { hasJoined } from '#agent/certificates/node-certificate.ts';
+import { hasJoined, credentialsReader } from '#agent/certificates/node-certificate.ts';
 import { PushedImages } from './images/pushed-images.ts';
 import { joinCluster } from './join/join.ts';
 import type { AgentInterfaces, MachineFacts } from '#agent/core/interfaces.ts';
@@ -43,7 +43,7 @@ import { rebootMachine } from '#agent/reboots/reboots.ts';
 import { openHandlers } from './order-handlers.ts';
 import { openPolicy } from '#agent/core/policy.ts';
 import { createPacketFilter } from '#agent/network/firewall/nft.ts';
-import { tableOf } from '#plan/network/firewall/packet-filter.ts';
+import { tableOf } from '#plan/network/firewall/table-names.ts';
 import { createProber } from '#agent/apps/health/probe.ts';
 import { findCaddyUid, prepareCaddyUser } from '#agent/ingress/user.ts';
 import { hostChecks } from '#agent/ingress/host-checks.ts';
@@ -70,7 +70,6 @@ import { findCutOff, readWireguardState } from '#platform/system/wireguard.ts';
 import { wireguardUnit } from '#model/install/installation.ts';
 import { defaultDataDir } from '#model/nodes/node-files.ts';
 import { copyFinder } from '#agent/volumes/find-copy.ts';
-import { credentialsReader } from '#agent/certificates/node-certificate.ts';
 
 const stopGraceMs = 15_000;
 /** Environment variables that the agent passes to the sidecar and Caddy. */

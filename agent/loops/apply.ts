@@ -245,8 +245,8 @@ function otherHandlers(context: ApplyContext): Omit<Handlers<NodeAction>, UnitAc
     },
     renew_identity: () => identity.renew(signerOf(interfaces)),
     issue_certificate: ({ service }) => mesh.issue(service, signerOf(interfaces)),
-    write_mesh_config: async ({ service, content }) => {
-      await mesh.writeConfig(service, content);
+    write_mesh_config: async ({ service, config }) => {
+      await mesh.writeConfig(service, config);
       tell(service);
     },
     remove_mesh_config: async ({ service, keeps }) => {

@@ -161,7 +161,7 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
     secretFiles: new InstanceFiles(interfaces.memory, secretCache),
     bundle,
     identity: new NodeIdentity({ config, files, clock, log, bundle }),
-    mesh: new MeshStore({ files: interfaces.sidecarUser?.shared(files) ?? files, paths, bundle, clock, clusterId }),
+    mesh: new MeshStore({ files: interfaces.sidecarUser?.shared(files) ?? files, stateFiles: files, paths, bundle, clock, clusterId }),
     hooks: new Hooks({ prober, files, log, path: paths.hooks, onChange: mark }),
     outputs: new TaskOutputs({ ...common, onKept: mark }),
     cleaner: new ImageCleaner({ interfaces, settings: config.images, path: paths.images, onFound: () => mark('images') }),

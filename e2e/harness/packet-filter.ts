@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { defaultServiceRange } from '#model/network/service-range.ts';
-import { tableOf } from '#plan/network/firewall/packet-filter.ts';
+import { tableOf } from '#plan/network/firewall/table-names.ts';
 import { findProgram } from '#platform/system/exec.ts';
 import { removeDockerRule } from '#platform/system/local-calls.ts';
 import { hasOtherTables, removeLocalRange, removeTable } from '#platform/system/packet-filter.ts';

@@ -5,7 +5,8 @@ import type { CaddyFeature, DriverName, Node } from '#model/core/generated.ts';
 import type { StoredImage } from '#plan/core/node/images-view.ts';
 import type { HookTarget } from '#plan/core/node/snapshot.ts';
 import type { LocalConnection } from '#plan/network/firewall/local-connections.ts';
-import type { Cgroup, FilterView } from '#plan/core/node/network-view.ts';
+import type { Cgroup, FirewallRules } from '#plan/core/node/firewall-rules.ts';
+import type { FilterView } from '#plan/core/node/network-view.ts';
 import type { ProbeTarget } from '#plan/apps/health/probing.ts';
 import type { RegistryPassword } from '#plan/secrets/logins.ts';
 import type { CallCount } from '#plan/explain/usage/calls.ts';
@@ -357,7 +358,7 @@ export interface PacketFilter {
   /** Fails if this agent may not read it, or if the machine has no packet filter. */
   view(range: string): Promise<FilterView>;
   /** Replaces the table in one transaction. With `range`, these addresses belong to this machine. */
-  write(rules: string, range: string | undefined): Promise<void>;
+  write(rules: FirewallRules, range: string | undefined): Promise<void>;
   /** Removes the table, and the route unless another agent on this machine needs it. */
   remove(range: string): Promise<void>;
   /**

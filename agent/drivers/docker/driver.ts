@@ -5,7 +5,7 @@ import { PullGuard } from '#agent/network/firewall/pull-guard.ts';
 import { Archives } from '#agent/volumes/archives.ts';
 import { engineSocketOf } from '#model/nodes/container-engines.ts';
 import { harmlessFiles } from '#plan/grants/host-access.ts';
-import { tableOf } from '#plan/network/firewall/packet-filter.ts';
+import { tableOf } from '#plan/network/firewall/table-names.ts';
 import { DebugContainers } from './debug.ts';
 import { createDockerEngine } from './engine.ts';
 import { DockerLogs } from './logs.ts';

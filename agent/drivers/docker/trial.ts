@@ -6,13 +6,12 @@ import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import type Docker from 'dockerode';
 import { engineSocketOf } from '#model/nodes/container-engines.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { trialHost, trialMs, trialService } from '#model/network/trial.ts';
 import { containerName } from '#model/apps/unit-names.ts';
 import type { Trial } from '#plan/explain/doctor/facts.ts';
-import { tableOf } from '#plan/network/firewall/packet-filter.ts';
+import { tableOf } from '#plan/network/firewall/table-names.ts';
 import { ApiMismatch } from '#plan/apps/instances/engine-api.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import type { UnitNetwork } from '#platform/ports.ts';
@@ -24,6 +23,7 @@ import { dockerClient } from './client.ts';
 import { labelNames, resolvConfTarget } from './container-spec.ts';
 import { engineError } from './errors.ts';
 import { DockerNetworks } from './networks.ts';
+import type Docker from 'dockerode';
 
 interface Target {
   host: string;
@@ -191,8 +191,8 @@ class NetworkTrial {
   async #awaitRules(networks: readonly UnitNetwork[]): Promise<void> {
     const { cluster, node } = this.#config;
     const hasRules = async (): Promise<boolean> => {
-      const rules = await listTable(tableOf(cluster.cluster_id, node.node_id)).catch(() => undefined);
-      return networks.every(({ bridge }) => bridge === undefined || rules?.includes(bridge) !== false);
+      const listed = await listTable(tableOf(cluster.cluster_id, node.node_id)).catch(() => undefined);
+      return networks.every(({ bridge }) => bridge === undefined || listed?.bridges.includes(bridge) !== false);
     };
     if (!(await this.#until(hasRules)))
       throw new PhotonError('filter_failed', 'the agent wrote no rules for a new bridge', {

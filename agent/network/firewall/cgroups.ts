@@ -5,8 +5,9 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { PhotonError } from '#model/core/errors.ts';
-import { cgroupPrefixOf, inCgroup } from '#plan/network/firewall/host-network.ts';
-import type { Cgroup } from '#plan/core/node/network-view.ts';
+import { cgroupPrefixOf } from '#plan/network/firewall/table-names.ts';
+import { inCgroup } from '#plan/network/nftables/host-network.ts';
+import type { Cgroup } from '#plan/core/node/firewall-rules.ts';
 import { runTool } from '#platform/system/exec.ts';
 
 /** `nft` reads paths from here. */

@@ -10,7 +10,8 @@ import { type PrivateDocker, startPrivateDocker } from '#e2e/harness/dockerd.ts'
 import { createNet, entering, type HostNet, inNet, type Net } from '#e2e/harness/net.ts';
 import { docker } from '#e2e/scenarios/support.ts';
 import { addressOfNumber, numberOfAddress } from '#model/core/address.ts';
-import { type FilteredBridge, tableText } from '#plan/network/firewall/rules.ts';
+import type { BridgeRule } from '#plan/core/node/firewall-rules.ts';
+import { tableScript } from '#plan/network/nftables/table.ts';
 
 const subnet = '10.210.0.0/26';
 const container = 'http://10.210.0.2:8080';
@@ -34,10 +35,9 @@ before(async () => {
 });
 
 /** `nft -f` applies them. */
-function writeRules(bridges: FilteredBridge[]): void {
-  const none = { privatePorts: [], sidecarPorts: [], fixedPorts: [], callers: [], extraPorts: [] };
-  const facts = { table: 'photoncloud_test_node-1', agentUid: 0, range: '10.211.0.0/16', bridges, ...none };
-  writeFileSync(join(scratch.dir, 'rules'), tableText(facts));
+function writeRules(bridges: BridgeRule[]): void {
+  const rules = { agentUid: 0, range: '10.211.0.0/16', bridges, ports: [], callers: [], extraPorts: [] };
+  writeFileSync(join(scratch.dir, 'rules'), tableScript('photoncloud_test_node-1', rules));
 }
 
 after(async () => {

@@ -7,10 +7,10 @@ import { createInterface } from 'node:readline';
 import { after, before, test } from 'node:test';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { createNet, entering, type HostNet, inNet, type Net } from '#e2e/harness/net.ts';
-import { type FilterFacts, tableText } from '#plan/network/firewall/rules.ts';
 import type { FilterView } from '#plan/core/node/network-view.ts';
 import { isAlive, kernelProcess } from '#platform/system/procfs.ts';
 import type { Dial, Request } from '#agent/network/firewall/testing/peer.ts';
+import type { FirewallRules, PortRule } from '#plan/core/node/firewall-rules.ts';
 
 const range = '10.211.0.0/16';
 const table = 'photoncloud_test_node-1';
@@ -37,19 +37,18 @@ const worker = { uid: 4001, address: '10.211.0.77' };
 const stranger = 4002;
 const ports = { names: 15_001, control: 20_010, app: 20_001, ownControl: 20_011, wide: 20_002, fixed: 8000, ofMachine: 2222 };
 
-const facts: FilterFacts = {
-  table,
+const facts: FirewallRules = {
   agentUid: 0,
   range,
   bridges: [web, db].map(({ bridge, subnet, gateway, ipv6 }) => ({ bridge, subnet, gateway, ipv6, namesPort: ports.names })),
-  privatePorts: [
-    { address: '127.0.0.1', port: ports.app, uid: worker.uid, isApp: true },
-    { address: '::1', port: ports.app, uid: worker.uid, isApp: true },
-    { address: '127.0.0.1', port: ports.ownControl, uid: worker.uid, isApp: false },
-    { address: '127.0.0.1', port: ports.wide, isApp: true },
+  ports: [
+    { address: '127.0.0.1', port: ports.app, listener: 'app', isPrivate: true, callerUid: worker.uid },
+    { address: '::1', port: ports.app, listener: 'app', isPrivate: true, callerUid: worker.uid },
+    { address: '127.0.0.1', port: ports.ownControl, listener: 'sidecar', isPrivate: true, callerUid: worker.uid },
+    { address: '127.0.0.1', port: ports.wide, listener: 'app', isPrivate: true },
+    ...[web, db].map(({ gateway }): PortRule => ({ address: gateway, port: ports.control, listener: 'sidecar', isPrivate: false })),
+    { address: '127.0.0.1', port: ports.fixed, listener: 'app', isPrivate: false, listenerUid: worker.uid },
   ],
-  sidecarPorts: [web, db].map(({ gateway }) => ({ address: gateway, port: ports.control })),
-  fixedPorts: [{ address: '127.0.0.1', port: ports.fixed, uid: worker.uid }],
   callers: [{ ...worker, namesPort: ports.names }],
   extraPorts: [{ address: '10.211.0.9', port: 9443, to: '10.211.0.10' }],
   namesPort: ports.names,
@@ -118,7 +117,7 @@ async function contain(name: string, last: number, { bridge, container, gateway 
   return host;
 }
 
-const write = (): Promise<unknown> => peers.root.ask({ do: 'write', rules: tableText(facts), range });
+const write = (): Promise<unknown> => peers.root.ask({ do: 'write', rules: facts, range });
 const view = (): Promise<FilterView> => peers.root.ask({ do: 'view', range }) as Promise<FilterView>;
 
 /** Lets packets to 127.0.0.1 leave a host, towards `gateway`. */
@@ -256,7 +255,7 @@ test('a user who takes the port of a sidecar or app that is not running, or a vi
   // Callers without a sidecar.
   const { namesPort: _, ...others } = facts;
   const bridges = [web, db].map(({ bridge, subnet, gateway }) => ({ bridge, subnet, gateway }));
-  await peers.root.ask({ do: 'write', rules: tableText({ ...others, bridges, callers: [] }), range });
+  await peers.root.ask({ do: 'write', rules: { ...others, bridges, callers: [] }, range });
   assert.equal(await peers.web.knock('10.211.0.5', 5432), 'silent');
   assert.equal(await peers.worker.knock('10.211.0.5', 5432), 'refused');
   impostor.kill();
@@ -265,7 +264,7 @@ test('a user who takes the port of a sidecar or app that is not running, or a vi
 test('the table and the route are written once, and the rules of others stay', async () => {
   const before = await foreignRules();
   await write();
-  assert.deepEqual(await view(), { table: 'current', written: { rules: tableText(facts), range }, isLocal: true });
+  assert.deepEqual(await view(), { table: 'current', written: { rules: facts, range }, isLocal: true });
   assert.equal(await foreignRules(), before);
   const { names, control, app, ownControl, wide } = ports;
   await peers.root.ask({ do: 'listen', host: '0.0.0.0', port: names });
@@ -298,8 +297,8 @@ test('at the fixed port of a process, no other program accepts connections, not 
 });
 
 const sidecarUid = 4003;
-const writeWith = (change: Partial<FilterFacts>): Promise<unknown> =>
-  peers.root.ask({ do: 'write', rules: tableText({ ...facts, sidecarUid, ...change }), range });
+const writeWith = (change: Partial<FirewallRules>): Promise<unknown> =>
+  peers.root.ask({ do: 'write', rules: { ...facts, sidecarUid, ...change }, range });
 
 test('an answer with a SYN cookie passes for no app and no control port, but other machines still reach a flooded app', async (t) => {
   const cookies = (mode: number) => inNet(machine.netns, 'sysctl', '-qw', `net.ipv4.tcp_syncookies=${mode}`);
@@ -309,10 +308,12 @@ test('an answer with a SYN cookie passes for no app and no control port, but oth
     await cookies(1);
     await write();
   });
-  const fixed = ['127.0.0.1', '::1', machine.ip].map((address) => ({ address, port: 8003, uid: worker.uid }));
-  const owned = { address: '127.0.0.1', port: 8004, uid: worker.uid, isApp: true };
-  const control = { address: web.gateway, port: 8005 };
-  await writeWith({ fixedPorts: fixed, privatePorts: [owned], sidecarPorts: [control] });
+  const fixed = ['127.0.0.1', '::1', machine.ip].map(
+    (address): PortRule => ({ address, port: 8003, listener: 'app', isPrivate: false, listenerUid: worker.uid }),
+  );
+  const owned: PortRule = { address: '127.0.0.1', port: 8004, listener: 'app', isPrivate: true, callerUid: worker.uid };
+  const control: PortRule = { address: web.gateway, port: 8005, listener: 'sidecar', isPrivate: false };
+  await writeWith({ ports: [...fixed, owned, control] });
   // Every listener of this namespace now answers as if its queue were full.
   await cookies(2);
   for (const { address: host, port } of [...fixed.slice(0, 2), owned, control]) {
@@ -415,7 +416,7 @@ test('with IPv6, a container calls hosts outside, and is isolated as with IPv4',
 test('containers on the second bridge of a service reach the sidecar on the first', async () => {
   assert.equal(await peers.db.knock(web.gateway, ports.control), 'silent');
   const bridges = facts.bridges.map((one) => (one.bridge === db.bridge ? { ...one, sidecar: web.gateway } : one));
-  await peers.root.ask({ do: 'write', rules: tableText({ ...facts, bridges }), range });
+  await peers.root.ask({ do: 'write', rules: { ...facts, bridges }, range });
   assert.equal(await peers.db.dial(web.gateway, ports.control), `${web.gateway} < ${db.container}`);
   assert.equal(await peers.db.knock(web.container, 80), 'silent');
   await write();

@@ -2,14 +2,14 @@
 // Guarantees: a call is remembered for a day, however short it was. A failure here never delays a change of the rules.
 import type { CallView } from '#model/network/sidecar-view.ts';
 import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
-import { localInbound, mayHaveLocalCalls, refusedConnections } from '#plan/network/firewall/local-calls.ts';
-import { pairsIn, seenSet } from '#plan/network/firewall/local-rules.ts';
+import { localInbound, mayHaveLocalCalls, refusedConnections, endsCalls } from '#plan/network/firewall/local-calls.ts';
 import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
-import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import { type NodeSnapshot, writtenRulesOf } from '#plan/core/node/snapshot.ts';
 import { dayMs, latestCalls } from '#plan/network/policies/seen-calls.ts';
 import { type LocalConnection, withServices } from '#plan/network/firewall/local-connections.ts';
 import type { Clock, Log, PacketFilter } from '#platform/ports.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
+import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
 
 export interface LocalCallsOptions {
   clock: Clock;
@@ -24,7 +24,7 @@ export class LocalCalls implements Part {
   /** Services by bridge and by virtual address. The rules may still have one that is gone. */
   #services = new Map<string, string>();
   #seen: CallView[] = [];
-  #rules: string | undefined;
+  #rules: FirewallRules | undefined;
 
   constructor(options: LocalCallsOptions) {
     this.#options = options;
@@ -48,8 +48,8 @@ export class LocalCalls implements Part {
 
   /** Saves the calls that the kernel has noted: a new table has none. */
   async collect(): Promise<void> {
-    const view = this.#observed?.view;
-    const mayHaveSet = view?.known && view.value.written?.rules.includes(seenSet) !== false;
+    const rules = writtenRulesOf({ packetFilter: this.#observed });
+    const mayHaveSet = this.#observed && (!rules || rules.localCalls?.isProven);
     const noted = mayHaveSet ? await this.#options.packetFilter?.notedCalls().catch(() => undefined) : undefined;
     this.#remember(
       (noted ?? []).flatMap(({ address, bridge }) => {
@@ -68,17 +68,16 @@ export class LocalCalls implements Part {
   }
 
   follow({ work }: PassResult): void {
-    const view = this.#observed?.view;
-    const [previous, rules] = [this.#rules, view?.known ? view.value.written?.rules : undefined];
+    const [previous, rules] = [this.#rules, writtenRulesOf({ packetFilter: this.#observed })];
     if (rules === undefined || rules === previous) return;
     this.#rules = rules;
-    if (previous !== undefined && pairsIn(previous).isSubsetOf(pairsIn(rules))) return;
+    if (previous && !endsCalls(previous, rules)) return;
     this.#reset(rules, work).catch((err: unknown) =>
       this.#options.log.warn({ err }, 'could not reset refused connections; the rules pass none of their data'),
     );
   }
 
-  async #reset(rules: string, work: readonly LocalInstance[]): Promise<void> {
+  async #reset(rules: FirewallRules, work: readonly LocalInstance[]): Promise<void> {
     const connections = await this.#connections();
     // Newer rules may allow a connection that has begun meanwhile.
     const facts = { networks: this.#observed?.lastNetworks ?? [], rules: this.#rules ?? rules, work };

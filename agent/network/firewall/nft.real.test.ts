@@ -5,17 +5,17 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { createScratch } from '#e2e/harness/scratch.ts';
-import { tableText } from '#plan/network/firewall/rules.ts';
 import type { FilterView } from '#plan/core/node/network-view.ts';
 import { findProgram } from '#platform/system/exec.ts';
 import type { Request } from '#agent/network/firewall/testing/peer.ts';
+import type { FirewallRules, PortRule } from '#plan/core/node/firewall-rules.ts';
+import { tableScript } from '#plan/network/nftables/table.ts';
 
 const [table, range] = ['photoncloud_test_node-1', '10.211.0.0/16'];
 /** The kernel lists the elements of large sets in another order after each write. */
 const many = Array.from({ length: 40 }, (_, at) => at + 1);
 
-const rules = tableText({
-  table,
+const rules: FirewallRules = {
   agentUid: 0,
   range,
   bridges: many.map((at) => ({
@@ -25,13 +25,23 @@ const rules = tableText({
     ipv6: { subnet: `fd00:${at}::/64`, gateway: `fd00:${at}::1` },
     namesPort: 15_001,
   })),
-  privatePorts: many.map((at) => ({ address: at % 2 ? '127.0.0.1' : '::1', port: 20_000 + at, uid: 4000 + at, isApp: true })),
-  fixedPorts: [{ address: '127.0.0.1', port: 8000, uid: 4001 }],
-  sidecarPorts: many.map((at) => ({ address: `10.210.${at}.1`, port: 21_000 + at })),
+  ports: [
+    ...many.map(
+      (at): PortRule => ({
+        address: at % 2 ? '127.0.0.1' : '::1',
+        port: 20_000 + at,
+        listener: 'app',
+        isPrivate: true,
+        callerUid: 4000 + at,
+      }),
+    ),
+    ...many.map((at): PortRule => ({ address: `10.210.${at}.1`, port: 21_000 + at, listener: 'sidecar', isPrivate: false })),
+    { address: '127.0.0.1', port: 8000, listener: 'app', isPrivate: false, listenerUid: 4001 },
+  ],
   callers: many.map((at) => ({ uid: 4000 + at, address: `10.211.0.${at}`, namesPort: 15_001 })),
   extraPorts: many.map((at) => ({ address: `10.211.0.${at}`, port: 9443, to: `10.211.1.${at}` })),
   namesPort: 15_001,
-});
+};
 
 /** Writes the rules, and returns what the agent then sees. `tools`: shell scripts that replace programs, by name. */
 async function afterWrite(t: TestContext, tools: Record<string, string> = {}): Promise<FilterView['table']> {
@@ -73,15 +83,31 @@ for (const change of [
   });
 }
 
+test("the kernel lists the bridges, the virtual addresses and the path of local calls in a previous agent's table", () => {
+  const route = { address: '10.211.0.1', callers: ['br-1'], ports: [], others: [{ address: '10.210.2.2' }], hasUdp: false };
+  const program = `const { applyRules, listTable } = await import('#platform/system/packet-filter.ts');
+    await applyRules(fs.readFileSync(0, 'utf8'));
+    const { bridges, hasLocalRoutes, range } = await listTable('${table}');
+    console.log(bridges.length, bridges.includes('br-1'), hasLocalRoutes, range);`;
+  const listed = (change: Partial<FirewallRules>): string =>
+    execFileSync('unshare', ['--net', process.execPath, '--eval', program], {
+      input: tableScript(table, { ...rules, ...change }),
+      encoding: 'utf8',
+    });
+  assert.equal(listed({ localCalls: { callers: { 'br-2': ['br-1'] }, routes: [route], isProven: true } }), `40 true true ${range}\n`);
+  assert.equal(listed({ range: undefined, bridges: rules.bridges.slice(0, 1) }), '1 true false undefined\n');
+  assert.equal(listed({ bridges: [] }), `0 false false ${range}\n`);
+});
+
 test('with Podman, a flush is noticed even if the agent writes its table before it reads it', () => {
-  const program = `const filter = (await import('./nft.ts')).createPacketFilter('${table}', true);
-    const rules = fs.readFileSync(0, 'utf8');
+  const program = `const filter = (await import('#agent/network/firewall/nft.ts')).createPacketFilter('${table}', true);
+    const rules = JSON.parse(fs.readFileSync(0, 'utf8'));
     for (const command of ['list', 'list', 'flush']) {
       child_process.execFileSync('nft', [command, 'ruleset']);
       await filter.write(rules);
       const view = await filter.view('${range}');
       console.log(view.table, view.isDockerFlushed === true);
     }`;
-  const seen = execFileSync('unshare', ['--net', process.execPath, '--eval', program], { input: rules, encoding: 'utf8' });
+  const seen = execFileSync('unshare', ['--net', process.execPath, '--eval', program], { input: JSON.stringify(rules), encoding: 'utf8' });
   assert.equal(seen, 'current false\ncurrent false\ncurrent true\n');
 });

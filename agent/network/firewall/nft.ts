@@ -6,8 +6,8 @@ import { open, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { addressOfNumber } from '#model/core/address.ts';
 import { parseServiceRange } from '#model/network/service-range.ts';
-import { seenSet } from '#plan/network/firewall/local-rules.ts';
-import type { Cgroup, FilterView } from '#plan/core/node/network-view.ts';
+import type { Cgroup, FirewallRules } from '#plan/core/node/firewall-rules.ts';
+import type { FilterView } from '#plan/core/node/network-view.ts';
 import type { PacketFilter } from '#platform/ports.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import {
@@ -22,6 +22,7 @@ import {
   removeTable,
   replaceTable,
   watchTable,
+  type ListedTable,
 } from '#platform/system/packet-filter.ts';
 import {
   addDockerRule,
@@ -41,6 +42,7 @@ import { listenProblem, startListening } from '#platform/net/listen.ts';
 import { FilterCgroups } from './cgroups.ts';
 import { conflictWith } from './conflict.ts';
 import { uplinkBridges } from './uplinks.ts';
+import { tableScript } from '#plan/network/nftables/table.ts';
 
 const hostsFile = '/etc/hosts';
 
@@ -62,7 +64,7 @@ class NftTable implements PacketFilter {
   #hasTable = false;
   #isPodmanFlushed = false;
   /** The table as the last write has left it. No write waits for it, because containers start after the write. */
-  #listing: Promise<string | undefined> | undefined;
+  #listing: Promise<ListedTable | undefined> | undefined;
 
   constructor(table: string, isPodman: boolean) {
     this.#isPodman = isPodman;
@@ -81,25 +83,25 @@ class NftTable implements PacketFilter {
     const conflict = isLocal ? undefined : await conflictWith(range);
     const uplinks = await uplinkBridges();
     return {
-      table: listing === undefined ? 'absent' : listing === own ? 'current' : 'changed',
+      table: listing === undefined ? 'absent' : listing.digest === own?.digest ? 'current' : 'changed',
       ...(this.#written && { written: this.#written }),
       isLocal,
       ...(conflict !== undefined && { conflict }),
       ...((await canForward()) ? forwarding && { forwarding } : { cannotForward: true }),
-      ...(!this.#written && listing?.includes(seenSet) && { hadLocalRoutes: true }),
+      ...(!this.#written && listing?.hasLocalRoutes && { hadLocalRoutes: true }),
       ...(this.#isPodman && { hasPodman: true }),
       ...((chain !== this.#dockerChain || this.#isHalfRestored || this.#isPodmanFlushed) && { isDockerFlushed: true }),
       ...(uplinks.length > 0 && { uplinkBridges: uplinks }),
     };
   }
 
-  async write(rules: string, range: string | undefined): Promise<void> {
-    const previous = this.#written?.range;
-    await (this.#applying = this.#apply(rules));
+  async write(rules: FirewallRules, range: string | undefined): Promise<void> {
+    const [previous, script] = [this.#written?.range, tableScript(this.#table, rules)];
+    await (this.#applying = this.#apply(script));
     this.#hasTable = true;
     if (range !== undefined && !(await isLocalRange(range))) await addLocalRange(range);
     // The machine's own table may already have another program's change. It serves only if the agent may not create a namespace.
-    this.#listing = expectedTable(this.#table, rules)
+    this.#listing = expectedTable(this.#table, script)
       .catch(() => listTable(this.#table))
       .catch(() => undefined);
     this.#written = { rules, ...(range !== undefined && { range }) };
@@ -107,9 +109,9 @@ class NftTable implements PacketFilter {
   }
 
   /** A write between a flush and the next `view` must not hide that flush. */
-  async #apply(rules: string): Promise<void> {
-    if (!this.#isPodman || !this.#hasTable) return applyRules(rules);
-    if (!(await replaceTable(this.#table, rules))) this.#isPodmanFlushed = true;
+  async #apply(script: string): Promise<void> {
+    if (!this.#isPodman || !this.#hasTable) return applyRules(script);
+    if (!(await replaceTable(this.#table, script))) this.#isPodmanFlushed = true;
   }
 
   async remove(range: string): Promise<void> {

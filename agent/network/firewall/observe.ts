@@ -13,6 +13,7 @@ import { LastKnown } from './last-known.ts';
 import { NamesPorts, type SidecarState } from './names-ports.ts';
 import { addressesByName, ServiceAddresses } from './service-addresses.ts';
 import type { Part } from '#agent/core/part.ts';
+import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
 
 /** Each look starts processes, and many changes in a row start many passes. */
 const freshMs = 10_000;
@@ -123,7 +124,7 @@ export class FilterObserver implements Part {
     };
   }
 
-  write(rules: string, range: string | undefined): Promise<void> {
+  write(rules: FirewallRules, range: string | undefined): Promise<void> {
     const written = { rules, ...(range !== undefined && { range }) };
     const after = { table: 'current', written, ...(range !== undefined && { isLocal: true }) } as const;
     return this.#change((filter) => filter.write(rules, range), after);

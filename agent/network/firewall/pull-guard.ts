@@ -2,15 +2,15 @@
 // Guarantees: the rules exist before a pull begins. Docker continues the requests of a pull that failed or was stopped, so the rules then
 // stay until its connections have ended. The next agent removes those of a killed one in the same way.
 import { lookup } from 'node:dns/promises';
-import PQueue from 'p-queue';
 import { isUnspecified, normalizedIp } from '#model/core/address.ts';
 import { type ContainerEngineName, containerEngines } from '#model/nodes/container-engines.ts';
 import { hostNameOf, isLocalAddress, type LocalPort, localPortsOf } from '#plan/images/registry-addresses.ts';
-import { mayStillPull, pullRules, pullTableOf } from '#plan/network/firewall/pulls.ts';
+import { mayStillPull, pullRules, pullTableOf } from '#plan/network/nftables/pulls.ts';
 import type { Clock, Log } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { applyRules, listTable, removeTable, watchTable } from '#platform/system/packet-filter.ts';
 import { cgroupPathOf } from './cgroups.ts';
+import PQueue from 'p-queue';
 
 const lookEveryMs = 2000;
 /** Docker pauses for up to 20 seconds before it retries a layer. */

@@ -8,6 +8,9 @@ import { test } from 'node:test';
 import { PhotonError } from '#model/core/errors.ts';
 import { createCsr } from '#pki/x509/csr.ts';
 import { generateKey } from '#pki/x509/keys.ts';
+import { silentLog } from '#platform/silent-log.ts';
+import { createStateFiles } from '#platform/system/state-files.ts';
+import { sidecarConfig } from '#plan/loops/node/testing/fixtures.ts';
 import { adminSocket, createSidecarAdmin, MeshStore, sidecarProcess } from './sidecar.ts';
 import { pathsOf } from '#agent/config/config.ts';
 import { Bed, cluster, configOf } from '#agent/testing/testbed.ts';
@@ -131,12 +134,12 @@ test('an answer with a value of another type gives an unknown result', async () 
     );
 });
 
-function store() {
-  const bed = new Bed();
+function store(bed = new Bed()) {
   const ports = bed.host.ports({ clusterId: cluster, nodeId: 'node-1', dataDir: '/data/node-1' });
   const paths = pathsOf('/data/node-1');
   const mesh = new MeshStore({
     files: ports.files,
+    stateFiles: createStateFiles(ports.files, silentLog, () => 0),
     paths,
     bundle: new TrustBundle(ports.files, paths.bundle),
     clock: bed.clock,
@@ -145,6 +148,21 @@ function store() {
   const signer = bed.authority.signer(bed.host, ports.life, 'node-1');
   return { bed, ports, paths, mesh, signer };
 }
+
+test('a restarted agent knows what it wrote for a sidecar, and whether the file still has that; without its copy, the file is unknown', async () => {
+  const { bed, mesh, paths } = store();
+  const config = sidecarConfig('web', { upstream: [{ service: 'db', bind: '127.0.0.1:5432' }] });
+  await mesh.writeConfig('web', config);
+  const seen = async (): Promise<unknown> => {
+    const file = (await store(bed).mesh.view(true)).files.get('web');
+    return [file?.config, file?.isIntact];
+  };
+  assert.deepEqual(await seen(), [config, true]);
+  bed.host.files.damage(`${paths.meshConfig}/web.toml`, { text: '[service]' });
+  assert.deepEqual(await seen(), [config, false]);
+  bed.host.files.remove(paths.savedMeshConfig);
+  assert.deepEqual(await seen(), [undefined, false]);
+});
 
 test('the certificate that expires last is used, and the others count as previous ones', async () => {
   const { bed, mesh, signer, paths } = store();

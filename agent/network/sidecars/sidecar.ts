@@ -1,5 +1,9 @@
 // The sidecar's configuration files, certificates, process and admin socket.
+// Guarantees: a configuration file is only compared with the digest of what the agent wrote, and never parsed.
 // The caller must: run one action at a time per service.
+import { stringify } from 'smol-toml';
+import type { StateFiles } from '#platform/system/state-files.ts';
+import { parseSavedConfig, type SidecarConfig, type SidecarFile } from '#plan/core/node/sidecar-config.ts';
 import type { Clock, Files, ProcessSpec, SidecarAdmin, Signer } from '#platform/ports.ts';
 import { parseCallCount } from '#plan/explain/usage/calls.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -14,8 +18,8 @@ import { exchange } from '#platform/net/http-request.ts';
 import type { TrustBundle } from '#agent/certificates/trust-bundle.ts';
 
 export interface MeshFiles {
-  /** Configuration text by service. */
-  files: Map<string, string>;
+  /** By service. */
+  files: Map<string, SidecarFile>;
   certificates: Map<string, CertificateView>;
   previous: Map<string, string[]>;
   /** Jobs whose certificate is kept for their next run. */
@@ -23,7 +27,9 @@ export interface MeshFiles {
 }
 
 export interface MeshStoreOptions {
+  /** For the files that sidecars read. */
   files: Files;
+  stateFiles: StateFiles;
   paths: AgentPaths;
   /** The roots that all programs of the node trust. */
   bundle: TrustBundle;
@@ -38,7 +44,8 @@ const keptMark = 'kept';
 /** Configurations and certificates below data_dir. Incomplete certificates are ignored. */
 export class MeshStore {
   readonly #options: MeshStoreOptions;
-  #configs: Map<string, string> | undefined;
+  #configs = new Map<string, SidecarFile>();
+  #isScanned = false;
   #reloadExpectedAtMs: number | undefined;
   #certificates = new Map<string, Certificates>();
   #kept = new Set<string>();
@@ -49,7 +56,7 @@ export class MeshStore {
 
   /** The files on disk. Reads them again if `fresh`. */
   async view(fresh: boolean): Promise<MeshFiles> {
-    if (fresh || !this.#configs) await this.#scan();
+    if (fresh || !this.#isScanned) await this.#scan();
     const view: MeshFiles = { files: new Map(this.#configs), certificates: new Map(), previous: new Map(), kept: new Set(this.#kept) };
     for (const [service, certificates] of this.#certificates) {
       const [current, previous] = [certificates.current(), certificates.previous()];
@@ -61,7 +68,7 @@ export class MeshStore {
 
   /** Called if a sidecar does not serve the expected files: `view` then reads the disk again. */
   expectReload(): void {
-    this.#configs = undefined;
+    this.#isScanned = false;
     this.#reloadExpectedAtMs = this.#options.clock.monotonic();
   }
 
@@ -77,20 +84,26 @@ export class MeshStore {
     for (const directory of [paths.mesh, paths.meshConfig]) await files.write(`${directory}/README`, note, 0o644);
   }
 
-  async writeConfig(service: string, content: string): Promise<void> {
-    await this.#options.files.write(this.#configFile(service), content, 0o600);
-    this.#configs?.set(service, content);
+  /** Saves the configuration, then renders it: after a crash between the two, the file counts as changed, and is written again. */
+  async writeConfig(service: string, config: SidecarConfig): Promise<void> {
+    const { files, stateFiles } = this.#options;
+    const text = `${stringify(config)}\n`;
+    const digest = sha256Hex(text);
+    await stateFiles.write(this.#savedFile(service), `${JSON.stringify({ digest, config })}\n`, 0o600);
+    await files.write(this.#configFile(service), text, 0o600);
+    this.#configs.set(service, { digest, config, isIntact: true });
   }
 
   /** Removes a service's configuration, then its certificates. `keeps`: the current certificate stays. */
   async removeService(service: string, keeps: boolean): Promise<void> {
-    const { files } = this.#options;
+    const { files, stateFiles } = this.#options;
     if (keeps) {
       await files.write(`${this.#directory(service)}/${keptMark}`, '', 0o600);
       this.#kept.add(service);
     }
+    await stateFiles.remove(this.#savedFile(service));
     await files.remove(this.#configFile(service));
-    this.#configs?.delete(service);
+    this.#configs.delete(service);
     if (keeps) return this.prune(service, this.#certificatesOf(service).previous());
     await files.remove(this.#directory(service));
     this.#certificates.delete(service);
@@ -110,6 +123,10 @@ export class MeshStore {
     return `${this.#options.paths.meshConfig}/${service}${suffix}`;
   }
 
+  #savedFile(service: string): string {
+    return `${this.#options.paths.savedMeshConfig}/${service}.json`;
+  }
+
   #directory(service: string): string {
     return `${this.#options.paths.certificates}/${service}`;
   }
@@ -126,11 +143,11 @@ export class MeshStore {
 
   async #scan(): Promise<void> {
     const { files, paths } = this.#options;
-    const configs = new Map<string, string>();
+    const configs = new Map<string, SidecarFile>();
     for (const name of await files.list(paths.meshConfig)) {
       if (!name.endsWith(suffix)) continue;
-      const text = await files.read(`${paths.meshConfig}/${name}`);
-      if (text !== undefined) configs.set(name.slice(0, -suffix.length), text);
+      const [service, text] = [name.slice(0, -suffix.length), await files.read(`${paths.meshConfig}/${name}`)];
+      if (text !== undefined) configs.set(service, await this.#fileWith(service, sha256Hex(text)));
     }
     // A service whose first certificate is being requested has no directory yet.
     const services = new Set([...this.#certificates.keys(), ...(await files.list(paths.certificates))]);
@@ -138,7 +155,15 @@ export class MeshStore {
       await this.#certificatesOf(service).scan();
       if ((await files.list(this.#directory(service))).includes(keptMark)) this.#kept.add(service);
     }
-    this.#configs = configs;
+    [this.#configs, this.#isScanned] = [configs, true];
+  }
+
+  /** Returns what the agent knows of a file with this digest. */
+  async #fileWith(service: string, digest: string): Promise<SidecarFile> {
+    const known = this.#configs.get(service);
+    if (known?.isIntact && known.digest === digest) return known;
+    const saved = await this.#options.stateFiles.readAs(this.#savedFile(service), parseSavedConfig);
+    return { digest, config: saved?.config, isIntact: saved?.digest === digest };
   }
 }
 

@@ -4,7 +4,7 @@
 import { chmod, chown, lchown, lstat, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { asPhotonError } from '#model/core/errors.ts';
-import { tableOf } from '#plan/network/firewall/packet-filter.ts';
+import { tableOf } from '#plan/network/firewall/table-names.ts';
 import type { Files, Log, ObservedProcess } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { makeDirectory } from '#platform/system/files.ts';

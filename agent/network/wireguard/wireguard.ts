@@ -13,7 +13,8 @@ import { listeningStreams } from '#plan/ingress/node/streams.ts';
 import type { ConditionView } from '#plan/core/conditions.ts';
 import { hostsOf, type Peers, peersIn } from '#plan/network/wireguard/addresses.ts';
 import { seenEndpoints, type WireguardState, withPeers } from '#plan/network/wireguard/interface.ts';
-import { openPorts, wireguardTable } from '#plan/network/wireguard/rules.ts';
+import { openPorts } from '#plan/network/wireguard/open-ports.ts';
+import { wireguardTable } from '#plan/network/nftables/wireguard.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { watchTable } from '#platform/system/packet-filter.ts';
 import {

@@ -21,7 +21,7 @@ import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import type { MachineAddresses } from '#agent/core/interfaces.ts';
 import { createProcessEngine } from '#agent/drivers/process/engine.ts';
 import { ExistingUnits } from '#agent/drivers/process/existing-units.ts';
-import { tableOf } from '#plan/network/firewall/packet-filter.ts';
+import { tableOf } from '#plan/network/firewall/table-names.ts';
 import { SimulatedPacketFilter } from './packet-filter.ts';
 import { SimulatedCaddy } from './caddy.ts';
 import { SimulatedDocker } from './docker.ts';

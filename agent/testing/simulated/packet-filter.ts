@@ -3,6 +3,8 @@ import type { PacketFilter } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Life } from './gate.ts';
 import type { SimulatedMachine } from './machine.ts';
+import type { FilterView } from '#plan/core/node/network-view.ts';
+import { tableScript } from '#plan/network/nftables/table.ts';
 
 export class SimulatedPacketFilter {
   /** Why agents may not use it. */
@@ -43,13 +45,14 @@ export class SimulatedPacketFilter {
         if (this.refusal !== undefined) throw new PhotonError('filter_failed', this.refusal);
         return effect();
       });
-    let written: { rules: string; range?: string } | undefined;
+    let written: FilterView['written'];
+    let script: string | undefined;
     return {
       view: (range) =>
         pass('view', () => {
           const text = this.tables.get(table);
           return {
-            table: text === undefined ? 'absent' : text === written?.rules ? 'current' : 'changed',
+            table: text === undefined ? 'absent' : text === script ? 'current' : 'changed',
             ...(written && { written }),
             isLocal: this.local.has(range),
             ...(this.forwarding && { forwarding: this.forwarding }),
@@ -60,7 +63,7 @@ export class SimulatedPacketFilter {
       write: (rules, range) =>
         pass('write', () => {
           if (this.tables.has(table)) this.#removed(table);
-          this.tables.set(table, rules);
+          this.tables.set(table, (script = tableScript(table, rules)));
           if (range !== undefined) this.local.add(range);
           written = { rules, ...(range !== undefined && { range }) };
         }),

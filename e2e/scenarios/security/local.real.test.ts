@@ -13,7 +13,7 @@ import { type AgentHandle, type Cluster, run } from '#e2e/harness/cluster.ts';
 import { ensureImages } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { tableOf } from '#plan/network/firewall/packet-filter.ts';
+import { tableOf } from '#plan/network/firewall/table-names.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import {
   apply,

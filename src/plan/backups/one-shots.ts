@@ -10,8 +10,7 @@ import { unitSecretsOf } from '#plan/secrets/contents.ts';
 import type { Unit, UnitSpec } from '#plan/core/unit.ts';
 import { joinedResolvConfOf } from '#plan/network/names/resolv-conf.ts';
 import { volumesOf } from '#plan/apps/instances/instance.ts';
-import { cgroupNameOf } from '#plan/network/firewall/host-network.ts';
-import { tableOf } from '#plan/network/firewall/packet-filter.ts';
+import { cgroupNameOf, tableOf } from '#plan/network/firewall/table-names.ts';
 
 export interface OneShotPlace {
   clusterId: string;

@@ -7,6 +7,7 @@ import { identityProblem } from './node-certificate.ts';
 import type { CertificateView, NodeSnapshot, ServedView } from '#plan/core/node/snapshot.ts';
 import { nodeState } from '#plan/loops/node/testing/fixtures.ts';
 import { planTrust, supersededView, trustedHere } from './trust-bundle.ts';
+import { sidecarFile } from '#plan/loops/node/testing/fixtures.ts';
 
 const base = nodeState();
 
@@ -36,7 +37,7 @@ const serves = (...trusts: string[]): ServedView => ({
 /** A node whose sidecar serves one service. */
 function node(bundle: string[], served: ServedView, change: Partial<NodeSnapshot['mesh']> = {}): NodeSnapshot {
   const sidecar = { known: true, value: new Map([['mesh-agent', { state: 'running' as const }]]) } as const;
-  const files = { files: new Map([['web', '']]), asked: new Set(['web']), served: new Map([['web', served]]) };
+  const files = { files: new Map([['web', sidecarFile()]]), asked: new Set(['web']), served: new Map([['web', served]]) };
   return nodeState({ mesh: { ...base.mesh, processes: sidecar, ...files, ...change }, trust: { record: rotating, bundle } });
 }
 

@@ -51,14 +51,14 @@ test('an instance that a deployer starts beside a registered one does not choose
   const { run: _run, ...registered } = assignment('z', { managed: false, protocol: 'http' });
   let state = nodeState({ assignments: [assignment('a', { run: { driver: 'process', command: ['app'] }, protocol: 'tcp' }), registered] });
   for (let round = 0; round < 3; round++) for (const action of planNode(state).actions) state = applied(state, action);
-  assert.match(state.mesh.files.get('web') ?? '', /^protocol = "http"$/m);
+  assert.equal(state.mesh.files.get('web')?.config?.service.protocol, 'http');
 });
 
 test('a registered gRPC app gets the identity of its callers, whatever a deployer makes of its service', () => {
   const { run: _run, ...registered } = assignment('z', { managed: false, protocol: 'grpc' });
   let state = nodeState({ assignments: [registered] });
   for (let round = 0; round < 3; round++) for (const action of planNode(state).actions) state = applied(state, action);
-  assert.match(state.mesh.files.get('web') ?? '', /^peer_id = true$/m);
+  assert.equal(state.mesh.files.get('web')?.config?.instance?.[0]?.peer_id, true);
 });
 
 test('an agent serves a registered instance at its own port, and beyond that only with a grant', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { mayStillPull } from '#plan/network/firewall/pulls.ts';
+import { mayStillPull } from '#plan/network/nftables/pulls.ts';
 import { hostAccessOf } from '#plan/grants/host-access.ts';
 import { localPortsOf, mayConnect } from './registry-addresses.ts';
 

@@ -2,9 +2,9 @@
 // Guarantees: adds one rule to that chain, which all agents of the machine share, and empty chains. It changes no other rule itself.
 import { access, readFile } from 'node:fs/promises';
 import { PhotonError } from '#model/core/errors.ts';
-import { localMark, probePort } from '#plan/network/firewall/local-rules.ts';
+import { localMark, type LocalConnection, parseLocalConnections } from '#plan/network/firewall/local-connections.ts';
+import { probePort } from '#plan/network/nftables/local-calls.ts';
 import type { FilterView } from '#plan/core/node/network-view.ts';
-import { type LocalConnection, parseLocalConnections } from '#plan/network/firewall/local-connections.ts';
 import { runProgram, runTool } from './exec.ts';
 
 const chain = 'DOCKER-USER';

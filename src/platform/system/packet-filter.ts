@@ -2,22 +2,40 @@
 // Guarantees: reads and changes only the named table, and the route of virtual addresses.
 import { PhotonError } from '#model/core/errors.ts';
 import { nextStep } from '#model/explain/advice.ts';
-import { tablePrefix } from '#plan/network/firewall/packet-filter.ts';
-import { answeredSet, seenSet } from '#plan/network/firewall/local-rules.ts';
-import { trustedUsers } from '#plan/network/firewall/rules.ts';
+import { tablePrefix } from '#plan/network/firewall/table-names.ts';
+import { answeredSet, seenSet } from '#plan/network/nftables/local-calls.ts';
+import { trustedUsers, rangeChain } from '#plan/network/nftables/table.ts';
 import { afterFailure, type Backoff, crashBackoff } from '#plan/core/backoff.ts';
 import type { Clock } from '#platform/ports.ts';
 import { systemRandom } from '#platform/random.ts';
 import { keepRunning } from '#platform/time/periodic.ts';
 import { followTool, runTool } from './exec.ts';
+import { sha256Hex } from '#model/core/digest.ts';
 
 const noTable = /No such file or directory/;
 const noRoute = /No such process/;
 /** Two programs that undo each other's changes must not keep this machine busy. */
 const reportEveryMs = 1000;
 
+/** The output of `nft -j`. */
 interface Listed {
-  nftables: { table?: { name: string }; set?: { elem?: { elem: { val: unknown } }[] } }[];
+  nftables: {
+    table?: { name: string };
+    set?: { name: string; elem?: unknown[] };
+    rule?: { chain: string; expr: { match?: { right: { prefix?: { addr: string; len: number } } } }[] };
+  }[];
+}
+
+/** A table as the kernel has it, whichever program wrote it. */
+export interface ListedTable {
+  /** The same rules always give the same digest. */
+  digest: string;
+  /** The bridges that have rules. */
+  bridges: unknown[];
+  /** Whether calls between containers stay in the kernel. */
+  hasLocalRoutes: boolean;
+  /** The virtual addresses; undefined if names are off. */
+  range: string | undefined;
 }
 
 async function run(
@@ -36,26 +54,38 @@ function failure(tool: string, text: string): PhotonError {
   return new PhotonError('filter_failed', `${tool} failed: ${text.trim().split('\n')[0] ?? ''}`, { next: nextStep('isolation_off') });
 }
 
-/** The table as the kernel lists it; undefined if it does not exist. The same rules always give the same text. */
-export async function listTable(table: string): Promise<string | undefined> {
+/** Asks the kernel for a table; undefined if it does not exist. */
+export async function listTable(table: string): Promise<ListedTable | undefined> {
   const { out, error } = await run('nft', ['-j', 'list', 'table', 'inet', table]);
   if (error !== undefined && noTable.test(error)) return undefined;
   if (error !== undefined) throw failure('nft', error);
-  return normalized(out);
+  return listedTableOf(out);
 }
 
 /**
- * What `listTable` returns after this script, if no other program changes the table. The script runs in an empty network namespace.
+ * Returns what `listTable` returns after this script, if no other program changes the table. The script runs in an empty network namespace.
  * @throws PhotonError `filter_failed`, also if this process may not create a namespace.
  */
-export async function expectedTable(table: string, script: string): Promise<string> {
+export async function expectedTable(table: string, script: string): Promise<ListedTable> {
   // `nft --echo` would need no namespace, but nft 1.0.6 prints garbage for sets of concatenated intervals.
   const { out, error } = await run('unshare', ['--net', 'sh', '-c', 'nft -f - && exec nft -j list table inet "$0"', table], script);
   if (error !== undefined) throw failure('nft', error);
-  return normalized(out);
+  return listedTableOf(out);
 }
 
-/** Without what differs between two writes of the same rules: handles, the order of elements, and what the kernel has noted. */
+function listedTableOf(listing: string): ListedTable {
+  const { nftables } = JSON.parse(listing) as Listed;
+  const setOf = (name: string) => nftables.find(({ set }) => set?.name === name)?.set;
+  const prefix = nftables.find(({ rule }) => rule?.chain === rangeChain)?.rule?.expr[0]?.match?.right.prefix;
+  return {
+    digest: sha256Hex(normalized(listing)),
+    bridges: setOf('bridges')?.elem ?? [],
+    hasLocalRoutes: setOf(seenSet) !== undefined,
+    range: prefix && `${prefix.addr}/${prefix.len}`,
+  };
+}
+
+/** Removes what differs between two writes of the same rules: handles, the order of elements, and what the kernel has noted. */
 function normalized(listing: string): string {
   const normalize = (key: string, value: unknown): unknown => {
     if (key === 'handle') return undefined;
@@ -82,7 +112,7 @@ async function listNoted(table: string, name: string): Promise<unknown[]> {
   if (error !== undefined && noTable.test(error)) return [];
   if (error !== undefined) throw failure('nft', error);
   const elements = (JSON.parse(out) as Listed).nftables.flatMap(({ set }) => set?.elem ?? []);
-  return elements.map(({ elem }) => elem.val);
+  return (elements as { elem: { val: unknown } }[]).map(({ elem }) => elem.val);
 }
 
 /** Runs a script for `nft -f` in one transaction. */

@@ -17,7 +17,7 @@ import {
   planPeers,
   type WireguardState,
 } from '#plan/network/wireguard/interface.ts';
-import { wireguardRules, wireguardTable } from '#plan/network/wireguard/rules.ts';
+import { wireguardRules, wireguardTable } from '#plan/network/nftables/wireguard.ts';
 import type { Files } from '#platform/ports.ts';
 import { hasTool, runProgram, runTool } from './exec.ts';
 import { applyRules, listTable, removeTable } from './packet-filter.ts';
@@ -149,9 +149,9 @@ export class WireguardInterface {
   async apply(state: WireguardState, nowMs: number, full: boolean): Promise<ObservedPeers> {
     const script = wireguardRules(state);
     const isChanged = script !== this.#rules?.script;
-    if (isChanged || (full && (await listTable(wireguardTable)) !== this.#rules?.listed)) {
+    if (isChanged || (full && (await listTable(wireguardTable))?.digest !== this.#rules?.listed)) {
       await applyRules(script);
-      this.#rules = { script, listed: await listTable(wireguardTable) };
+      this.#rules = { script, listed: (await listTable(wireguardTable))?.digest };
     }
     const found = await observe();
     if (!found) await createInterface();

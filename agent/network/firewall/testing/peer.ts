@@ -3,6 +3,7 @@ import { createSocket } from 'node:dgram';
 import { connect, createServer, type Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import { createPacketFilter } from '#agent/network/firewall/nft.ts';
+import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
 
 export interface Dial {
   host: string;
@@ -28,7 +29,7 @@ export type Request =
   | { do: 'subscribe' }
   /** Returns how often the packet filter reported a removal since the last request. */
   | { do: 'removals' }
-  | { do: 'write'; rules: string; range?: string }
+  | { do: 'write'; rules: FirewallRules; range?: string }
   | { do: 'remove'; range: string };
 
 const [table = '', uid] = process.argv.slice(2);

@@ -1,7 +1,6 @@
 // Reads the configuration and the data_dir of this machine's agent, for doctor.
 import { readFile, stat } from 'node:fs/promises';
-import type { ClusterSection } from '#platform/config.ts';
-import { readTable } from '#platform/config.ts';
+import { type ClusterSection, readTable } from '#platform/config.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { type ContainerEngineName, engineSocketOf } from '#model/nodes/container-engines.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -9,7 +8,7 @@ import { defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
 import { caIdOf } from '#pki/x509/keys.ts';
 import type { AgentFacts } from '#plan/explain/doctor/facts.ts';
 import { isKnown } from '#plan/explain/doctor/finding.ts';
-import { tableOf } from '#plan/network/firewall/packet-filter.ts';
+import { tableOf } from '#plan/network/firewall/table-names.ts';
 import { savedEndpoints } from '#store/endpoint-discovery.ts';
 import { TlsPin } from '#store/tls-pin.ts';
 import { nodeHolder, rootsIn, serviceHolders } from './certificates.ts';
@@ -91,7 +90,7 @@ export async function gatherAgent(settings: AgentSettings, nowMs: number): Promi
     ]),
     holders: [
       await nodeHolder({ clusterId, kind: 'node', name: nodeId }, paths.identity, nowMs),
-      ...(await serviceHolders(clusterId, paths.meshConfig, nowMs)),
+      ...(await serviceHolders(clusterId, paths, nowMs)),
     ],
     roots: await known(async () => (await rootsIn(paths.bundle)).map(({ publicKey }) => caIdOf(publicKey))),
     machine: await gatherMachine(settings),

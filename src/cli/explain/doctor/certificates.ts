@@ -1,8 +1,11 @@
 // Reads the certificates of this machine's programs, for doctor: the node's own, and that of each service with a sidecar.
 import { X509Certificate } from 'node:crypto';
 import { readdir, readFile, stat } from 'node:fs/promises';
-import { join } from 'node:path';
-import { readTable } from '#platform/config.ts';
+import { basename, join } from 'node:path';
+import { sha256Hex } from '#model/core/digest.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { AgentPaths } from '#model/nodes/node-files.ts';
+import { parseSavedConfig } from '#plan/core/node/sidecar-config.ts';
 import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
 import { caIdOf, readPrivateKey } from '#pki/x509/keys.ts';
 import type { SpiffeIdentity } from '#pki/spiffe.ts';
@@ -45,21 +48,29 @@ export async function nodeHolder(identity: SpiffeIdentity, directory: string, no
   return { kind: 'node', name: identity.name, certificate };
 }
 
-/** The services in the sidecar's configuration files, with their certificates. */
-export async function serviceHolders(clusterId: string, directory: string, nowMs: number): Promise<HolderFacts[]> {
-  const files = (await readdir(directory)).filter((name) => name.endsWith('.toml'));
-  const holders = await Promise.all(files.sort().map((file) => serviceHolder(clusterId, join(directory, file), nowMs)));
-  return holders.filter((holder) => holder !== undefined);
+/** Returns the services that have a configuration file for their sidecar, with the certificate that it names. */
+export async function serviceHolders(clusterId: string, paths: AgentPaths, nowMs: number): Promise<HolderFacts[]> {
+  const files = (await readdir(paths.meshConfig)).filter((name) => name.endsWith('.toml'));
+  return Promise.all(
+    files.sort().map(async (file) => {
+      const identity = { clusterId, kind: 'service', name: basename(file, '.toml') } as const;
+      const certificate = await known(async () => certificateOf(await configuredFiles(paths, identity.name), identity, nowMs));
+      return { kind: 'service', name: identity.name, certificate };
+    }),
+  );
 }
 
-async function serviceHolder(clusterId: string, file: string, nowMs: number): Promise<HolderFacts | undefined> {
-  const { service, mtls } = (await readTable(file)) as { service?: { name?: string }; mtls?: Record<string, string> };
-  const { ca_cert_path: bundle, cert_path: cert, key_path: key } = mtls ?? {};
-  const name = service?.name;
-  // In plain mode a service has no certificate.
-  if (name === undefined || bundle === undefined || cert === undefined || key === undefined) return undefined;
-  const identity = { clusterId, kind: 'service', name } as const;
-  return { kind: 'service', name, certificate: await known(() => certificateOf({ cert, key, bundle }, identity, nowMs)) };
+/** Returns the files that the configuration of a service names. Throws if that is not as the agent wrote it. */
+async function configuredFiles(paths: AgentPaths, service: string): Promise<Files> {
+  const file = join(paths.meshConfig, `${service}.toml`);
+  const saved = parseSavedConfig((await read(join(paths.savedMeshConfig, `${service}.json`))) ?? '');
+  if (saved?.digest !== sha256Hex((await read(file)) ?? ''))
+    throw new PhotonError('invalid_config', 'this file is not as the agent wrote it', {
+      where: file,
+      next: 'check that the agent runs and reaches the store: it then writes the file again',
+    });
+  const { ca_cert_path: bundle, cert_path: cert, key_path: key } = saved.config.mtls;
+  return { cert, key, bundle };
 }
 
 /** Undefined if the certificate or its key is missing or invalid. */

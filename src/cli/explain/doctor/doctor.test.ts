@@ -5,6 +5,8 @@ import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { stringify } from 'smol-toml';
+import { sha256Hex } from '#model/core/digest.ts';
 import { createScratch, freePort, startProgram } from '#e2e/harness/scratch.ts';
 import { answering, mainFile } from '#chainfire/testing/subjects.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -57,6 +59,16 @@ function place(
   return { leaf, ...files };
 }
 
+/** Writes the configuration of a sidecar like the agent, and returns its path. */
+function configure(name: string, { cert, key }: { cert: string; key: string }): string {
+  const config = { service: { name }, mtls: { ca_cert_path: paths.bundle, cert_path: cert, key_path: key } };
+  const file = join(paths.meshConfig, `${name}.toml`);
+  mkdirSync(paths.savedMeshConfig, { recursive: true });
+  writeFileSync(join(paths.savedMeshConfig, `${name}.json`), JSON.stringify({ digest: sha256Hex(stringify(config)), config }));
+  writeFileSync(file, stringify(config));
+  return file;
+}
+
 let serviceKey: string;
 
 before(async () => {
@@ -66,9 +78,7 @@ before(async () => {
   const web = place(authorities, 'service', 'web', join(paths.certificates, 'web'));
   serviceKey = web.key;
   writeFileSync(paths.bundle, authorities.root.certPem);
-  const mtls = `[mtls]\nca_cert_path = "${paths.bundle}"\ncert_path = "${web.cert}"\nkey_path = "${web.key}"\n`;
-  writeFileSync(join(paths.meshConfig, 'web.toml'), `[service]\nname = "web"\n${mtls}`);
-  writeFileSync(join(paths.meshConfig, 'plain.toml'), '[service]\nname = "plain"\n[mtls]\nmode = "plain"\n');
+  configure('web', web);
   writeFileSync(
     agentConfig,
     `data_dir = "${join(dir, 'data')}"\n[cluster]\ncluster_id = "demo"\nendpoints = ["http://10.0.0.1:2379"]\n[node]\nnode_id = "node-1"\n[docker]\nsocket = "${socket}"\n`,
@@ -155,11 +165,8 @@ test('a key that other users can read fails with exit code 1, in text output too
 test('a certificate of another CA and a truncated one are reported', async () => {
   const others = createAuthorities({ clusterId: 'demo', now });
   const foreign = place(others, 'service', 'web', join(paths.certificates, 'web'));
-  const config = join(paths.meshConfig, 'zoo.toml');
-  const toml = (cert: string) =>
-    `[service]\nname = "zoo"\n[mtls]\nca_cert_path = "${paths.bundle}"\ncert_path = "${cert}"\nkey_path = "${foreign.key}"\n`;
+  const config = configure('zoo', foreign);
   try {
-    writeFileSync(config, toml(foreign.cert));
     const { findings } = await ask('cert');
     assert.deepEqual(troubles(findings), [
       'certificate fail',
@@ -176,6 +183,11 @@ test('a certificate of another CA and a truncated one are reported', async () =>
     assert.match(
       (await ask('cert')).findings.find(({ check }) => check === 'certificate')?.message ?? '',
       /zoo has no complete certificate/,
+    );
+    writeFileSync(config, '');
+    assert.match(
+      (await ask('cert')).findings.find(({ check }) => check === 'certificate')?.message ?? '',
+      /zoo\.toml: this file is not as the agent wrote it/,
     );
   } finally {
     rmSync(config);

@@ -11,9 +11,8 @@ import {
   isHostFilterPending,
   isSidecarPending,
   isSidecarStarting,
-  tableOf,
 } from '#plan/network/firewall/packet-filter.ts';
-import { cgroupNameOf } from '#plan/network/firewall/host-network.ts';
+import { tableOf, cgroupNameOf } from '#plan/network/firewall/table-names.ts';
 import { capabilitiesOf, containerOptionsOf, type ResolvedRun, resolveRun } from '#model/apps/run.ts';
 import { runOfSlot } from '#model/volumes/mounts.ts';
 import { abilitiesOf, driverOf } from '#model/core/drivers.ts';
@@ -28,7 +27,7 @@ import { checkOf } from '#plan/apps/health/container-check.ts';
 import { hookStep } from '#plan/apps/health/pre-stop.ts';
 import { isOver, listens, outputIsDue, taskEnvironment, taskGate } from './task.ts';
 import { livenessDueMs } from '#plan/apps/health/restart-unready.ts';
-import { takenAddresses } from '#plan/network/sidecars/new-ports.ts';
+import { takenAddresses } from '#plan/network/ports/port-table.ts';
 import { frozen, shutdownCause } from './outage.ts';
 import { containerNetworkOf, controlAddress, needsMesh, portOf } from '#plan/network/addresses/service-addresses.ts';
 import { instanceKey, type NodeAction, type NodeSnapshot } from '#plan/core/node/snapshot.ts';

@@ -37,7 +37,7 @@ import { endFacts, listens, neverBegan, taskVerdict, type Verdict } from './task
 import { needsMesh, portOf } from '#plan/network/addresses/service-addresses.ts';
 import { appEndpoint } from '#plan/network/addresses/container-addresses.ts';
 import { hasMeshPorts, isServed, takenPort } from '#plan/network/sidecars/sidecars.ts';
-import { takenAddresses } from '#plan/network/sidecars/new-ports.ts';
+import { takenAddresses } from '#plan/network/ports/port-table.ts';
 import {
   downAfterExits,
   instanceKey,

@@ -1,13 +1,14 @@
 // What the node planner knows of the packet filter and of virtual addresses. Plain data.
 import type { UnitNetwork } from '#plan/core/unit.ts';
 import type { ByTarget } from '#plan/network/firewall/local-targets.ts';
+import type { Cgroup, FirewallRules } from '#plan/core/node/firewall-rules.ts';
 
 /** The packet filter as the agent read it from the kernel. */
 export interface FilterView {
   /** The agent's table in the kernel. `changed`: it is not as this agent wrote it, or another run of the agent wrote it. */
   table: 'absent' | 'changed' | 'current';
-  /** The last text that this agent wrote, and its virtual addresses. */
-  written?: { rules: string; range?: string };
+  /** The last rules that this run of the agent wrote, and the virtual addresses that it made local. Absent: the rules are unknown. */
+  written?: { rules: FirewallRules; range?: string };
   /** Whether the virtual addresses belong to this machine. */
   isLocal: boolean;
   /** A network or address that this machine uses already, among the virtual addresses. */
@@ -24,14 +25,6 @@ export interface FilterView {
   isDockerFlushed?: boolean;
   /** Podman runs the containers. It does not separate its networks. */
   hasPodman?: boolean;
-}
-
-/** A cgroup of version 2. */
-export interface Cgroup {
-  /** Below /sys/fs/cgroup. */
-  path: string;
-  /** Changes if the cgroup is created again. */
-  id: string;
 }
 
 /** Everything that `planPacketFilter` reads besides the instances. */

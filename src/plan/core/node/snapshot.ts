@@ -23,6 +23,8 @@ import type { PacketFilterSnapshot } from './network-view.ts';
 import type { Action, Plan } from '#plan/core/plan.ts';
 import type { DiskSpace } from '#plan/explain/usage/usage.ts';
 import type { CopyIds } from '#plan/volumes/copy-ids.ts';
+import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
+import type { SidecarConfig, SidecarFile, SidecarStore } from '#plan/core/node/sidecar-config.ts';
 
 /** Present, absent or unknown: the state of an unreachable program is unknown, not absent. */
 export type Observed<T> = { known: true; value: T } | { known: false; reason: string; advice?: string };
@@ -217,7 +219,7 @@ export interface MeshSnapshot {
   enabled: boolean;
   isolation: 'node' | 'service';
   /** Configuration on disk, by service. */
-  files: ReadonlyMap<string, string>;
+  files: ReadonlyMap<string, SidecarFile>;
   /** Certificate in use, by service; missing if there is no valid one. */
   certificates: ReadonlyMap<string, CertificateView>;
   /** Directories of previous certificates, by service. */
@@ -235,14 +237,7 @@ export interface MeshSnapshot {
   /** Since when a running sidecar is not up to date, or when it was last asked to reload, monotonic ms. */
   pendingSinceMs?: number;
   /** The `[cluster]` table of each configuration, except for the ids. */
-  store: {
-    chainfire_endpoint: string[];
-    ca_file?: string;
-    cert_file?: string;
-    key_file?: string;
-    username?: string;
-    password_file?: string;
-  };
+  store: SidecarStore;
 }
 
 /** This node's Caddy, and its settings. */
@@ -443,7 +438,7 @@ export type NodeAction =
   /** `image`: its id. `names`: everything that finds it. */
   | (Action<'remove_image'> & { image: string; names: string[]; sizeBytes: number })
   /** `range`: the virtual addresses, if they belong to this machine. */
-  | (Action<'write_packet_filter'> & { rules: string; range?: string })
+  | (Action<'write_packet_filter'> & { rules: FirewallRules; range?: string })
   | (Action<'remove_packet_filter'> & { range: string })
   | Action<'allow_local_calls'>
   | Action<'restore_docker_chains'>
@@ -454,7 +449,7 @@ export type NodeAction =
   | (Action<'trust_roots'> & { roots: string[] })
   /** `first`: the service has no certificate yet. */
   | (Act<'issue_certificate'> & { first: boolean })
-  | (Act<'write_mesh_config'> & { content: string })
+  | (Act<'write_mesh_config'> & { config: SidecarConfig })
   /** `keeps`: the certificate stays for the next run of the job. */
   | (Act<'remove_mesh_config'> & { keeps: boolean })
   | Act<'reload_sidecar'>
@@ -514,6 +509,11 @@ export interface CaddyWrite {
   value: object;
   /** Must be in their file before the write. */
   acmeRoots?: string;
+}
+
+/** Returns the rules that this run of the agent has written last; undefined if they are unknown. Another program may have changed them since. */
+export function writtenRulesOf({ packetFilter }: { packetFilter?: PacketFilterSnapshot | undefined }): FirewallRules | undefined {
+  return packetFilter?.view.known ? packetFilter.view.value.written?.rules : undefined;
 }
 
 /** Name of an instance on its node. Instance ids are unique only within a service. */

@@ -5,7 +5,7 @@
 // host names.
 import { explain } from '#model/explain/reasons.ts';
 import type { Steps } from '#plan/apps/instances/local-instances.ts';
-import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
+import { canonicalJson } from '#model/core/digest.ts';
 import type { IngressTable } from '#model/core/generated.ts';
 import { noRoute, routeErrorHeader } from '#model/ingress/route-options.ts';
 import type { AccountSource } from './basic-auth.ts';
@@ -15,6 +15,7 @@ import { dashboardRoutes } from './dashboard.ts';
 import { desiredTls, httpsServer } from './https.ts';
 import { type CaddySnapshot, type CaddyServer, type CaddyWrite, meshProcessOf, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { type LoadedPem, loadedPems, planRouteSecrets } from './route-secrets.ts';
+import { loadedConfigOf, localAddressesIn } from '#plan/core/node/sidecar-config.ts';
 
 /** Path of the server `photoncloud` in Caddy's configuration. */
 export const caddyServerPath = 'apps/http/servers/photoncloud';
@@ -115,11 +116,14 @@ export function routesDueInMs({ caddy, monotonicMs }: NodeSnapshot): number | un
 function isAheadOfSidecar({ assignments, mesh }: NodeSnapshot, table: IngressTable, running: unknown): boolean {
   const process = mesh.processes.known ? mesh.processes.value.get(meshProcessOf(mesh.isolation, reservedService)) : undefined;
   if (process?.state !== 'running' || !assignments.some(({ service }) => service === reservedService)) return false;
-  const file = mesh.files.get(reservedService) ?? '';
-  const open = mesh.served.get(reservedService)?.configDigest === sha256Hex(file) ? file : '';
-  const stands = JSON.stringify(running) ?? '';
-  const addresses = table.routes.flatMap(({ auth_addr: auth, upstream_addr: to }) => (auth === undefined ? [to] : [to, auth]));
-  return addresses.some((to) => !stands.includes(`"${to}"`) && !open.includes(`"${to}"`));
+  const open = new Set([...dialledIn(running), ...localAddressesIn(loadedConfigOf(mesh, reservedService))]);
+  return table.routes.some(({ auth_addr: auth, upstream_addr: to }) => !open.has(to) || (auth !== undefined && !open.has(auth)));
+}
+
+/** Returns the addresses of all upstreams in a part of Caddy's configuration. */
+function dialledIn(value: unknown): unknown[] {
+  if (value === null || typeof value !== 'object') return [];
+  return 'dial' in value ? [value.dial] : Object.values(value).flatMap(dialledIn);
 }
 
 /** The next step towards the desired routes of this node. */

@@ -1,12 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { stringify } from 'smol-toml';
-import { sha256Hex } from '#model/core/digest.ts';
 import type { StreamRoute } from '#model/core/generated.ts';
 import { sentenceOf } from '#model/explain/reasons.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { closedStreams, servedStreams, streamTables } from './streams.ts';
-import { assignment, nodeState } from '#plan/loops/node/testing/fixtures.ts';
+import { assignment, nodeState, sidecarConfig, sidecarFile } from '#plan/loops/node/testing/fixtures.ts';
 
 function ingress(ports: number[], change: Partial<NodeSnapshot> = {}): NodeSnapshot {
   const streams = ports.map((listen): StreamRoute => ({ listen, protocol: 'tcp', service: 'db', generation: 1 }));
@@ -16,7 +14,7 @@ function ingress(ports: number[], change: Partial<NodeSnapshot> = {}): NodeSnaps
   });
 }
 
-const tables = (snapshot: NodeSnapshot) => streamTables(snapshot, 'ingress') as { listen: number; addresses: string[] }[];
+const tables = (snapshot: NodeSnapshot) => streamTables(snapshot, 'ingress');
 const opened = (snapshot: NodeSnapshot): number[] => tables(snapshot).map(({ listen }) => listen);
 
 test("a route gets no port of the cluster's programs, none that the node's policy refuses, and port 53 only with a grant", () => {
@@ -41,8 +39,8 @@ test('routes listen at the addresses that the settings give to Caddy', () => {
 
 test('a route is reported as served only after the sidecar has loaded it and listens', () => {
   const answering = (loaded: number[], inFile: number[], closed: Record<string, string> = {}): NodeSnapshot => {
-    const fileOf = (ports: number[]): string => stringify({ stream: tables(ingress(ports)) });
-    const served = { configDigest: sha256Hex(fileOf(loaded)), instances: [], fingerprintSha256: '', trusts: [], problems: [], taken: [] };
+    const fileOf = (ports: number[]) => sidecarFile(sidecarConfig('ingress', { stream: tables(ingress(ports)) }));
+    const served = { configDigest: fileOf(loaded).digest, instances: [], fingerprintSha256: '', trusts: [], problems: [], taken: [] };
     const mesh = { files: new Map([['ingress', fileOf(inFile)]]), served: new Map([['ingress', { ...served, closedStreams: closed }]]) };
     return ingress([1, 2], { mesh: { ...nodeState().mesh, ...mesh } });
   };

@@ -1,8 +1,6 @@
 // The TCP and UDP routes of an ingress node: which of them its sidecar may open, and which it has opened. Pure.
 // Guarantees: a route gets no port that `run.publish` would not get on this node.
-import { stringify } from 'smol-toml';
 import { isIp, isUnspecified } from '#model/core/address.ts';
-import { sha256Hex } from '#model/core/digest.ts';
 import type { StreamRoute } from '#model/core/generated.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { streamName } from '#model/ingress/routes.ts';
@@ -10,6 +8,10 @@ import { reservedService } from '#model/network/rules.ts';
 import { accessBeyond, streamAccessOf } from '#plan/grants/host-access.ts';
 import { streamRefusal } from '#plan/grants/node-policy.ts';
 import { instanceName, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import { sameJson } from '#model/core/json.ts';
+import { loadedConfigOf, type SidecarConfig } from '#plan/core/node/sidecar-config.ts';
+
+type StreamTable = NonNullable<SidecarConfig['stream']>[number];
 
 interface Obstacle {
   cause: string;
@@ -41,7 +43,7 @@ function addressesOf({ caddy }: NodeSnapshot): string[] {
   return [...new Set(hosts.map((host) => (isIp(host) ? host : '127.0.0.1')))];
 }
 
-function tableOf(snapshot: NodeSnapshot, { listen, port, protocol, service }: StreamRoute): object {
+function tableOf(snapshot: NodeSnapshot, { listen, port, protocol, service }: StreamRoute): StreamTable {
   return { listen, protocol, service, ...(port !== undefined && { port }), addresses: addressesOf(snapshot) };
 }
 
@@ -51,24 +53,19 @@ function allowedStreams(snapshot: NodeSnapshot): StreamRoute[] {
 }
 
 /** The `[[stream]]` tables in the sidecar's configuration of a service. */
-export function streamTables(snapshot: NodeSnapshot, service: string): object[] {
+export function streamTables(snapshot: NodeSnapshot, service: string): StreamTable[] {
   return service === reservedService ? allowedStreams(snapshot).map((route) => tableOf(snapshot, route)) : [];
-}
-
-/** What the sidecar has answered about its present file; undefined while it has not. */
-function answered({ mesh }: NodeSnapshot): { file: string; closed: Readonly<Record<string, string>> } | undefined {
-  const [file, served] = [mesh.files.get(reservedService), mesh.served.get(reservedService)];
-  return file !== undefined && served?.configDigest === sha256Hex(file) ? { file, closed: served.closedStreams ?? {} } : undefined;
 }
 
 /** The service at each port where the sidecar listens. While the sidecar loads a change, the `previous` result holds. */
 export function servedStreams(snapshot: NodeSnapshot, previous: Readonly<Record<string, string>> = {}): Record<string, string> | undefined {
   const routes = routesOf(snapshot);
-  const answer = routes.length > 0 ? answered(snapshot) : undefined;
+  const [loaded, answer] = [loadedConfigOf(snapshot.mesh, reservedService), snapshot.mesh.served.get(reservedService)];
   const isServed = (route: StreamRoute): boolean =>
-    answer
-      ? answer.closed[streamName(route)] === undefined && answer.file.includes(stringify({ stream: [tableOf(snapshot, route)] }).trim())
-      : snapshot.mesh.served.has(reservedService) && previous[streamName(route)] === route.service;
+    loaded
+      ? answer?.closedStreams?.[streamName(route)] === undefined &&
+        (loaded.stream ?? []).some((one) => sameJson(one, tableOf(snapshot, route)))
+      : answer !== undefined && previous[streamName(route)] === route.service;
   const served = routes
     .filter((route) => !obstacleOf(snapshot, route) && isServed(route))
     .map((route) => [streamName(route), route.service] as const);

@@ -1,7 +1,5 @@
 import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
-import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from '#model/testing/fast-check.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import { dockerCapabilities } from '#model/apps/run.ts';
 import type { Assignment, Run } from '#model/core/generated.ts';
@@ -18,6 +16,9 @@ import {
 } from '#plan/core/node/snapshot.ts';
 import { applied, assignment, later, network, nodeState, running, unit } from '#plan/loops/node/testing/fixtures.ts';
 import type { Unit, UnitSpec } from '#plan/core/unit.ts';
+import { sidecarConfig, sidecarFile } from './testing/fixtures.ts';
+import assert from 'node:assert/strict';
+import fc from '#model/testing/fast-check.ts';
 
 const docker = (...units: Unit[]): NodeSnapshot['engines'] => ({
   docker: { known: true, value: units },
@@ -270,18 +271,19 @@ test('the sidecar of a tcp service gets the end of a drain once, despite clock d
   };
   const written = (snapshot: NodeSnapshot): Extract<NodeAction, { kind: 'write_mesh_config' }> | undefined =>
     planNode(snapshot).actions.find((action) => action.kind === 'write_mesh_config');
-  const until = (ms: number): RegExp => new RegExp(`draining = true\ndrain_until = "${new Date(ms).toISOString()}"\n`);
+  const drainIn = (snapshot: NodeSnapshot) => written(snapshot)?.config.instance?.map((one) => [one.draining, one.drain_until]);
+  const until = (ms: number) => [[true, new Date(ms).toISOString()]];
 
   const begun = drain('tcp');
   const write = written(begun);
   assert.ok(write);
-  assert.match(write.content, until(begun.nowMs + 20_000));
+  assert.deepEqual(drainIn(begun), until(begun.nowMs + 20_000));
   const reported = applied(begun, write);
   for (const driftMs of [-50, 7, 3000]) assert.equal(written(later({ ...reported, nowMs: reported.nowMs + driftMs }, 1000)), undefined);
   // The drain starts again, with a new end time.
   const restarted = later({ ...reported, memory: new Map() }, 5000);
-  assert.match(written(restarted)?.content ?? '', until(begun.nowMs + 25_000));
-  assert.doesNotMatch(written(drain('http'))?.content ?? 'drain_until', /drain_until/);
+  assert.deepEqual(drainIn(restarted), until(begun.nowMs + 25_000));
+  assert.deepEqual(drainIn(drain('http')), [[true, undefined]]);
 });
 
 test('a key that never got a certificate is removed with its service', () => {
@@ -341,8 +343,8 @@ test('an app without a port gets neither HOST nor PORT, no listener in its sidec
   const created = done.find(({ kind }) => kind === 'create_unit');
   assert.ok(created?.kind === 'create_unit');
   assert.deepEqual([created.spec.env['HOST'], created.spec.env['PORT'], created.spec.publish], [undefined, undefined, undefined]);
-  assert.match(state.mesh.files.get('web') ?? '', /control_addr = "10\.210\.0\.1:19000"/);
-  assert.doesNotMatch(state.mesh.files.get('web') ?? '', /instance/);
+  assert.equal(state.mesh.files.get('web')?.config?.service.control_addr, '10.210.0.1:19000');
+  assert.equal(state.mesh.files.get('web')?.config?.instance, undefined);
   assert.deepEqual(steps(later({ ...state, assignments: [{ ...worker, desired: 'draining' }] }, 0)), ['stop_unit', 'remove_unit']);
   // Without any record, the unit may have connections.
   const unrecorded = later({ ...state, assignments: [] }, 0);
@@ -358,8 +360,8 @@ test('a mesh-only assignment gets a configuration with upstreams, and no unit', 
   let state = nodeState({ assignments: [rest] });
   for (const action of planNode(state).actions) state = applied(state, action);
   const [write] = planNode(state).actions;
-  assert.match(write?.kind === 'write_mesh_config' ? write.content : '', /\[\[upstream\]\]\nservice = "web"\nbind = "127\.0\.0\.11:20005"/);
-  assert.doesNotMatch(write?.kind === 'write_mesh_config' ? write.content : '', /instance/);
+  assert.ok(write?.kind === 'write_mesh_config');
+  assert.deepEqual([write.config.upstream, write.config.instance], [[{ service: 'web', bind: '127.0.0.11:20005' }], undefined]);
 });
 
 test('routes keep the order of the table, the catch-all is last, and a prefix ends at a slash', () => {
@@ -493,7 +495,7 @@ const arbitraryState = (trustLevel: fc.Arbitrary<TrustLevel>, known: fc.Arbitrar
         memory,
         mesh: {
           ...base.mesh,
-          files: new Map(made.files.map((service) => [service, `# ${service}`])),
+          files: new Map(made.files.map((service) => [service, sidecarFile(sidecarConfig(service))])),
           processes: made.processesKnown ? base.mesh.processes : { known: false, reason: 'no' },
         },
         caddy: { ...base.caddy, table: made.table ? { revision: 1, listen: [], routes: [] } : undefined },

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parse } from 'smol-toml';
 import fc from '#model/testing/fast-check.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { begunAfter } from '#plan/apps/instances/task.ts';
@@ -50,7 +49,7 @@ test('a container gets a fixed address and no published port; the sidecar learns
   const spec = specIn(actions);
   assert.deepEqual([spec.address, spec.publish, spec.dns], [address, undefined, undefined]);
   const written = actions.find((action) => action.kind === 'write_mesh_config');
-  assert.match(written?.content ?? '', new RegExp(`^app_addr = "${address}:80"`, 'm'));
+  assert.equal(written?.config.instance?.[0]?.app_addr, `${address}:80`);
   const named = planNode({ ...state, names: { dns: '10.211.0.1', range: '10.211.0.0/16' } });
   assert.deepEqual(specIn(named.actions).dns, ['10.211.0.1']);
 });
@@ -83,10 +82,9 @@ test('each extra port is reached at the address of the container, and published 
   const { env, publish, publishExtra } = specIn(actions);
   assert.deepEqual([publish, publishExtra], [undefined, [{ addr: '127.0.0.11', port: 8443, containerPort: 9443 }]]);
   assert.equal(env['PORT_9443'], undefined);
-  const config = actions.find((action) => action.kind === 'write_mesh_config')?.content ?? '';
+  const config = actions.find((action) => action.kind === 'write_mesh_config')?.config;
   const address = addressOf(state, 'a');
-  const { instance } = parse(config) as { instance?: { extra_port: object }[] };
-  assert.deepEqual(structuredClone(instance?.[0]?.extra_port), [
+  assert.deepEqual(config?.instance?.[0]?.extra_port, [
     { port: 9443, protocol: 'http', app_addr: `${address}:9443`, mesh_bind_addr: '10.0.0.1:25001' },
     { port: 5432, protocol: 'tcp', app_addr: `${address}:5432`, mesh_bind_addr: '10.0.0.1:25002' },
   ]);
@@ -160,7 +158,11 @@ test('while the engine does not answer, an address stays; a restarted agent read
     planNode(restarted).actions.filter(({ key }) => key === 'mesh/web'),
     [],
   );
-  const damaged = { ...down, memory: new Map(), mesh: { ...down.mesh, files: new Map([['web', '[[instance']]) } };
+  const damaged = {
+    ...down,
+    memory: new Map(),
+    mesh: { ...down.mesh, files: new Map([['web', { digest: 'd', config: undefined, isIntact: false }]]) },
+  };
   assert.equal(addressOf(later(damaged, 1000), 'a'), undefined);
   assert.deepEqual(
     planNode(later(damaged, 1000)).actions.filter(({ kind }) => kind === 'write_mesh_config'),

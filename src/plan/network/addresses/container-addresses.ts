@@ -1,7 +1,6 @@
 // Chooses the address of each container on its service's bridge, and finds where this machine reaches an app. Pure.
 // Guarantees: an address is chosen before its container exists, and stays as long as the container. It is never that of the bridge or of
 // another container there, running or not. If the engine refuses it as in use, another one is chosen.
-import { parse } from 'smol-toml';
 import { addressOfNumber, numberOfAddress } from '#model/core/address.ts';
 import { appAbilitiesOf } from '#model/core/drivers.ts';
 import { knownUnits, networkDriverOf } from '#plan/core/node/engines.ts';
@@ -12,6 +11,7 @@ import { containerNetworkOf, needsMesh } from './service-addresses.ts';
 import { instanceKey, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { parseSubnet, sizeOf } from '#plan/core/subnet.ts';
 import type { Unit, UnitNetwork } from '#plan/core/unit.ts';
+import { instanceIn } from '#plan/core/node/sidecar-config.ts';
 
 type Seen = Pick<NodeSnapshot, 'engines' | 'networks' | 'waits'> & { mesh: Pick<NodeSnapshot['mesh'], 'files'> };
 
@@ -45,23 +45,12 @@ export function containerAddresses(snapshot: Seen, work: readonly LocalInstance[
   return found;
 }
 
-/** The address in the sidecar's configuration: all that an agent knows if it started while the engine does not answer. */
+/** Returns the address in the sidecar's configuration: all that an agent knows if it started while the engine does not answer. */
 function configuredAddress({ mesh }: Seen, { service, instance_id, app }: Assignment): string | undefined {
-  const text = mesh.files.get(service);
-  if (text === undefined || !app) return undefined;
-  const [address, port] = appAddressIn(text, instance_id)?.split(':') ?? [];
+  if (!app) return undefined;
+  const [address, port] = instanceIn(mesh.files.get(service), instance_id)?.app_addr.split(':') ?? [];
   // Otherwise it is a published port of this machine.
   return Number(port) === app.container_port && address !== app.addr ? address : undefined;
-}
-
-function appAddressIn(config: string, instance: string): string | undefined {
-  try {
-    const { instance: all = [] } = parse(config) as { instance?: { id: string; app_addr: string }[] };
-    return all.find(({ id }) => id === instance)?.app_addr;
-  } catch {
-    // The file is damaged: the next plan with an engine writes it again.
-    return undefined;
-  }
 }
 
 /** The address that the engine refused for this instance, because another container has it. */

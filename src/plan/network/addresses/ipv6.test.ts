@@ -1,7 +1,6 @@
 // Docker can't add IPv6 to a network that containers use, so containers with `run.ipv6` have a network of their own.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parse } from 'smol-toml';
 import type { Assignment } from '#model/core/generated.ts';
 import { planNode } from '#plan/loops/node/node.ts';
 import type { NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
@@ -36,8 +35,7 @@ test('a container with IPv6 gets a second network, while those of the previous r
   assert.equal(spec?.network, ipv6Network().name);
   assert.match(spec?.address ?? '', /^10\.210\.1\.\d+$/);
   assert.equal(spec?.env['PHOTONCLOUD_MESH'], `http://${network().gateway}:19000`, 'the sidecar listens on the first bridge');
-  const { service } = parse(state.mesh.files.get('web') ?? '') as { service: { control_allow?: string[] } };
-  assert.deepEqual([...(service.control_allow ?? [])], [network().subnet, ipv6Network().subnet]);
+  assert.deepEqual(state.mesh.files.get('web')?.config?.service.control_allow, [network().subnet, ipv6Network().subnet]);
 });
 
 test('both networks are created for a new service, and removed after its last container', () => {

@@ -5,12 +5,13 @@ import type { Assignment, MTLSPolicy, ServiceInstance } from '#model/core/genera
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { assignment, nodeState, unit } from '#plan/loops/node/testing/fixtures.ts';
 import { parseLocalConnections } from './local-connections.ts';
-import { localInbound, localProbeOf } from './local-calls.ts';
+import { localInbound, localProbeOf, endsCalls } from './local-calls.ts';
 import { localCallsProblem, pathAfter, type PathState, withoutDockerChains } from './local-path.ts';
-import { leadsTo, pairOf, pairsIn } from './local-rules.ts';
 import { callersAfter, type CallRules, readyHere } from './local-targets.ts';
 import { planPacketFilter } from './packet-filter.ts';
 import type { FilterView, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
+import { tableScript } from '#plan/network/nftables/table.ts';
 
 const address = '10.210.0.66';
 const networks = [
@@ -54,12 +55,14 @@ function node(
   });
 }
 
-const rulesOf = (snapshot: NodeSnapshot): string =>
+const rulesOf = (snapshot: NodeSnapshot): FirewallRules =>
   planPacketFilter(snapshot).actions.find((one) => one.kind === 'write_packet_filter')?.rules ?? assert.fail('no rules are written');
 
 function wayOf(snapshot: NodeSnapshot): string {
-  const rules = rulesOf(snapshot);
-  return `${leadsTo(rules, address) ? 'kernel' : 'sidecar'}, open calls ${pairsIn(rules).has(pairOf('br-web', 'br-db')) ? 'continue' : 'end'}`;
+  const script = tableScript('t', rulesOf(snapshot));
+  const isAllowed = script.includes('"br-web" . "br-db"');
+  assert.equal(endsCalls(rulesOf(node()), rulesOf(snapshot)), !isAllowed);
+  return `${script.includes(`dnat ip to ${address}`) ? 'kernel' : 'sidecar'}, open calls ${isAllowed ? 'continue' : 'end'}`;
 }
 
 const withDb = (change: Partial<Assignment>): NodeSnapshot => node({ assignments: [assignment('web-0'), db(change)] });
@@ -128,7 +131,8 @@ test("Docker's chains are neither changed nor restored if its backend is nftable
 });
 
 test('only a container of a stack is reached at every port, and over UDP', () => {
-  const routeIn = (snapshot: NodeSnapshot) => /meta l4proto (.*) ct mark set .* dnat ip to (.*)/.exec(rulesOf(snapshot))?.slice(1);
+  const routeIn = (snapshot: NodeSnapshot) =>
+    /meta l4proto (.*) ct mark set .* dnat ip to (.*)/.exec(tableScript('t', rulesOf(snapshot)))?.slice(1);
   assert.deepEqual(routeIn(node()), ['tcp', `${address}:${db().app?.container_port}`]);
   assert.deepEqual(routeIn(withDb({ mesh: { ...db().mesh, every_port: true } })), ['{ tcp, udp }', address]);
 });

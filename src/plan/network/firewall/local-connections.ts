@@ -1,7 +1,9 @@
 // Reads the calls that stay in the kernel from its table of connections. Pure.
-import { localMark } from './local-rules.ts';
 import { overlaps, parseSubnet } from '#plan/core/subnet.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
+
+/** Bit of the connection mark: the firewall of an agent forwards this call. */
+export const localMark = '0x40000000';
 
 /** An open TCP connection, or a UDP flow, between two containers. */
 export interface LocalConnection {

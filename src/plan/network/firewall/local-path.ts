@@ -2,7 +2,6 @@
 // Guarantees: no call takes the kernel path before a test packet has. A single result changes no known path.
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
-import { probedIn } from './local-rules.ts';
 import type { FilterView } from '#plan/core/node/network-view.ts';
 
 /** What the test packets have shown so far. */
@@ -43,6 +42,6 @@ export function localCallsProblem({ packetFilter, policy }: NodeSnapshot): Reaso
   if (!packetFilter?.view.known || !hasPairs || policy.local_calls === false) return undefined;
   if (packetFilter.view.value.cannotForward) return reasonOf('local_calls_off', { cause: 'unsupported' });
   // Without test packets, the last result may be outdated.
-  if (packetFilter.localPath !== 'sidecars' || probedIn(packetFilter.view.value.written?.rules ?? '').size === 0) return undefined;
+  if (packetFilter.localPath !== 'sidecars' || !packetFilter.view.value.written?.rules.localCalls?.routes.length) return undefined;
   return reasonOf('local_calls_off', { cause: packetFilter.hasNftablesBackend ? 'nftables' : 'dropped' });
 }

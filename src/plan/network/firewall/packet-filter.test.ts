@@ -1,15 +1,28 @@
 // agent/network/firewall/isolation.real.test.ts tests the rules with packets.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sha256Hex } from '#model/core/digest.ts';
 import type { Assignment } from '#model/core/generated.ts';
-import { applied, assignment, ipv6Network, network, nodeState, unit } from '#plan/loops/node/testing/fixtures.ts';
+import {
+  applied,
+  assignment,
+  ipv6Network,
+  network,
+  nodeState,
+  unit,
+  noRules,
+  sidecarConfig,
+  sidecarFile,
+} from '#plan/loops/node/testing/fixtures.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
-import { newPortsOf } from '#plan/network/sidecars/new-ports.ts';
+import { newPortsOf } from '#plan/network/ports/port-table.ts';
 import { planNode } from '#plan/loops/node/node.ts';
-import { cgroupNameOf } from './host-network.ts';
-import { filterProblem, metadataGate, tableOf, namesOf, packetFilterKey, planPacketFilter } from './packet-filter.ts';
+import { cgroupNameOf, tableOf } from '#plan/network/firewall/table-names.ts';
+import { filterProblem, metadataGate, namesOf, packetFilterKey, planPacketFilter } from './packet-filter.ts';
 import type { FilterView, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import { sameJson } from '#model/core/json.ts';
+import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
+import type { SidecarConfig, SidecarFile } from '#plan/core/node/sidecar-config.ts';
+import { tableScript } from '#plan/network/nftables/table.ts';
 
 const range = '10.211.0.0/16';
 const bridge = 'br-0123456789ab';
@@ -45,11 +58,19 @@ function node(
   return { ...state, ...(names && { names }) };
 }
 
-/** The rules that the plan writes; undefined if it writes none. */
-function rulesIn(snapshot: NodeSnapshot): string | undefined {
-  const action = planPacketFilter(snapshot).actions.find(({ kind }) => kind === 'write_packet_filter');
-  return action?.kind === 'write_packet_filter' ? action.rules : undefined;
+/** Returns the rules that the plan writes; undefined if it writes none. */
+function planned(snapshot: NodeSnapshot): FirewallRules | undefined {
+  return planPacketFilter(snapshot).actions.find((one) => one.kind === 'write_packet_filter')?.rules;
 }
+
+/** Returns them as nftables gets them. */
+function rulesIn(snapshot: NodeSnapshot): string | undefined {
+  const rules = planned(snapshot);
+  return rules && tableScript('t', rules);
+}
+
+const configIn = (snapshot: NodeSnapshot): SidecarConfig | undefined =>
+  planNode(snapshot).actions.find((one) => one.kind === 'write_mesh_config')?.config;
 
 const process = (id: string, service: string, user?: string): Assignment =>
   assignment(id, { service, run: { driver: 'process', command: ['/app'], ...(user !== undefined && { user }) } });
@@ -64,17 +85,37 @@ function ingress(...binds: number[]): Assignment {
   return { ...rest, mesh: { mode: 'agent', upstreams: binds.map((bind) => ({ service: `s-${bind}`, bind })) } };
 }
 
-const afterWrite = (rules = ''): Partial<FilterView> => ({ table: 'current', written: { rules, range }, isLocal: true });
+const afterWrite = (rules = noRules): Partial<FilterView> => ({ table: 'current', written: { rules, range }, isLocal: true });
 
 test('rules are written once, and again if a service, another program or the route changes', () => {
   const rules = rulesIn(node());
   assert.match(rules ?? '', /iifname \{ "br-0123456789ab" \} ip daddr 10\.211\.0\.0\/16 meta l4proto tcp dnat to :15001/);
-  const written = { rules: rules ?? '', range };
-  const current = { table: 'current', written, isLocal: true } as const;
+  const current = afterWrite(planned(node()));
   assert.equal(rulesIn(node(current)), undefined);
   assert.equal(rulesIn(node({ ...current, table: 'changed' })), rules);
   assert.equal(rulesIn(node({ ...current, isLocal: false })), rules);
   assert.notEqual(rulesIn(node(current, {}, { networks: { known: true, value: [] } })), rules);
+});
+
+test('another order of assignments, bridges or addresses writes no rules', () => {
+  const all = {
+    assignments: [process('tool-0', 'tool', 'app'), process('api-0', 'api', 'other'), assignment('web-0')],
+    networks: [network(), ipv6Network()],
+    addresses: [
+      ['tool', '10.211.0.7'],
+      ['api', '10.211.0.8'],
+      ['api:1', '10.211.0.9'],
+      ['api:2', '10.211.0.10'],
+    ] as [string, string][],
+  };
+  const state = (view: Partial<FilterView>, order: <T>(list: T[]) => T[]): NodeSnapshot =>
+    node(
+      view,
+      { addresses: new Map(order(all.addresses)) },
+      { assignments: order(all.assignments), networks: { known: true, value: order(all.networks) } },
+    );
+  const written = afterWrite(planned(state({}, (list) => list)));
+  assert.equal(planned(state(written, (list) => list.toReversed())), undefined);
 });
 
 test('containers with IPv6 reach the sidecar on the other bridge of their service', () => {
@@ -100,10 +141,10 @@ test('the data of TCP skips only rules for IPv6, UDP and new connections, whose 
 });
 
 test('without Docker or a trusted store, the last rules stay and are restored', () => {
-  const written = { rules: 'the last rules', range };
+  const written = { rules: { ...noRules, agentUid: 7 }, range };
   for (const change of [{ networks: { known: false, reason: 'silent' } }, { trustLevel: 'frozen' }] as const) {
     assert.equal(rulesIn(node({ table: 'current', written, isLocal: true }, {}, change)), undefined);
-    assert.equal(rulesIn(node({ table: 'absent', written, isLocal: true }, {}, change)), 'the last rules');
+    assert.ok(sameJson(planned(node({ table: 'absent', written, isLocal: true }, {}, change)), written.rules));
   }
   assert.equal(rulesIn(node({}, {}, { trustLevel: 'waiting' })), undefined);
 });
@@ -164,7 +205,7 @@ test('a port that is in use before its app or its sidecar has it gets no rule, n
     assert.equal(rulesIn(inUse)?.match(ports), null);
     const { actions } = planNode(inUse);
     assert.ok(!actions.some(({ kind }) => kind === 'create_unit'));
-    assert.doesNotMatch(actions.find((action) => action.kind === 'write_mesh_config')?.content ?? assert.fail(), ports);
+    assert.doesNotMatch(JSON.stringify(configIn(inUse) ?? assert.fail()), ports);
     const late = planNode({ ...inUse, mesh: { ...inUse.mesh, pendingSinceMs: inUse.monotonicMs - 10_000 } });
     assert.ok(late.blocked.some(({ reason }) => reason === 'port_taken'));
   }
@@ -173,9 +214,15 @@ test('a port that is in use before its app or its sidecar has it gets no rule, n
 test('a port keeps its rules against another listener once the app has started, or the sidecar is configured', () => {
   const tool = process('tool-0', 'tool', 'app');
   const engines = { process: { known: true, value: [unit('tool-0', {}, 'tool')] } } as const;
-  const mesh = { ...nodeState().mesh, files: new Map([['tool', 'control_addr = "127.0.0.11:19000"']]) };
+  const file = sidecarFile(sidecarConfig('tool', { service: { name: 'tool', control_addr: '127.0.0.11:19000' } }));
+  const mesh = { ...nodeState().mesh, files: new Map([['tool', file]]) };
   const started = node({}, {}, { assignments: [tool], engines, mesh });
   assert.equal(rulesIn(withPortsInUse(started)), rulesIn(started));
+  for (const damaged of [
+    { ...file, isIntact: false },
+    { ...file, isIntact: false, config: undefined },
+  ])
+    assert.equal(rulesIn(withPortsInUse({ ...started, mesh: { ...mesh, files: new Map([['tool', damaged]]) } })), rulesIn(started));
   // Another service that names the same port takes no rule away.
   const other = { ...process('other-0', 'other', 'other'), mesh: { mode: 'agent' as const, upstreams: [{ service: 'db', bind: 19_000 }] } };
   const claimed = withPortsInUse({ ...started, assignments: [tool, other] });
@@ -203,20 +250,23 @@ test('a sidecar gets a private port after its rules, which stay until the sideca
   const mesh = { ...nodeState().mesh, certificates: new Map([['ingress', certificate]]) };
   const state = (view: Partial<FilterView>, binds: number[], change: Partial<NodeSnapshot['mesh']> = {}): NodeSnapshot =>
     node(view, {}, { assignments: [ingress(...binds)], mesh: { ...mesh, ...change } });
-  const configIn = (snapshot: NodeSnapshot): string | undefined =>
-    planNode(snapshot).actions.flatMap((one) => (one.kind === 'write_mesh_config' ? [one.content] : []))[0];
-  const first = afterWrite(rulesIn(state({}, [20_005])));
+  const first = afterWrite(planned(state({}, [20_005])));
   assert.equal(configIn(state(first, [20_005, 20_009])), undefined);
-  const both = afterWrite(rulesIn(state(first, [20_005, 20_009])));
-  const file = configIn(state(both, [20_005, 20_009])) ?? assert.fail();
+  const unknown = { digest: 'd', config: undefined, isIntact: false };
+  assert.equal(configIn(state(first, [20_005, 20_009], { files: new Map([['ingress', unknown]]) })), undefined);
+  const both = afterWrite(planned(state(first, [20_005, 20_009])));
+  const file = sidecarFile(configIn(state(both, [20_005, 20_009])) ?? assert.fail());
 
-  const shorter = configIn(state(both, [20_005])) ?? assert.fail();
-  const isPrivate = (onDisk: string, loaded: string): boolean => {
-    const served = { configDigest: sha256Hex(loaded), instances: [], fingerprintSha256: '', trusts: [], problems: [], taken: [] };
+  const shorter = sidecarFile(configIn(state(both, [20_005])) ?? assert.fail());
+  const isPrivate = (onDisk: SidecarFile, loaded: SidecarFile): boolean => {
+    const served = { configDigest: loaded.digest, instances: [], fingerprintSha256: '', trusts: [], problems: [], taken: [] };
     const rules = rulesIn(state(both, [20_005], { files: new Map([['ingress', onDisk]]), served: new Map([['ingress', served]]) }));
     return elementsOf('private_ports', rules).some((one) => one.endsWith(' 20009'));
   };
   assert.deepEqual([isPrivate(file, file), isPrivate(shorter, file), isPrivate(shorter, shorter)], [true, true, false]);
+  const changed = { ...shorter, digest: 'other', isIntact: false };
+  assert.deepEqual([isPrivate(changed, changed), isPrivate(unknown, unknown)], [true, true], 'another program may have named the port');
+  assert.equal(planned(state(both, [20_005, 20_009], { files: new Map([['ingress', file]]) })), undefined, 'opening it changes no rule');
 });
 
 test('a sidecar starts after the first rules, unless they fail', () => {
@@ -230,7 +280,7 @@ test('a sidecar starts after the first rules, unless they fail', () => {
 
 test('without Docker, ports still become private; without a trusted store, a machine without rules gets them', () => {
   const change = { assignments: [ingress(20_005)], networks: { known: false, reason: 'silent' } } as const;
-  const rules = rulesIn(node(afterWrite('old'), { lastNetworks: [{ ...network(), bridge }] }, change));
+  const rules = rulesIn(node(afterWrite(), { lastNetworks: [{ ...network(), bridge }] }, change));
   assert.deepEqual([elementsOf('bridges', rules), elementsOf('private_ports', rules).length], [[`"${bridge}"`], 1]);
   assert.equal(rulesIn(node({}, {}, { trustLevel: 'frozen' })), rulesIn(node()));
   assert.equal(rulesIn(node({ table: 'changed' }, {}, { trustLevel: 'frozen' })), undefined);
@@ -253,7 +303,7 @@ test('the sidecar gets the port of a process only if the process has started the
     const engines = { docker: undefined, process: { known: true, value: state ? [unit('tool-0', { state }, 'tool')] : [] } } as const;
     const waits = new Map(code ? [['instance/tool/tool-0', { remainingMs: 1, code, message: 'no', failures: 1 }]] : []);
     const { actions } = planNode(nodeState({ assignments: [process('tool-0', 'tool')], engines, mesh, waits }));
-    return actions.flatMap((one) => (one.kind === 'write_mesh_config' ? [one.content.includes('id = "tool-0"')] : []))[0];
+    return actions.flatMap((one) => (one.kind === 'write_mesh_config' ? [one.config.instance?.[0]?.id === 'tool-0'] : []))[0];
   };
   assert.deepEqual([isListed(), isListed('created'), isListed('exited', 'port_taken')], [false, false, false]);
   assert.deepEqual([isListed('running'), isListed('exited')], [true, true]);
@@ -262,29 +312,33 @@ test('the sidecar gets the port of a process only if the process has started the
 test('an instance that has ended leaves the file of its sidecar, also while other changes of it wait', () => {
   const certificate = { fingerprint: 'f1', state: 'good', notAfter: 2e12, certFile: '/c', keyFile: '/k' } as const;
   const extra_ports = [{ protocol: 'tcp', port: 5432, app_port: 5432, mesh_port: 20_900 }] as const;
-  const written = (ids: string[], mesh: Partial<NodeSnapshot['mesh']>): string | undefined => {
+  const written = (ids: string[], mesh: Partial<NodeSnapshot['mesh']>): SidecarConfig | undefined => {
     const assignments = ids.map((id) => ({ ...process(id, 'tool'), extra_ports: [...extra_ports] }));
     const engines = {
       docker: undefined,
       process: { known: true, value: ids.map((id) => unit(id, { state: 'running' }, 'tool')) },
     } as const;
-    const { actions } = planNode(nodeState({ assignments, engines, mesh: { ...nodeState().mesh, ...mesh } }));
-    return actions.find((one) => one.kind === 'write_mesh_config')?.content;
+    return configIn(nodeState({ assignments, engines, mesh: { ...nodeState().mesh, ...mesh } }));
   };
   const good = { certificates: new Map([['tool', certificate]]) };
-  const files = new Map([['tool', written(['tool-0', 'tool-1'], good) ?? '']]);
+  const file = sidecarFile(written(['tool-0', 'tool-1'], good));
+  const files = new Map([['tool', file]]);
   const expired = { certificates: new Map([['tool', { ...certificate, state: 'expired' } as const]]), files };
-  for (const id of ['tool-0', 'tool-1']) assert.equal(written([id], expired), written([id], good));
+  for (const id of ['tool-0', 'tool-1']) assert.deepEqual(written([id], expired), written([id], good));
   assert.equal(written(['tool-0', 'tool-1'], expired), undefined);
+  const changed = new Map([['tool', { ...file, isIntact: false }]]);
+  for (const mesh of [good, expired])
+    assert.deepEqual(written(['tool-0', 'tool-1'], { ...mesh, files: changed }), file.config, 'the change of another program is undone');
 });
 
 test('the upstream of a process is only for its user, and stays private while its port closes', () => {
   const tool = process('tool-0', 'tool', 'app');
-  const first = rulesIn(node({}, {}, { assignments: [{ ...tool, mesh: { ...tool.mesh, upstreams: [{ service: 'db', bind: 7600 }] } }] }));
-  const mesh = { ...nodeState().mesh, files: new Map([['tool', '"127.0.0.11:7600"']]) };
-  const closing = rulesIn(node(afterWrite(first), {}, { assignments: [tool], mesh }));
+  const first = node({}, {}, { assignments: [{ ...tool, mesh: { ...tool.mesh, upstreams: [{ service: 'db', bind: 7600 }] } }] });
+  const file = sidecarFile(sidecarConfig('tool', { upstream: [{ service: 'db', bind: '127.0.0.11:7600' }] }));
+  const mesh = { ...nodeState().mesh, files: new Map([['tool', file]]) };
+  const closing = rulesIn(node(afterWrite(planned(first)), {}, { assignments: [tool], mesh }));
   const setsWithPort = (rules = ''): string[] => [...rules.matchAll(/set (\w+) .* 7600/g)].map(([, name = '']) => name);
-  assert.deepEqual(setsWithPort(first), ['sidecar_ports', 'private_ports', 'port_users']);
+  assert.deepEqual(setsWithPort(rulesIn(first)), ['sidecar_ports', 'private_ports', 'port_users']);
   assert.deepEqual(setsWithPort(closing), ['sidecar_ports', 'private_ports']);
 });
 
@@ -340,11 +394,10 @@ test('a container is created after the first rules, and starts after those of it
     planNode(node(view, {}, { images: new Set(['app:1']), assignments: [assignment('web-0', { mesh: { mode: 'none' } })], ...change }))
       .actions.map(({ kind }) => kind)
       .filter((kind) => kind.endsWith('_unit'));
-  const written = (rules: string) => ({ table: 'current', written: { rules, range }, isLocal: true }) as const;
   assert.deepEqual(steps({}), []);
   assert.deepEqual(steps({ table: 'changed' }), ['create_unit']);
-  assert.deepEqual(steps(written('"br-another"')), ['create_unit']);
-  assert.deepEqual(steps(written(`"${bridge}"`)), ['create_unit', 'start_unit']);
+  assert.deepEqual(steps(afterWrite(planned(node({}, {}, { networks: { known: true, value: [network('another')] } })))), ['create_unit']);
+  assert.deepEqual(steps(afterWrite(planned(node()))), ['create_unit', 'start_unit']);
   const waits = new Map([[packetFilterKey, { remainingMs: 1, code: 'filter_failed', message: 'no', failures: 1 }]]);
   assert.deepEqual(steps({}, { waits }), ['create_unit', 'start_unit']);
 });
@@ -352,7 +405,7 @@ test('a container is created after the first rules, and starts after those of it
 test('with a sidecar of its own, the first container of a service starts after that sidecar serves it, or fails', () => {
   const certificate = { fingerprint: 'f1', state: 'good', notAfter: 2e12, certFile: '/c', keyFile: '/k' } as const;
   const served = { configDigest: '', instances: [], fingerprintSha256: '', trusts: [], problems: [], taken: [] };
-  const rules = { table: 'current', written: { rules: `"${bridge}"`, range }, isLocal: true } as const;
+  const rules = afterWrite(planned(node()));
   const starts = (mesh: Partial<NodeSnapshot['mesh']>, waiting?: string, view: Partial<FilterView> = rules): boolean => {
     const all = { ...nodeState().mesh, isolation: 'service', certificates: new Map([['web', certificate]]), ...mesh } as const;
     const waits = new Map(waiting === undefined ? [] : [[waiting, { remainingMs: 1, code: 'disk_full', message: 'no', failures: 1 }]]);
@@ -427,12 +480,12 @@ test("a container on the machine's network gets no bridge, and starts only after
     grants: [{ service: 'web', access: ['network'], later_revisions: true }],
     networks: { known: true, value: [] },
   });
-  const stepsAfter = (rules: string | undefined) =>
-    planNode(node({ table: 'current', written: { rules: rules ?? '', range }, isLocal: true }, withId('1'), onHost('none')))
+  const stepsAfter = (rules: FirewallRules | undefined) =>
+    planNode(node(afterWrite(rules), withId('1'), onHost('none')))
       .actions.map(({ kind }) => kind)
       .filter((kind) => /_(unit|network)$/.test(kind));
-  assert.deepEqual(stepsAfter(rulesIn(node())), ['create_unit']);
-  assert.deepEqual(stepsAfter(rulesIn(node({}, withId('1'), onHost('none')))), ['create_unit', 'start_unit']);
+  assert.deepEqual(stepsAfter(planned(node())), ['create_unit']);
+  assert.deepEqual(stepsAfter(planned(node({}, withId('1'), onHost('none')))), ['create_unit', 'start_unit']);
 
   const rules = rulesIn(node({}, withId('1'), onHost('agent'))) ?? '';
   assert.match(rules, /snat ip to 10\.211\.0\.8/);
@@ -453,9 +506,9 @@ test('an internal container starts only while the kernel has its rule', () => {
     const { actions, blocked } = planNode(snapshot);
     return actions.some(({ kind }) => kind === 'start_unit') ? 'starts' : blocked.find(({ key }) => key.endsWith('web-0'))?.reason;
   };
-  const withRules = (rules = ''): NodeSnapshot => node({ table: 'current', written: { rules } }, {}, change);
-  assert.equal(outcome(withRules(rulesIn(node()))), 'network_pending');
-  assert.equal(outcome(withRules(rulesIn(node({}, {}, change)))), 'starts');
+  const withRules = (rules = noRules): NodeSnapshot => node({ table: 'current', written: { rules } }, {}, change);
+  assert.equal(outcome(withRules(planned(node()))), 'network_pending');
+  assert.equal(outcome(withRules(planned(node({}, {}, change)))), 'starts');
   const { packetFilter: _none, ...off } = node({}, {}, change);
   assert.equal(outcome(off), 'internal_open');
 });
@@ -463,15 +516,15 @@ test('an internal container starts only while the kernel has its rule', () => {
 test("a bridge reaches a cloud's metadata only while all its containers ask for that, and no other container starts on it", () => {
   const asking = (id: string, asks: boolean): Assignment =>
     assignment(id, { mesh: { mode: 'none' }, run: { image: 'app:1', cloud_metadata: asks } });
-  const rulesFor = (assignments: Assignment[], ...units: ReturnType<typeof unit>[]): string =>
-    rulesIn(node({}, {}, { assignments, engines: { docker: { known: true, value: units }, process: undefined } })) ?? '';
-  const isOpen = (rules: string): boolean => rules.includes(`iifname "${bridge}" accept comment "metadata"`);
+  const rulesFor = (assignments: Assignment[], ...units: ReturnType<typeof unit>[]): FirewallRules =>
+    planned(node({}, {}, { assignments, engines: { docker: { known: true, value: units }, process: undefined } })) ?? assert.fail();
+  const isOpen = (rules: FirewallRules): boolean => tableScript('t', rules).includes(`iifname "${bridge}" accept comment "metadata"`);
   const [closed, open] = [rulesFor([asking('web-0', false)]), rulesFor([asking('web-0', true)], unit('web-0'))];
-  assert.match(closed, /169\.254\.0\.0\/16.* reject\n.*fd00:ec2::254.* reject/);
+  assert.match(tableScript('t', closed), /169\.254\.0\.0\/16.* reject\n.*fd00:ec2::254.* reject/);
   assert.deepEqual([closed, open].map(isOpen), [false, true]);
   assert.ok(!isOpen(rulesFor([asking('web-0', true), asking('web-1', false)])));
   assert.ok(!isOpen(rulesFor([asking('web-0', true)], unit('web-1'))), 'a container without a record');
-  const starts = (asks: boolean, rules: string): boolean => {
+  const starts = (asks: boolean, rules: FirewallRules): boolean => {
     const snapshot = node({ table: 'current', written: { rules } }, {}, { assignments: [asking('web-0', asks)] });
     return metadataGate(snapshot, asking('web-0', asks)) === undefined;
   };

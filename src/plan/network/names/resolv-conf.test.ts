@@ -9,6 +9,7 @@ import type { KeyWait, NodeAction, NodeSnapshot } from '#plan/core/node/snapshot
 import { assignment, network, nodeState, unit } from '#plan/loops/node/testing/fixtures.ts';
 import type { Unit, UnitSpec } from '#plan/core/unit.ts';
 import { dnsOf, planResolvConf, resolvConfKey, resolvConfOf } from './resolv-conf.ts';
+import { noRules } from '#plan/loops/node/testing/fixtures.ts';
 
 const path = '/data/resolv.conf';
 const range = '10.211.0.0/16';
@@ -23,7 +24,7 @@ interface Given {
 }
 
 function node({ text, view = {}, change, ...given }: Given): NodeSnapshot {
-  const written = { rules: '"br-web"', range };
+  const written = { rules: noRules, range };
   const packetFilter: PacketFilterSnapshot = {
     view:
       view === 'unknown'
@@ -86,7 +87,7 @@ test('while the store is not trusted, or the file of the machine is unreadable, 
 
 test('after a change of service_range, the file changes once the packet filter leads the new address to the sidecar', () => {
   const text = resolvConfOf('10.99.0.1', 'search corp.example\n');
-  assert.equal(written({ text, view: { written: { rules: '', range: '10.99.0.0/16' } } }), undefined);
+  assert.equal(written({ text, view: { written: { rules: noRules, range: '10.99.0.0/16' } } }), undefined);
   assert.equal(written({ text }), current);
 });
 
@@ -99,7 +100,7 @@ test("if names stop working, running containers use Docker's DNS server; as long
   assert.deepEqual([spec?.dns, spec?.resolvConf], [undefined, undefined]);
   // The previous rules still lead to the sidecar.
   const waits = new Map([[packetFilterKey, failed]]);
-  assert.equal(written({ text: current, view: { written: { rules: '', range: '10.99.0.0/16' } }, change: { waits } }), undefined);
+  assert.equal(written({ text: current, view: { written: { rules: noRules, range: '10.99.0.0/16' } }, change: { waits } }), undefined);
 });
 
 test('new containers wait for the file, unless it cannot be written', () => {

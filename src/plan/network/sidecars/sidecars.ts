@@ -5,11 +5,9 @@
 // valid certificates.
 import { appEndpoint, extraEndpoint } from '#plan/network/addresses/container-addresses.ts';
 import { isEnding, isLeaving, type LocalInstance, type Steps } from '#plan/apps/instances/local-instances.ts';
-import { stringify } from 'smol-toml';
 import { calledName, parseCalledName } from '#model/core/address.ts';
 import { appAbilitiesOf } from '#model/core/drivers.ts';
 import { networkDriverOf } from '#plan/core/node/engines.ts';
-import { sha256Hex } from '#model/core/digest.ts';
 import { explain, type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { timestamp } from '#model/core/time.ts';
 import { isOnTrial } from '#model/network/trial.ts';
@@ -18,7 +16,7 @@ import type { UnitNetwork } from '#plan/core/unit.ts';
 import { drainEndsAt, phaseOf } from '#plan/apps/instances/instance.ts';
 import { arePortsPending, isTablePending } from '#plan/network/firewall/packet-filter.ts';
 import { listens } from '#plan/apps/instances/task.ts';
-import { addressesInUse, takenAddresses } from './new-ports.ts';
+import { addressesInUse, takenAddresses } from '#plan/network/ports/port-table.ts';
 import {
   controlAddress,
   hostPort,
@@ -40,6 +38,14 @@ import {
   type NodeSnapshot,
   type ProcessView,
 } from '#plan/core/node/snapshot.ts';
+import { sameJson } from '#model/core/json.ts';
+import {
+  instanceIn,
+  localAddressesIn,
+  type SidecarConfig,
+  type SidecarFile,
+  type SidecarInstance,
+} from '#plan/core/node/sidecar-config.ts';
 
 /** Time that a sidecar gets to load new files by itself before the agent asks for a reload. */
 const reloadAfterMs = 3000;
@@ -66,7 +72,7 @@ function meshWork(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Map<s
 function lacksPorts({ mesh, waits }: NodeSnapshot, work: LocalInstance): boolean {
   const { assignment, name, refusal, unit } = work;
   if (!assignment.managed) return false;
-  if (!unit.known) return !mesh.files.get(assignment.service)?.includes(`id = "${assignment.instance_id}"`);
+  if (!unit.known) return !instanceIn(mesh.files.get(assignment.service), assignment.instance_id);
   // After a crash it stays listed: it may start again while the store is unreachable, when the file does not change.
   if (unit.value?.state === 'exited')
     return isLeaving(work) || refusal !== undefined || waits.get(instanceKey(name))?.code === 'port_taken';
@@ -77,8 +83,8 @@ function isCalled(assignment: LocalInstance['assignment']): boolean {
   return listens(assignment) || assignment.mesh.every_port === true;
 }
 
-/** Empty if no calls can reach the app yet. */
-function instanceTable(snapshot: NodeSnapshot, { work, draining }: MeshWork, network: UnitNetwork | undefined): object[] {
+/** Returns the entry of an instance, or none if no calls can reach the app yet. */
+function instanceTable(snapshot: NodeSnapshot, { work, draining }: MeshWork, network: UnitNetwork | undefined): SidecarInstance[] {
   const { extra_ports: extra = [], mesh, instance_id, protocol = 'tcp' } = work.assignment;
   const app = appEndpoint(work, network);
   // At the address of any other app, further ports are those of the machine.
@@ -114,8 +120,8 @@ function meshPortsOf({ extra_ports: extra = [], mesh }: LocalInstance['assignmen
   return [mesh.bind?.port, ...extra.map((one) => one.mesh_port)].filter((port) => port !== undefined);
 }
 
-/** Each port once, also during a change: the sidecar would refuse the whole file. */
-function upstreamTables(list: readonly MeshWork[], address: string, inUse: readonly string[]): object[] {
+/** Lists the upstreams of all instances. Each port appears once, even during a change: the sidecar would refuse the whole file. */
+function upstreamTables(list: readonly MeshWork[], address: string, inUse: readonly string[]): NonNullable<SidecarConfig['upstream']> {
   const binds = new Map<string, number>();
   for (const { work } of list) for (const { bind, ...called } of work.assignment.mesh.upstreams ?? []) binds.set(calledName(called), bind);
   const others = list.flatMap(({ work: { assignment } }) => [
@@ -129,8 +135,8 @@ function upstreamTables(list: readonly MeshWork[], address: string, inUse: reado
     .map(([called, port]) => ({ ...parseCalledName(called), bind: hostPort(address, port) }));
 }
 
-/** A service's configuration; undefined if an address or a valid certificate is missing. */
-function configText(snapshot: NodeSnapshot, service: string, list: readonly MeshWork[]): string | undefined {
+/** Returns the desired configuration of a service; undefined if an address or a valid certificate is missing. */
+function desiredConfigOf(snapshot: NodeSnapshot, service: string, list: readonly MeshWork[]): SidecarConfig | undefined {
   const address = localAddress(snapshot, service);
   const certificate = snapshot.mesh.certificates.get(service);
   if (address === undefined || !certificate || certificate.state === 'expired') return undefined;
@@ -149,7 +155,7 @@ function configText(snapshot: NodeSnapshot, service: string, list: readonly Mesh
   // During an update, instances without DNS servers of their own still need the machine's. A query of an internal one could carry data out.
   const runs = list.map(({ work }) => work.assignment.run);
   const forwardsDns = !runs.every((run) => run?.dns?.length) && !runs.some((run) => run?.internal);
-  return `${stringify({
+  return {
     service: {
       name: service,
       ...(protocol !== undefined && { protocol }),
@@ -162,7 +168,7 @@ function configText(snapshot: NodeSnapshot, service: string, list: readonly Mesh
     ...(stream.length > 0 && { stream }),
     cluster: { cluster_id: snapshot.clusterId, environment: snapshot.environment, node_id: snapshot.nodeId, ...snapshot.mesh.store },
     mtls: { mode: 'auto', ca_cert_path: snapshot.mesh.bundleFile, cert_path: certificate.certFile, key_path: certificate.keyFile },
-  })}\n`;
+  };
 }
 
 /** Whether the sidecar accepts calls for this instance. It may serve other instances of the service, but not this one yet. */
@@ -185,15 +191,15 @@ export function isMeshPending(
   assignments: NodeSnapshot['assignments'],
   bundle: readonly string[],
 ): boolean {
-  const isOld = ([service, text]: readonly [string, string]): boolean => {
+  const isOld = ([service, { digest }]: readonly [string, SidecarFile]): boolean => {
     const one = served.get(service);
-    return one?.configDigest !== sha256Hex(text) || !hasBundle(one, bundle);
+    return one?.configDigest !== digest || !hasBundle(one, bundle);
   };
   const lacksControl = ({ mesh, service }: LocalInstance['assignment']): boolean =>
-    mesh.control !== undefined && !files.get(service)?.includes('control_addr');
+    mesh.control !== undefined && files.get(service)?.config?.service.control_addr === undefined;
   const isUnserved = (one: LocalInstance['assignment']): boolean =>
     !isServed({ mesh: { served } }, one) ||
-    (files.get(one.service)?.includes(`id = "${one.instance_id}"`) === true && !hasMeshPorts(served, one));
+    (instanceIn(files.get(one.service), one.instance_id) !== undefined && !hasMeshPorts(served, one));
   const isAwaited = (one: LocalInstance['assignment']): boolean =>
     one.desired === 'running' && files.has(one.service) && (lacksControl(one) || isUnserved(one));
   const lacksPort = [...served.values()].some(({ closedStreams, taken }) => taken.length > 0 || closedStreams !== undefined);
@@ -236,7 +242,8 @@ export function planNetworks(snapshot: NodeSnapshot, work: readonly LocalInstanc
     const { service, name } = network;
     if (desired.has(service) || broken.has(service) || isOnTrial(service, snapshot.nowMs)) continue;
     // Remove the sidecar's ports on the gateway first.
-    if (snapshot.mesh.files.get(service)?.includes(`"${network.gateway}:`)) continue;
+    const file = snapshot.mesh.files.get(service);
+    if (file && (!file.isIntact || localAddressesIn(file.config).some((one) => one === hostPort(network.gateway, portOf(one))))) continue;
     steps.actions.push({
       kind: 'remove_network',
       key: `network/${service}`,
@@ -290,17 +297,16 @@ function whyDue(certificate: CertificateView | undefined): string {
   return `its certificate ${certificate.state === 'expired' ? 'has expired' : 'is due for renewal'}`;
 }
 
-/** For a file whose other changes must wait: another program may take the port of an instance that has ended. */
+/** Removes ended instances from a file whose other changes must wait: another program may take their ports. Also undoes a foreign change. */
 function removeEnded({ mesh, trustLevel }: NodeSnapshot, service: string, list: readonly MeshWork[]): NodeAction[] {
-  const text = mesh.files.get(service) ?? '';
-  const ids = [...text.matchAll(/^id = "(.*)"$/gm)].map(([, id]) => id);
-  const isHere = (id: unknown): boolean => list.some(({ work }) => work.assignment.instance_id === id);
-  if (trustLevel !== 'trusted' || ids.every(isHere)) return [];
-  const tables = text.split(/^(?=\[\[?[a-z]+\]\]?$)/m).filter((table) => {
-    const id = /^\[\[instance\]\]\nid = "(.*)"$/m.exec(table)?.[1];
-    return id === undefined || isHere(id);
-  });
-  return [{ kind: 'write_mesh_config', key: meshKey(service), service, content: tables.join(''), reason: 'an instance has ended' }];
+  const file = mesh.files.get(service);
+  if (trustLevel !== 'trusted' || !file?.config) return [];
+  const { instance: before = [], ...rest } = file.config;
+  const instance = before.filter(({ id }) => list.some(({ work }) => work.assignment.instance_id === id));
+  if (file.isIntact && instance.length === before.length) return [];
+  const config = instance.length > 0 ? { ...file.config, instance } : rest;
+  const reason = file.isIntact ? 'an instance has ended' : 'another program changed the file';
+  return [{ kind: 'write_mesh_config', key: meshKey(service), service, config, reason }];
 }
 
 function stepsOfService(snapshot: NodeSnapshot, service: string, list: readonly MeshWork[], blocked: Blocked[]): NodeAction[] {
@@ -318,26 +324,24 @@ function stepsOfService(snapshot: NodeSnapshot, service: string, list: readonly 
   // After a boot, the file has the drain of the shutdown.
   const mayChange = list.some(({ work }) => work.outage === 'stop' || work.isResting);
   const ours = snapshot.trustLevel === 'trusted' || snapshot.isFromLastBoot || mayChange;
-  const desired = ours ? configText(snapshot, service, list) : onDisk;
-  if (desired === undefined) {
-    if (onDisk === undefined) blocked.push({ key, ...explain('network_pending', { service }) });
-    return [...removeEnded(snapshot, service, list), ...actions];
-  }
-  if (desired !== onDisk) {
+  const desired = ours ? desiredConfigOf(snapshot, service, list) : undefined;
+  if (!onDisk && !desired) blocked.push({ key, ...explain('network_pending', { service }) });
+  if (desired && !(onDisk?.isIntact && sameJson(desired, onDisk.config))) {
     if (arePortsPending(snapshot, service)) return [...removeEnded(snapshot, service, list), ...actions];
     actions.unshift({
       kind: 'write_mesh_config',
       key,
       service,
-      content: desired,
+      config: desired,
       reason: onDisk === undefined ? 'the service has no configuration yet' : 'the configuration has changed',
     });
     return actions;
   }
+  if (!onDisk || (ours && !desired)) return [...removeEnded(snapshot, service, list), ...actions];
   const served = mesh.served.get(service);
   // A sidecar watches its directory and notices changes by itself. Ask for a reload only if it missed one.
   const patient = snapshot.monotonicMs - (mesh.pendingSinceMs ?? snapshot.monotonicMs) >= reloadAfterMs;
-  const isOld = served?.configDigest !== sha256Hex(onDisk);
+  const isOld = served?.configDigest !== onDisk.digest;
   if (patient && mesh.asked.has(service) && (isOld || !hasBundle(served, snapshot.trust?.bundle ?? served.trusts))) {
     const reason = served ? `the sidecar uses ${isOld ? 'an old configuration' : 'old roots'}` : 'the sidecar does not serve it yet';
     actions.push({ kind: 'reload_sidecar', key, service, reason });

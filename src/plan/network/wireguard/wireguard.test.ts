@@ -14,7 +14,8 @@ import {
   seenEndpoints,
   withPeers,
 } from './interface.ts';
-import { openPorts, wireguardRules } from './rules.ts';
+import { openPorts } from './open-ports.ts';
+import { wireguardRules } from '#plan/network/nftables/wireguard.ts';
 
 const range = '10.212.0.0/16';
 const nowMs = 1_000_000;

@@ -16,6 +16,8 @@ import {
 import { remember, withoutGone } from '#plan/apps/instances/memory.ts';
 import { firstProbeState } from '#plan/apps/health/health.ts';
 import type { Unit, UnitNetwork } from '#plan/core/unit.ts';
+import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
+import type { SidecarConfig, SidecarFile } from '#plan/core/node/sidecar-config.ts';
 
 export const shortestDay = 1_798_000_000_000;
 
@@ -56,6 +58,20 @@ export function ipv6Network(service = 'web'): UnitNetwork {
   const ipv6 = { subnet: 'fd00:0:0:1::/64', gateway: 'fd00:0:0:1::1' };
   return { name: `net-${service}-ipv6`, service, subnet: '10.210.1.0/26', gateway: '10.210.1.1', ipv6, bridge: `br6-${service}` };
 }
+
+/** Returns the configuration of a sidecar without ports. */
+export function sidecarConfig(name = 'web', change: Partial<SidecarConfig> = {}): SidecarConfig {
+  const cluster = { cluster_id: 'c', environment: 'dev', node_id: 'n', chainfire_endpoint: [] };
+  return { service: { name }, cluster, mtls: { mode: 'auto', ca_cert_path: '/b', cert_path: '/c', key_path: '/k' }, ...change };
+}
+
+/** Returns the file after the agent has written this configuration. */
+export function sidecarFile(config = sidecarConfig()): SidecarFile {
+  return { digest: sha256Hex(JSON.stringify(config)), config, isIntact: true };
+}
+
+/** The rules of a node without apps. */
+export const noRules: FirewallRules = { agentUid: 0, bridges: [], ports: [], callers: [], extraPorts: [] };
 
 /** An empty node with a trusted store and no assignments. */
 export function nodeState(change: Partial<NodeSnapshot> = {}): NodeSnapshot {
@@ -119,11 +135,11 @@ function withMesh(snapshot: NodeSnapshot, change: Partial<NodeSnapshot['mesh']>)
   const mesh = { ...snapshot.mesh, ...change };
   const running = mesh.processes.known ? mesh.processes.value : new Map<string, ProcessView>();
   const served = new Map<string, ServedView>();
-  for (const [service, text] of mesh.files) {
+  for (const [service, { config, digest }] of mesh.files) {
     if (running.get(meshProcessOf(mesh.isolation, service))?.state !== 'running') continue;
     const fingerprintSha256 = mesh.certificates.get(service)?.fingerprint ?? '';
-    const instances = [...text.matchAll(/^id = "(.*)"/gm)].map(([, id = '']) => id);
-    served.set(service, { configDigest: sha256Hex(text), instances, fingerprintSha256, trusts: [], problems: [], taken: [] });
+    const instances = (config?.instance ?? []).map(({ id }) => id);
+    served.set(service, { configDigest: digest, instances, fingerprintSha256, trusts: [], problems: [], taken: [] });
   }
   return { ...snapshot, mesh: { ...mesh, served, asked: new Set(served.keys()) } };
 }
@@ -195,7 +211,7 @@ function meshAfter(mesh: NodeSnapshot['mesh'], action: NodeAction): Partial<Node
       };
     }
     case 'write_mesh_config':
-      return { files: withEntry(mesh.files, action.service, action.content) };
+      return { files: withEntry(mesh.files, action.service, sidecarFile(action.config)) };
     case 'remove_mesh_config':
       return {
         files: withEntry(mesh.files, action.service, undefined),

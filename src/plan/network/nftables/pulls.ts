@@ -1,27 +1,25 @@
-// The rules that keep Docker from local addresses while it pulls. Pure.
+// Renders the rules that keep Docker from local addresses while it pulls. Pure.
 // Guarantees: they refuse only new TCP connections of Docker's own cgroup, so containers and open connections continue.
 import type { LocalPort } from '#plan/images/registry-addresses.ts';
-import { toMetadata } from './metadata.ts';
-import { tablePrefix } from './packet-filter.ts';
+import { replacement, toPort } from './syntax.ts';
+import { toMetadata } from './table.ts';
+import { tablePrefix } from '#plan/network/firewall/table-names.ts';
 
 const dnsPort = 53;
 
-/** A table of its own, because the agent replaces its main `table` as a whole. */
+/** Returns the name of a table of its own, because the agent replaces its main `table` as a whole. */
 export function pullTableOf(table: string): string {
   return table.replace(tablePrefix, 'photoncloud-pulls_');
 }
 
 function acceptRules({ address, port }: LocalPort): string[] {
   const addresses = address === undefined ? ['127.0.0.0/8', '::1'] : [address];
-  return addresses.map((one) => `${one.includes(':') ? 'ip6' : 'ip'} daddr ${one} tcp dport ${port} accept`);
+  return addresses.map((one) => `${toPort({ address: one, port })} accept`);
 }
 
-/** A script for `nft -f` that replaces the table. `cgroup`: Docker's, below /sys/fs/cgroup. */
+/** Renders a script that replaces the table. `cgroup`: Docker's, below /sys/fs/cgroup. */
 export function pullRules(table: string, cgroup: string, open: readonly LocalPort[]): string {
-  return [
-    `add table inet ${table}`,
-    `delete table inet ${table}`,
-    `table inet ${table} {`,
+  return replacement(table, [
     'chain docker {',
     `tcp dport ${dnsPort} accept`,
     ...new Set(open.flatMap(acceptRules)),
@@ -33,8 +31,7 @@ export function pullRules(table: string, cgroup: string, open: readonly LocalPor
     'type filter hook output priority mangle;',
     `tcp flags & (syn | ack) == syn socket cgroupv2 level 2 "${cgroup}" jump docker`,
     '}',
-    '}\n',
-  ].join('\n');
+  ]);
 }
 
 /** Whether Docker has a connection, which may belong to a pull: a deployer's registry can be local too. `sockets`: the output of `ss -Htunp`. */

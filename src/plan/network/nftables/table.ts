@@ -1,89 +1,14 @@
-// Writes the table of an agent for `nft -f`. Pure.
-// Guarantees: the text replaces the whole table in one transaction and names no other one. It only refuses valid packets that concern
-// this agent's bridges and ports: rules of other programs, and of other agents on the machine, decide as before. The same facts give the same
-// text.
+// Renders the table of an agent for `nft -f`. Pure.
+// Guarantees: the script replaces the whole table in one transaction and names no other one. It only refuses valid packets that concern
+// this agent's bridges and ports: rules of other programs, and of other agents on the machine, decide as before.
 // Addresses of the callers are rewritten before the sidecar sees them, so that no user can choose one.
 import { numberOfAddress } from '#model/core/address.ts';
 import { dnsAddressOf, dnsQueryRate, dnsQueueOf } from '#model/network/service-range.ts';
-import { hostInputRules, hostMarkRules, hostOutputRules, type HostService, hostSourceRules, inCgroup } from './host-network.ts';
-import { internalRules } from './internal.ts';
-import { metadataRules } from './metadata.ts';
-
-/** The bridge of a service. */
-export interface FilteredBridge {
-  bridge: string;
-  /** CIDR. */
-  subnet: string;
-  gateway: string;
-  ipv6?: { subnet: string; gateway: string };
-  /** The address of its sidecar, if that is the gateway of another bridge. */
-  sidecar?: string;
-  /** Where its sidecar accepts connections to virtual addresses, and DNS queries. */
-  namesPort?: number;
-  /** Whether its containers reach no other network. */
-  isInternal?: boolean;
-  /** Whether they reach a cloud's metadata service. */
-  hasMetadata?: boolean;
-}
-
-/** A port where a sidecar accepts calls of apps. */
-export interface SidecarPort {
-  address: string;
-  port: number;
-}
-
-/** A port on loopback that only some users may reach. */
-export interface PrivatePort extends SidecarPort {
-  /** Its user besides the agent's. */
-  uid?: number;
-  /** Whether it is an app's. Some apps listen on all addresses, although `HOST` names one. */
-  isApp: boolean;
-}
-
-/** A port that a running process has chosen itself. Any user may connect, but only its own user may accept. */
-export interface FixedPort extends SidecarPort {
-  uid: number;
-}
-
-/** An extra port at the virtual address of a service. The sidecar sees only an address: each such port has its own. */
-export interface NamedPort extends SidecarPort {
-  to: string;
-  isUdp?: boolean;
-}
-
-/** A service of processes with a user of its own. */
-export interface LocalCaller {
-  uid: number;
-  /** The service's virtual address, by which the sidecar knows it. */
-  address: string;
-  namesPort: number;
-}
-
-/** The input of `tableText`. */
-export interface FilterFacts {
-  table: string;
-  agentUid: number;
-  /** Absent if the sidecars run as the agent's user. */
-  sidecarUid?: number;
-  /** Virtual addresses; absent if names are off. */
-  range?: string;
-  bridges: readonly FilteredBridge[];
-  privatePorts: readonly PrivatePort[];
-  sidecarPorts: readonly SidecarPort[];
-  fixedPorts: readonly FixedPort[];
-  callers: readonly LocalCaller[];
-  extraPorts: readonly NamedPort[];
-  /** Virtual addresses that refuse the ports which `extraPorts` does not have. */
-  exactAddresses?: readonly string[];
-  /** Services with containers on the machine's network. */
-  hostServices?: readonly HostService[];
-  /** Port of the sidecar that answers processes without a service. */
-  namesPort?: number;
-  /** Bridges that lead to other machines. */
-  uplinkBridges?: readonly string[];
-  /** Whether Podman runs the containers. */
-  hasPodman?: boolean;
-}
+import { hostInputRules, hostMarkRules, hostOutputRules, hostSourceRules, inCgroup } from './host-network.ts';
+import { metadataAddresses } from '#model/core/address.ts';
+import type { BridgeRule, ExtraPort, FirewallRules, PortRule } from '#plan/core/node/firewall-rules.ts';
+import { localCallsScript } from './local-calls.ts';
+import { chain, list, quoted, replacement, set } from './syntax.ts';
 
 /**
  * Rules for names come before those of Docker, which would take connections to its published ports. Those by cgroup come first, then those by user.
@@ -92,189 +17,121 @@ export interface FilterFacts {
 const natPriority = { byCgroup: -104, byUser: -103, others: -102, rest: -101, source: 99, wayOut: 110 };
 /** Users that reach everything: root, the agent and the sidecars. */
 export const trustedUsers = 'trusted_users';
+/** Its one rule begins with the virtual addresses. */
+export const rangeChain = 'unnamed';
 /** Bit of the packet mark for local packets that may reach no private app. */
 const strangerMark = '0x08000000';
 
 /** New TCP connections of one caller to the DNS server, in a second. */
 const dnsConnectionRate = 100;
 
-/** A script that replaces the whole table in one transaction. */
-export function tableText(facts: FilterFacts): string {
-  const { table } = facts;
-  const body = [...setsOf(facts), ...isolationChains(facts), ...(facts.range === undefined ? [] : nameChains(facts, facts.range))];
-  return `add table inet ${table}\ndelete table inet ${table}\ntable inet ${table} {\n${body.join('\n')}\n}\n`;
+/** One condition for each family. Clouds use many link-local addresses, also for the machine's disks; with IPv6, neighbours need them. */
+export const toMetadata = [
+  `ip daddr { ${['169.254.0.0/16', ...metadataAddresses.ipv4].join(', ')} }`,
+  `ip6 daddr { ${['fe80::a9fe:a9fe', ...metadataAddresses.ipv6].join(', ')} }`,
+];
+
+/** Renders the script that replaces the table with these rules. */
+export function tableScript(table: string, rules: FirewallRules): string {
+  const { localCalls, range } = rules;
+  const body = [...setsOf(rules), ...isolationChains(rules), ...(range === undefined ? [] : nameChains(rules, range))];
+  return replacement(table, body) + (localCalls ? localCallsScript(table, localCalls) : '');
 }
 
-/** Returns the ports of sidecars that a result of `tableText` closes to other users. */
-export function closedSidecarPortsIn(rules: string): SidecarPort[] {
-  return portsOf(elementsOf(rules, 'private_ports').intersection(elementsOf(rules, 'sidecar_ports')));
-}
-
-function elementsOf(rules: string, name: string): Set<string> {
-  const lists = [...rules.matchAll(new RegExp(`^  set ${name}6? .* elements = \\{ (.*) \\};`, 'gm'))];
-  return new Set(lists.flatMap(([, list = '']) => list.split(', ')));
-}
-
-function portsOf(elements: Set<string>): SidecarPort[] {
-  return [...elements].map((element) => {
-    const [address = '', port] = element.split(' . ');
-    return { address, port: Number(port) };
-  });
-}
-
-function set(name: string, type: string, elements: readonly string[], flags = ''): string {
-  const unique = [...new Set(elements)].sort();
-  const content = unique.length === 0 ? '' : ` elements = { ${unique.join(', ')} };`;
-  return `  set ${name} { type ${type};${flags}${content} }`;
-}
-
-function chain(name: string, hook: string, rules: readonly string[]): string {
-  return [`  chain ${name} {`, `    type ${hook}; policy accept;`, ...rules.map((rule) => `    ${rule}`), '  }'].join('\n');
-}
-
-const quoted = (name: string): string => `"${name}"`;
-
-function namesPortsOf({ bridges, callers, hostServices = [], namesPort }: FilterFacts): number[] {
+function namesPortsOf({ bridges, callers, hostServices = [], namesPort }: FirewallRules): number[] {
   const ports = [...bridges, ...callers, ...hostServices.flatMap(({ caller }) => caller ?? []), { namesPort }]
     .map((one) => one.namesPort)
     .filter((port) => port !== undefined);
   return [...new Set(ports)].sort((a, b) => a - b);
 }
 
-function byFamily<T extends SidecarPort>(ports: readonly T[]): [four: T[], six: T[]] {
-  return [ports.filter(({ address }) => !address.includes(':')), ports.filter(({ address }) => address.includes(':'))];
-}
-
-function bridgeSets(bridges: readonly FilteredBridge[]): string[] {
-  const withIpv6 = bridges.flatMap(({ bridge, ipv6 }) => (ipv6 ? [{ bridge, ipv6 }] : []));
-  return [
-    set(
-      'bridges',
-      'ifname',
-      bridges.map(({ bridge }) => quoted(bridge)),
-    ),
-    set(
-      'same_bridge',
-      'ifname . ifname',
-      bridges.map(({ bridge }) => `${quoted(bridge)} . ${quoted(bridge)}`),
-    ),
-    set(
-      'sources',
-      'ifname . ipv4_addr',
-      bridges.map(({ bridge, subnet }) => `${quoted(bridge)} . ${subnet}`),
-      ' flags interval;',
-    ),
-    set(
-      'gateways',
-      'ipv4_addr',
-      bridges.map(({ gateway }) => gateway),
-    ),
-    set(
-      'own_gateway',
-      'ifname . ipv4_addr',
-      bridges.flatMap(({ bridge, gateway, sidecar = gateway }) => [gateway, sidecar].map((address) => `${quoted(bridge)} . ${address}`)),
-    ),
-    set(
-      'sources6',
-      'ifname . ipv6_addr',
-      withIpv6.map(({ bridge, ipv6 }) => `${quoted(bridge)} . ${ipv6.subnet}`),
-      ' flags interval;',
-    ),
-    set(
-      'gateways6',
-      'ipv6_addr',
-      withIpv6.map(({ ipv6 }) => ipv6.gateway),
-    ),
-    set(
-      'own_gateway6',
-      'ifname . ipv6_addr',
-      withIpv6.map(({ bridge, ipv6 }) => `${quoted(bridge)} . ${ipv6.gateway}`),
-    ),
+function bridgeSets(bridges: readonly BridgeRule[]): string[] {
+  const each = (element: (name: string, rule: BridgeRule) => string | string[]): string[] =>
+    bridges.flatMap((rule) => element(quoted(rule.bridge), rule));
+  const interval = ' flags interval;';
+  const sets: Parameters<typeof set>[] = [
+    ['bridges', 'ifname', each((name) => name)],
+    ['same_bridge', 'ifname . ifname', each((name) => `${name} . ${name}`)],
+    ['sources', 'ifname . ipv4_addr', each((name, { subnet }) => `${name} . ${subnet}`), interval],
+    ['gateways', 'ipv4_addr', each((_name, { gateway }) => gateway)],
+    ['own_gateway', 'ifname . ipv4_addr', each((name, { gateway, sidecar = gateway }) => [`${name} . ${gateway}`, `${name} . ${sidecar}`])],
+    ['sources6', 'ifname . ipv6_addr', each((name, { ipv6 }) => (ipv6 ? `${name} . ${ipv6.subnet}` : [])), interval],
+    ['gateways6', 'ipv6_addr', each((_name, { ipv6 }) => ipv6?.gateway ?? [])],
+    ['own_gateway6', 'ifname . ipv6_addr', each((name, { ipv6 }) => (ipv6 ? `${name} . ${ipv6.gateway}` : []))],
   ];
+  return sets.map((one) => set(...one));
 }
 
-const at = ({ address, port }: SidecarPort): string => `${address} . ${port}`;
-
-function fixedSets(ports: readonly FixedPort[]): string[] {
-  const [four, six] = byFamily(ports);
-  const users = ports.map(({ port, uid }) => `${uid} . ${port}`);
-  return [
-    set('fixed_ports', 'ipv4_addr . inet_service', four.map(at)),
-    set('fixed_ports6', 'ipv6_addr . inet_service', six.map(at)),
-    set('fixed_users', 'uid . inet_service', users),
-  ];
+/** Renders the sets `NAME` for IPv4 and `NAME6` for IPv6. With `uidOf`, each element begins with that user. */
+function addressSets(name: string, ports: readonly PortRule[], uidOf?: (rule: PortRule) => number | undefined): string[] {
+  const element = (rule: PortRule): string => `${uidOf ? `${uidOf(rule)} . ` : ''}${rule.address} . ${rule.port}`;
+  const of = (isSix: boolean): string[] => ports.filter(({ address }) => address.includes(':') === isSix).map(element);
+  const user = uidOf ? 'uid . ' : '';
+  return [set(name, `${user}ipv4_addr . inet_service`, of(false)), set(`${name}6`, `${user}ipv6_addr . inet_service`, of(true))];
 }
 
-function setsOf(facts: FilterFacts): string[] {
-  const { agentUid, bridges, privatePorts, sidecarUid = agentUid } = facts;
-  const [four, six] = byFamily(privatePorts);
-  const [sidecars, sidecars6] = byFamily(facts.sidecarPorts);
-  const apps = privatePorts.filter(({ address, isApp }) => isApp || address === '0.0.0.0' || address === '::');
-  const [owned, owned6] = byFamily(apps.filter(({ uid }) => uid !== undefined));
-  const owners = (ports: readonly PrivatePort[]): string[] =>
-    ports.flatMap((one) => (one.uid === undefined ? [] : [`${one.uid} . ${at(one)}`]));
+/** Renders the sets that the chains look up. */
+function setsOf(rules: FirewallRules): string[] {
+  const { agentUid, ports, sidecarUid = agentUid } = rules;
+  const ofSidecars = ports.filter(({ listener }) => listener === 'sidecar');
+  const privatePorts = ports.filter(({ isPrivate }) => isPrivate);
+  // A listener at a wildcard has its port at every address, like some apps.
+  const apps = privatePorts.filter(({ address, listener }) => listener === 'app' || address === '0.0.0.0' || address === '::');
+  const hasCaller = ({ callerUid }: PortRule): boolean => callerUid !== undefined;
+  const withListener = ports.filter(({ listenerUid }) => listenerUid !== undefined);
+  const appPorts = apps.map(({ port }) => String(port));
+  const appUsers = apps.filter(hasCaller).map(({ callerUid, port }) => `${callerUid} . ${port}`);
+  const listeners = withListener.map(({ listenerUid, port }) => `${listenerUid} . ${port}`);
   return [
     set(trustedUsers, 'uid', ['0', String(agentUid), String(sidecarUid)]),
-    ...bridgeSets(bridges),
-    set(
-      'app_ports',
-      'inet_service',
-      apps.map(({ port }) => String(port)),
-    ),
-    set(
-      'app_users',
-      'uid . inet_service',
-      [...owned, ...owned6].map(({ port, uid }) => `${uid} . ${port}`),
-    ),
-    set('sidecar_ports', 'ipv4_addr . inet_service', sidecars.map(at)),
-    set('sidecar_ports6', 'ipv6_addr . inet_service', sidecars6.map(at)),
-    set('names_ports', 'inet_service', namesPortsOf(facts).map(String)),
-    set('private_ports', 'ipv4_addr . inet_service', four.map(at)),
-    set('private_ports6', 'ipv6_addr . inet_service', six.map(at)),
-    set('owned_apps', 'ipv4_addr . inet_service', owned.map(at)),
-    set('owned_apps6', 'ipv6_addr . inet_service', owned6.map(at)),
-    ...fixedSets(facts.fixedPorts),
-    set('port_users', 'uid . ipv4_addr . inet_service', owners(four)),
-    set('port_users6', 'uid . ipv6_addr . inet_service', owners(six)),
-    set('exact_addresses', 'ipv4_addr', facts.exactAddresses ?? []),
-    ...portMaps(facts.extraPorts).map(extraPortsMap),
+    ...bridgeSets(rules.bridges),
+    set('app_ports', 'inet_service', appPorts),
+    set('app_users', 'uid . inet_service', appUsers),
+    ...addressSets('sidecar_ports', ofSidecars),
+    set('names_ports', 'inet_service', namesPortsOf(rules).map(String)),
+    ...addressSets('private_ports', privatePorts),
+    ...addressSets('owned_apps', apps.filter(hasCaller)),
+    ...addressSets('fixed_ports', withListener),
+    set('fixed_users', 'uid . inet_service', listeners),
+    ...addressSets('port_users', privatePorts.filter(hasCaller), ({ callerUid }) => callerUid),
+    set('exact_addresses', 'ipv4_addr', rules.exactAddresses ?? []),
+    ...portMaps(rules.extraPorts).map(extraPortsMap),
   ];
 }
 
-/** One map for each protocol that has ports. */
-function portMaps(ports: readonly NamedPort[]): { name: string; protocol: string; ports: NamedPort[] }[] {
+/** Returns one map for each protocol that has ports. */
+function portMaps(ports: readonly ExtraPort[]): { name: string; protocol: string; ports: ExtraPort[] }[] {
   const tcp = { name: 'extra_ports', protocol: 'tcp', ports: ports.filter(({ isUdp }) => !isUdp) };
   const udp = { name: 'udp_ports', protocol: 'udp', ports: ports.filter(({ isUdp }) => isUdp) };
   return [tcp, udp].filter((one) => one.ports.length > 0);
 }
 
-function extraPortsMap({ name, ports }: { name: string; ports: readonly NamedPort[] }): string {
-  const elements = ports.map(({ address, port, to }) => `${address} . ${port} : ${to}`).sort();
-  return `  map ${name} { type ipv4_addr . inet_service : ipv4_addr; elements = { ${elements.join(', ')} }; }`;
+function extraPortsMap({ name, ports }: { name: string; ports: readonly ExtraPort[] }): string {
+  const elements = ports.map(({ address, port, to }) => `${address} . ${port} : ${to}`);
+  return `  map ${name} { type ipv4_addr . inet_service : ipv4_addr; elements = ${list(elements)}; }`;
 }
 
 /**
- * Limits for each caller in `from`. Each query takes an entry of the machine's table of connections, and the sidecar's
+ * Renders the limits for each caller in `from`. Each query takes an entry of the machine's table of connections, and the sidecar's
  * time. A set with a rate per caller would always list as changed.
  */
 function queryLimits(from: readonly string[], dns: string): string[] {
   const excess = (perSecond: number, burst: number): string => `limit rate over ${perSecond}/second burst ${burst} packets drop`;
-  return from
-    .toSorted()
-    .flatMap((caller) => [
-      `${caller} ip daddr ${dns} meta l4proto udp ${excess(dnsQueryRate.perSecond, dnsQueryRate.burst)}`,
-      `${caller} ip daddr ${dns} tcp flags & (syn | ack) == syn ${excess(dnsConnectionRate, dnsConnectionRate)}`,
-    ]);
+  return from.flatMap((caller) => [
+    `${caller} ip daddr ${dns} meta l4proto udp ${excess(dnsQueryRate.perSecond, dnsQueryRate.burst)}`,
+    `${caller} ip daddr ${dns} tcp flags & (syn | ack) == syn ${excess(dnsConnectionRate, dnsConnectionRate)}`,
+  ]);
 }
 
 /**
- * All users without a service share one limit. Local callers have the same source address and reuse each other's ports: without a zone of
+ * Renders the limits for the machine's own DNS queries. All users without a service share one.
+ * Local callers have the same source address and reuse each other's ports: without a zone of
  * its own, a query would follow the tracked connection of an earlier caller, into that caller's queue.
  */
-function localQueryRules({ callers, hostServices = [] }: FilterFacts, dns: string): string[] {
+function localQueryRules({ callers, hostServices = [] }: FirewallRules, dns: string): string[] {
   const known = [
     ...hostServices.flatMap(({ caller, cgroup }) => (caller ? [{ from: inCgroup(cgroup), address: caller.address }] : [])),
-    ...callers.toSorted((a, b) => a.uid - b.uid).map(({ address, uid }) => ({ from: `meta skuid ${uid}`, address })),
+    ...callers.map(({ address, uid }) => ({ from: `meta skuid ${uid}`, address })),
   ];
   const zoneOf = (address: string): number => (numberOfAddress(address) % 65_535) + 1;
   return [
@@ -290,8 +147,8 @@ function localQueryRules({ callers, hostServices = [] }: FilterFacts, dns: strin
 }
 
 /**
- * Any user can listen at the port of a sidecar or an app that is not running, or at a virtual address. These rules drop that user's answers,
- * so that no caller sends it anything.
+ * Drops the answers of impostors, so that no caller sends them anything: any user can listen at the port of a sidecar or an app that is not
+ * running, or at a virtual address.
  */
 function impostorRules(range: string | undefined): string[] {
   const accepts = 'tcp flags & (syn | ack) == syn | ack';
@@ -321,9 +178,9 @@ const strangers = 'strangers';
 /** A socket that is bound to the interface of a container sends past its bridge. */
 const toInterface = 'oifname "veth*" fib daddr type { broadcast, multicast }';
 
-/** What the output chain refuses to a user without a service, but for any user. */
+/** Refuses to any user what the output chain refuses to a user without a service. */
 function strangersChain(): string {
-  const rules = [
+  return chain(strangers, undefined, [
     'oifname @bridges ct status dnat accept',
     'oifname @bridges reject',
     `${toInterface} reject`,
@@ -332,18 +189,17 @@ function strangersChain(): string {
     'ip daddr . tcp dport @private_ports reject with tcp reset',
     'ip6 daddr . tcp dport @private_ports6 reject with tcp reset',
     `oifname "lo" tcp dport @app_ports meta mark set meta mark | ${strangerMark}`,
-  ];
-  return [`  chain ${strangers} {`, ...rules.map((rule) => `    ${rule}`), '  }'].join('\n');
+  ]);
 }
 
-/** The ports at which `impostorRules` trusts some users. */
+/** Renders the conditions for the ports at which `impostorRules` trusts some users. */
 function guardedPorts(range: string | undefined): string[] {
   const sets = ['sidecar_ports', 'owned_apps'];
   const ofNames = range === undefined ? [] : [`ip daddr ${range}`, 'meta l4proto { tcp, udp } th dport @names_ports'];
   return [...sets.flatMap((name) => [`ip daddr . tcp dport @${name}`, `ip6 daddr . tcp dport @${name}6`]), ...ofNames];
 }
 
-/** Before the kernel joins fragments: the result has the Ethernet header of the first one, and the interface of the last one. */
+/** Checks frames before the kernel joins fragments: the result has the Ethernet header of the first one, and the interface of the last one. */
 const framesChain = (): string =>
   chain('frames', 'filter hook prerouting priority -450', [
     // A bridge does not forward such a frame: it arrives on the container's own interface, which no other rule knows.
@@ -354,7 +210,7 @@ const framesChain = (): string =>
     'ip6 saddr != { ::, fe80::/10 } iifname @bridges iifname . ip6 saddr != @sources6 drop',
   ]);
 
-function sourcesChain(bridges: readonly FilteredBridge[], range: string | undefined): string {
+function sourcesChain(bridges: readonly BridgeRule[], range: string | undefined): string {
   return chain('sources', 'filter hook prerouting priority raw', [
     // Some versions of Docker let containers send to the loopback addresses of the machine.
     'ip daddr 127.0.0.0/8 iifname @bridges drop',
@@ -381,19 +237,40 @@ function sourcesChain(bridges: readonly FilteredBridge[], range: string | undefi
   ]);
 }
 
-/** The condition for packets to a bridge that has only containers and virtual machines of this machine. */
+/** Renders the condition for packets to a bridge that has only containers and virtual machines of this machine. */
 function toLocalBridge(uplinks: readonly string[] = []): string {
-  return `meta oifkind "bridge"${uplinks.length === 0 ? '' : ` oifname != { ${uplinks.map(quoted).sort().join(', ')} }`}`;
+  return `meta oifkind "bridge"${uplinks.length === 0 ? '' : ` oifname != ${list(uplinks.map(quoted))}`}`;
 }
 
-function isolationChains(facts: FilterFacts): string[] {
-  const { agentUid, bridges, hostServices = [], range, sidecarUid = agentUid } = facts;
+/** Keeps internal bridges from other networks. Answers pass, and so do calls to virtual addresses: the policies decide about these. */
+function internalChains({ bridges, range }: FirewallRules): string[] {
+  const internal = bridges.flatMap(({ bridge, isInternal }) => (isInternal ? [quoted(bridge)] : []));
+  const rules = [
+    // Not `related`: an ICMP error about any connection of the machine could carry data.
+    'ct state established accept',
+    ...(range === undefined ? [] : [`meta nfproto ipv4 ct original ip daddr ${range} accept`]),
+    ...internal.map((name) => `iifname ${name} oifname != ${name} reject`),
+  ];
+  return internal.length === 0 ? [] : [chain('internal', 'filter hook forward priority -2', rules)];
+}
+
+/** Keeps containers from a cloud's metadata service. DNS and NTP, which clouds serve at the same addresses, stay open. */
+function metadataChains({ bridges }: FirewallRules): string[] {
+  const rules = [
+    'iifname != @bridges accept',
+    ...bridges.flatMap(({ bridge, hasMetadata }) => (hasMetadata ? [`iifname ${quoted(bridge)} accept comment "metadata"`] : [])),
+    // A rule of the machine may have translated the address, as for a proxy of that service.
+    ...toMetadata.map((to) => `meta l4proto { tcp, udp } th dport != { 53, 123 } ct direction original ct original ${to} reject`),
+  ];
+  return ['forward', 'input'].map((hook) => chain(`metadata_${hook}`, `filter hook ${hook} priority -3`, rules));
+}
+
+function isolationChains(rules: FirewallRules): string[] {
+  const { agentUid, bridges, hostServices = [], range, sidecarUid = agentUid } = rules;
   const open = 'ct state established,related accept';
-  const internal = bridges.flatMap(({ bridge, isInternal }) => (isInternal ? [bridge] : []));
-  const metadata = metadataRules(bridges.flatMap(({ bridge, hasMetadata }) => (hasMetadata ? [bridge] : [])));
   return [
-    ...(internal.length === 0 ? [] : [chain('internal', 'filter hook forward priority -2', internalRules(internal, range))]),
-    ...['forward', 'input'].map((hook) => chain(`metadata_${hook}`, `filter hook ${hook} priority -3`, metadata)),
+    ...internalChains(rules),
+    ...metadataChains(rules),
     framesChain(),
     sourcesChain(bridges, range),
     chain('input', 'filter hook input priority -1', [
@@ -429,10 +306,10 @@ function isolationChains(facts: FilterFacts): string[] {
       'oifname @bridges meta nfproto ipv6 ct status dnat accept',
       'oifname @bridges drop',
       // Before version 27, Docker separates its networks only for IPv4.
-      `meta nfproto ipv6 iifname @bridges ct status ! dnat ${toLocalBridge(facts.uplinkBridges)} reject`,
+      `meta nfproto ipv6 iifname @bridges ct status ! dnat ${toLocalBridge(rules.uplinkBridges)} reject`,
       // `nft flush ruleset` removes Docker's rules until it restarts. These and the next chain do their work for our bridges.
-      ...['docker0', 'br-*', ...(facts.hasPodman ? ['podman*', 'cni-podman*'] : [])].map(
-        (name) => `iifname @bridges ct status ! dnat oifname "${name}" ${toLocalBridge(facts.uplinkBridges)} drop`,
+      ...['docker0', 'br-*', ...(rules.hasPodman ? ['podman*', 'cni-podman*'] : [])].map(
+        (name) => `iifname @bridges ct status ! dnat oifname "${name}" ${toLocalBridge(rules.uplinkBridges)} drop`,
       ),
     ]),
     chain('way_out', `nat hook postrouting priority ${natPriority.wayOut}`, ['iifname @bridges oifname != @bridges masquerade']),
@@ -455,8 +332,8 @@ function isolationChains(facts: FilterFacts): string[] {
   ];
 }
 
-function nameChains(facts: FilterFacts, range: string): string[] {
-  const { bridges, callers, extraPorts, hostServices = [], namesPort } = facts;
+function nameChains(rules: FirewallRules, range: string): string[] {
+  const { bridges, callers, extraPorts, hostServices = [], namesPort } = rules;
   const dns = dnsAddressOf(range);
   // DNS queries go to the caller's own sockets in the sidecar, so that its flood fills no queue of others.
   const ofBridge = { udp: 'redirect to ', tcp: 'redirect to ' };
@@ -469,21 +346,20 @@ function nameChains(facts: FilterFacts, range: string): string[] {
     `${from}ip daddr @exact_addresses meta l4proto tcp dnat to :0`,
     `${from}ip daddr ${range} meta l4proto tcp dnat to :${port}`,
   ];
-  const ports = namesPortsOf(facts);
+  const ports = namesPortsOf(rules);
   const ofContainers = ports.flatMap((port) => {
     const names = bridges.filter((one) => one.namesPort === port).map(({ bridge }) => quoted(bridge));
-    return names.length === 0 ? [] : towards(port, `iifname { ${names.sort().join(', ')} } `, ofBridge);
+    return names.length === 0 ? [] : towards(port, `iifname ${list(names)} `, ofBridge);
   });
-  const known = [...callers].sort((a, b) => a.uid - b.uid);
-  const sources = known.map(({ uid, address }) => `${uid} : ${address}`).join(', ');
+  const sources = callers.map(({ uid, address }) => `${uid} : ${address}`).join(', ');
   const accepted = `oifname "lo" meta nfproto ipv4 ct original ip daddr ${range} meta l4proto { tcp, udp } th dport @names_ports`;
   return [
-    chain('local_queries', 'filter hook output priority raw', localQueryRules(facts, dns)),
+    chain('local_queries', 'filter hook output priority raw', localQueryRules(rules, dns)),
     chain('names', `nat hook prerouting priority ${natPriority.byUser}`, ofContainers),
     chain(
       'names_of_services',
       `nat hook output priority ${natPriority.byUser}`,
-      known.flatMap((one) => towards(one.namesPort, `meta skuid ${one.uid} `, ofService(one.address))),
+      callers.flatMap((one) => towards(one.namesPort, `meta skuid ${one.uid} `, ofService(one.address))),
     ),
     chain('names_of_hosts', `nat hook output priority ${natPriority.byCgroup}`, [
       ...hostMarkRules(hostServices, range),
@@ -493,13 +369,13 @@ function nameChains(facts: FilterFacts, range: string): string[] {
     ]),
     chain('names_of_others', `nat hook output priority ${natPriority.others}`, namesPort === undefined ? [] : towards(namesPort)),
     // Docker would pass the rest to a container that publishes the port on all addresses. The first translation of a connection counts.
-    chain('unnamed', `nat hook prerouting priority ${natPriority.rest}`, [`ip daddr ${range} dnat ip to ip daddr`]),
+    chain(rangeChain, `nat hook prerouting priority ${natPriority.rest}`, [`ip daddr ${range} dnat ip to ip daddr`]),
     chain('unnamed_here', `nat hook output priority ${natPriority.rest}`, [
       `ip daddr ${range} meta l4proto { tcp, udp } th dport != @names_ports reject`,
     ]),
     chain('callers', `nat hook postrouting priority ${natPriority.source}`, [
       ...hostSourceRules(hostServices, accepted),
-      ...(known.length === 0 ? [] : [`${accepted} snat ip to meta skuid map { ${sources} }`]),
+      ...(callers.length === 0 ? [] : [`${accepted} snat ip to meta skuid map { ${sources} }`]),
       `${accepted} snat ip to 127.0.0.1`,
     ]),
   ];

@@ -1,0 +1,125 @@
+// The rules of a node's firewall, as data. The planner decides on these, and the agent renders them for nftables when it writes them.
+// The planner sorts each list whose order means nothing, so that equal rules are equal as JSON.
+
+/** A TCP port at an address of this machine. */
+export interface Port {
+  address: string;
+  port: number;
+}
+
+/** Who may connect to a port, and who may accept connections there. Root, the agent and the sidecars are the trusted users. */
+export interface PortRule extends Port {
+  /**
+   * At the port of a sidecar, only trusted users may accept. At that of an app with `callerUid`, that user may too. The rule for an app
+   * covers all addresses: some apps listen on all, although `HOST` names one.
+   */
+  listener: 'app' | 'sidecar';
+  /** Only this user may accept, not even root. */
+  listenerUid?: number | undefined;
+  /** Only trusted users and `callerUid` may connect. */
+  isPrivate: boolean;
+  callerUid?: number | undefined;
+}
+
+/** The bridge of a service. */
+export interface BridgeRule {
+  bridge: string;
+  /** CIDR. */
+  subnet: string;
+  gateway: string;
+  ipv6?: { subnet: string; gateway: string } | undefined;
+  /** The address of its sidecar, if that is the gateway of another bridge. */
+  sidecar?: string | undefined;
+  /** Where its sidecar accepts connections to virtual addresses, and DNS queries. */
+  namesPort?: number | undefined;
+  /** Whether its containers reach no other network. */
+  isInternal?: boolean;
+  /** Whether they reach a cloud's metadata service. */
+  hasMetadata?: boolean;
+}
+
+/** A service that calls by name from the machine's network. */
+export interface NamedCaller {
+  /** The service's virtual address, by which the sidecar knows it. */
+  address: string;
+  namesPort: number;
+}
+
+/** A cgroup of version 2. */
+export interface Cgroup {
+  /** Below /sys/fs/cgroup. */
+  path: string;
+  /** Changes if the cgroup is created again. */
+  id: string;
+}
+
+/** The containers of one service on the machine's network. */
+export interface HostService {
+  cgroup: Cgroup;
+  /** Where its sidecar reaches the app. */
+  appPorts: readonly Port[];
+  /** Its control port, and those of its `upstreams`. */
+  sidecarPorts: readonly Port[];
+  /** Absent if it can't call by name. */
+  caller?: NamedCaller | undefined;
+}
+
+/** An extra port at the virtual address of a service. The sidecar sees only an address, so each such port leads `to` its own. */
+export interface ExtraPort extends Port {
+  to: string;
+  isUdp?: boolean;
+}
+
+/** A container's address, and its port if the called one changes. */
+export interface Destination {
+  address: string;
+  port?: number;
+}
+
+/** The way from a virtual address to containers. */
+export interface LocalRoute {
+  /** The virtual address. */
+  address: string;
+  /** Bridges. */
+  callers: readonly string[];
+  /** TCP ports with their own destinations. Without any, the sidecar gets the call. */
+  ports: readonly { port: number; to: readonly Destination[] }[];
+  /** For all other ports. */
+  others: readonly Destination[];
+  /** Whether `others` also get UDP. */
+  hasUdp: boolean;
+}
+
+/** The calls between bridges that stay in the kernel (ADR 15). */
+export interface LocalCallRules {
+  /** The bridges that may call, by the bridge of the target. An open call ends with its entry. */
+  callers: Readonly<Record<string, readonly string[]>>;
+  routes: readonly LocalRoute[];
+  /** Whether calls take the routes. Otherwise only test packets do. */
+  isProven: boolean;
+}
+
+/** Everything in the agent's table. */
+export interface FirewallRules {
+  agentUid: number;
+  /** Absent if the sidecars run as the agent's user. */
+  sidecarUid?: number | undefined;
+  /** Virtual addresses; absent if names are off. */
+  range?: string | undefined;
+  bridges: readonly BridgeRule[];
+  ports: readonly PortRule[];
+  /** Services of processes with a user of their own. */
+  callers: readonly (NamedCaller & { uid: number })[];
+  extraPorts: readonly ExtraPort[];
+  /** Virtual addresses that refuse the ports which `extraPorts` does not have. */
+  exactAddresses?: readonly string[];
+  hostServices?: readonly HostService[];
+  /** Port of the sidecar that answers processes without a service. */
+  namesPort?: number | undefined;
+  /** Bridges that lead to other machines. */
+  uplinkBridges?: readonly string[];
+  /** Whether Podman runs the containers. */
+  hasPodman?: boolean;
+  /** Absent on a node without bridges. */
+  localCalls?: LocalCallRules | undefined;
+}

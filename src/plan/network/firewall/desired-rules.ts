@@ -1,0 +1,134 @@
+// Decides the rules of a node's firewall: who reaches which bridge and port, and the way of connections to virtual addresses. Pure.
+// Guarantees: the bridge of a service is internal while any of its instances here is, and reaches a cloud's metadata service only while all
+// of them ask for that, because a container can take the address of its neighbour.
+import { parseCalledName } from '#model/core/address.ts';
+import { isOnTrial } from '#model/network/trial.ts';
+import type { BridgeRule, ExtraPort, FirewallRules, HostService, NamedCaller, PortRule } from '#plan/core/node/firewall-rules.ts';
+import { knownUnits, networkDriverOf } from '#plan/core/node/engines.ts';
+import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import { type NodePort, portTableOf } from '#plan/network/ports/port-table.ts';
+import { ownUsersOf } from '#plan/network/ports/port-users.ts';
+import { needsMesh, networkOf } from '#plan/network/addresses/service-addresses.ts';
+import { meshProcessOf, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import type { UnitNetwork } from '#plan/core/unit.ts';
+import { cgroupNameOf, tableOf } from './table-names.ts';
+
+/** Returns the virtual addresses that belong to this machine; undefined if another network here uses them. */
+export function rangeOf({ isNodeDeleted, range, view }: PacketFilterSnapshot): string | undefined {
+  return view.known && view.value.conflict === undefined && !isNodeDeleted ? range : undefined;
+}
+
+/** Returns the bridges: while the engine does not answer, its last ones. Undefined if only the table of a previous agent knows them. */
+export function networksOf({ networks, packetFilter }: NodeSnapshot): readonly UnitNetwork[] | undefined {
+  return networks.known ? networks.value : packetFilter?.lastNetworks;
+}
+
+/** Returns all rules except those of local calls; undefined if the bridges are unknown. */
+export function desiredRulesOf(observed: NodeSnapshot, packetFilter: PacketFilterSnapshot): FirewallRules | undefined {
+  const networks = networksOf(observed);
+  if (!networks) return undefined;
+  const snapshot: NodeSnapshot = { ...observed, networks: { known: true, value: networks } };
+  const { addresses, agentUid, exactAddresses = [], sidecarUid, view } = packetFilter;
+  const { hasPodman = false, uplinkBridges = [] } = view.known ? view.value : {};
+  const [range, table] = [rangeOf(packetFilter), portTableOf(snapshot)];
+  const callers = [...ownUsersOf(snapshot)].flatMap(([uid, service]) => {
+    const caller = callerOf(snapshot, service);
+    return caller ? [{ ...caller, uid }] : [];
+  });
+  return {
+    agentUid,
+    sidecarUid,
+    range,
+    bridges: bridgeRulesOf(snapshot, networks),
+    ports: portRulesOf(table),
+    callers: callers.sort((a, b) => a.uid - b.uid),
+    extraPorts: range === undefined ? [] : extraPortsOf(addresses),
+    exactAddresses: exactAddresses.toSorted(),
+    hostServices: hostServicesOf(snapshot, packetFilter, table),
+    namesPort: snapshot.mesh.isolation === 'node' ? namesPortOf(snapshot, '') : undefined,
+    uplinkBridges: uplinkBridges.toSorted(),
+    hasPodman,
+  };
+}
+
+/** Returns the rule for a row of the port table; undefined if the port gets none. */
+function portRuleOf({ access, address, owner, port, state }: NodePort, caddyPort: number | undefined): PortRule | undefined {
+  // The rules for containers on the machine's network go by their cgroup: see `hostServicesOf`.
+  if (state === 'refused' || access === 'shared' || owner.program === 'host_container') return undefined;
+  const listener = owner.program === 'sidecar' ? 'sidecar' : 'app';
+  const isPrivate = access === 'private';
+  // Only while the process runs: it started because its ports were free, so no program of the machine loses its port.
+  const listenerUid = state === 'running' ? owner.uid : undefined;
+  // A service gets no access to Caddy's port by claiming it for itself.
+  const callerUid = isPrivate && (port !== caddyPort || owner.program === 'caddy') ? owner.uid : undefined;
+  const hasEffect = listener === 'sidecar' || isPrivate || listenerUid !== undefined;
+  return hasEffect ? { address, port, listener, listenerUid, isPrivate, callerUid } : undefined;
+}
+
+function portRulesOf(table: readonly NodePort[]): PortRule[] {
+  const caddyPort = table.find(({ owner }) => owner.program === 'caddy')?.port;
+  const rules = table.flatMap((row) => portRuleOf(row, caddyPort) ?? []);
+  return valuesByKey(new Map(rules.map((rule) => [Object.values(rule).join(), rule])));
+}
+
+function valuesByKey<T>(entries: Iterable<readonly [string, T]>): T[] {
+  return [...entries].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, value]) => value);
+}
+
+function bridgeRulesOf(snapshot: NodeSnapshot, networks: readonly UnitNetwork[]): BridgeRule[] {
+  const internal = new Set([...snapshot.assignments, ...snapshot.leaving].flatMap(({ run, service }) => (run?.internal ? [service] : [])));
+  const rules = networks.flatMap(({ bridge, gateway, ipv6, service, subnet }): BridgeRule[] => {
+    if (bridge === undefined) return [];
+    const [namesPort, sidecar] = [namesPortOf(snapshot, service), ipv6 && networkOf(snapshot, service)?.gateway];
+    const [isInternal, hasMetadata] = [internal.has(service), reachesMetadata(snapshot, service)];
+    return [{ bridge, subnet, gateway, ipv6, sidecar, namesPort, isInternal, hasMetadata }];
+  });
+  return rules.sort((a, b) => (a.bridge < b.bridge ? -1 : 1));
+}
+
+/** Whether the bridge of a service is to reach a cloud's metadata service, which gives the machine's credentials to every caller. */
+export function reachesMetadata(snapshot: NodeSnapshot, service: string): boolean {
+  const own = [...snapshot.assignments, ...snapshot.leaving].filter((one) => one.service === service);
+  if (own.length === 0 || !own.every(({ run }) => run?.cloud_metadata)) return false;
+  // The record of a running container may be invalid or lost.
+  return knownUnits(snapshot, networkDriverOf(snapshot)).every(
+    ({ labels, state }) => labels.service !== service || state !== 'running' || own.some(({ instance_id: id }) => id === labels.instance),
+  );
+}
+
+/** Returns the port at which the sidecar of a service accepts its calls by name; undefined if names are off. */
+function namesPortOf({ mesh, nowMs, packetFilter }: NodeSnapshot, service: string): number | undefined {
+  if (!packetFilter || rangeOf(packetFilter) === undefined) return undefined;
+  const { namesPorts } = packetFilter;
+  return namesPorts.get(meshProcessOf(mesh.isolation, service)) ?? (isOnTrial(service, nowMs) ? [...namesPorts.values()][0] : undefined);
+}
+
+function callerOf(snapshot: NodeSnapshot, service: string): NamedCaller | undefined {
+  const [address, namesPort] = [snapshot.packetFilter?.addresses.get(service), namesPortOf(snapshot, service)];
+  return address === undefined || namesPort === undefined ? undefined : { address, namesPort };
+}
+
+/** Returns the rules for each cgroup. One without an assignment stays a stranger: its container may still run. */
+function hostServicesOf(snapshot: NodeSnapshot, { cgroups }: PacketFilterSnapshot, table: readonly NodePort[]): HostService[] {
+  const onHost = [...snapshot.assignments, ...snapshot.leaving].filter((one) => one.run?.network === 'host' && needsMesh(snapshot, one));
+  const byCgroup = Map.groupBy(onHost, ({ service }) => cgroupNameOf(tableOf(snapshot.clusterId, snapshot.nodeId), service));
+  const services = [...(cgroups?.known ? cgroups.value : [])].map(([name, cgroup]) => {
+    const own = byCgroup.get(name) ?? [];
+    const rows = table.filter(({ owner: { assignment }, state }) => assignment && own.includes(assignment) && state !== 'refused');
+    const portsOf = (program: NodePort['owner']['program']) =>
+      rows.flatMap(({ address, owner, port }) => (owner.program === program ? [{ address, port }] : []));
+    const caller = own[0] && callerOf(snapshot, own[0].service);
+    return [name, { cgroup, appPorts: portsOf('host_container'), sidecarPorts: portsOf('sidecar'), caller }] as const;
+  });
+  return valuesByKey(services);
+}
+
+/** Returns the extra ports of all services. Without an address of the service itself, no name leads to them. */
+function extraPortsOf(addresses: ReadonlyMap<string, string>): ExtraPort[] {
+  const ports = [...addresses].flatMap(([name, to]) => {
+    const { port, service, udp: isUdp = false } = parseCalledName(name);
+    const address = addresses.get(service);
+    return port === undefined || address === undefined ? [] : [[name, { address, port, to, isUdp }] as const];
+  });
+  return valuesByKey(ports);
+}

@@ -1,0 +1,177 @@
+// Lists the ports of the machine that a node's apps and sidecars have, each with its owner and its state. Pure.
+// Guarantees: a port that another program has first is refused: it gets no rule and no sidecar, so that program keeps its clients. A port
+// that a sidecar's configuration may name, or that a started app has, is not new: a program that takes it later is an impostor. A private
+// port stays in the table until its sidecar has closed it.
+import { hostPortsOf } from '#model/network/ports.ts';
+import { appAbilitiesOf, driverOf } from '#model/core/drivers.ts';
+import type { Assignment } from '#model/core/generated.ts';
+import { reservedService } from '#model/network/rules.ts';
+import type { Port } from '#plan/core/node/firewall-rules.ts';
+import { localAddressesIn } from '#plan/core/node/sidecar-config.ts';
+import { listens } from '#plan/apps/instances/task.ts';
+import {
+  controlAddress,
+  hostPort,
+  localAddress,
+  needsMesh,
+  networkOf,
+  ownPortOf,
+  portOf,
+} from '#plan/network/addresses/service-addresses.ts';
+import { instanceKey, instanceName, meshKey, type NewPort, type NodeSnapshot, writtenRulesOf } from '#plan/core/node/snapshot.ts';
+import { ownUsersOf, startedUnitsOf, uidOf } from './port-users.ts';
+
+/** One row of the table. A port has a row for each assignment that names it. */
+export interface NodePort extends Port {
+  owner: {
+    /** The program that listens. A sidecar does so at the control port and the `upstreams` of its app, Caddy at its admin API. */
+    program: 'process' | 'host_container' | 'sidecar' | 'caddy';
+    /** Absent for Caddy, and for a closing port. */
+    assignment?: Assignment;
+    /** The user of the machine that the port is for. For the port of a process: only if no other service has that user. */
+    uid?: number | undefined;
+  };
+  /**
+   * - `private`: only the owner listens, and only its user connects.
+   * - `public`: only the owner listens, and any user connects.
+   * - `shared`: another program of the machine may listen too.
+   */
+  access: 'private' | 'public' | 'shared';
+  /**
+   * - `new`: the owner is about to take it.
+   * - `refused`: another program had it first, or a program of the cluster needs it.
+   * - `claimed`: the sidecar's configuration has it, or the app has started once.
+   * - `running`: the app runs now.
+   * - `closing`: no assignment has it any more, but a sidecar may still listen there.
+   */
+  state: 'new' | 'refused' | 'claimed' | 'running' | 'closing';
+}
+
+/** Returns a port as `ADDRESS:PORT`. */
+export const addressOf = ({ address, port }: Port): string => hostPort(address, port);
+
+/** Returns the table of the node's ports. Containers on a bridge have their own addresses, and so no rows. */
+export function portTableOf(snapshot: NodeSnapshot): NodePort[] {
+  const users = ownUsersOf(snapshot);
+  const assigned = [...snapshot.assignments, ...snapshot.leaving].flatMap((one) => [
+    ...appPortsOf(snapshot, one, users),
+    ...sidecarPortsOf(snapshot, one),
+  ]);
+  return [...assigned, ...closingPortsOf(snapshot, assigned), ...caddyPortsOf(snapshot)];
+}
+
+function appPortsOf(snapshot: NodeSnapshot, assignment: Assignment, users: ReadonlyMap<number, string>): NodePort[] {
+  const { app, extra_ports: extra = [], run } = assignment;
+  const isOnHost = run?.network === 'host';
+  // The port of a process without ports was never checked, and may be that of another program.
+  if (!isOnHost && !(app && listens(assignment) && appAbilitiesOf(assignment)?.usesMachineUsers)) return [];
+  const [address, started, driver] = [app?.addr ?? snapshot.appAddr, startedUnitsOf(snapshot, assignment), driverOf(assignment)];
+  const mayHaveStarted = started.length > 0 || !driver || snapshot.engines[driver]?.known === false;
+  const state = started.some((unit) => unit.state === 'running') ? 'running' : mayHaveStarted ? 'claimed' : 'new';
+  if (isOnHost || !app)
+    return hostPortsOf(assignment).map((port) => ({
+      address,
+      port,
+      owner: { program: 'host_container', assignment },
+      access: 'public',
+      state,
+    }));
+  const uid = uidOf(snapshot, assignment);
+  const owner = { program: 'process', assignment, uid: uid !== undefined && users.has(uid) ? uid : undefined } as const;
+  const inUse = addressesInUse(snapshot, instanceKey(instanceName(assignment)));
+  return [{ host_port: run?.host_port, app_port: app.port }, ...extra].map(({ app_port: port, host_port: chosen }) => ({
+    address,
+    port,
+    owner,
+    // An operator who chose the port wants to reach it.
+    access: chosen === undefined && needsMesh(snapshot, assignment) ? 'private' : 'public',
+    state: inUse.includes(hostPort(address, port)) ? 'refused' : state,
+  }));
+}
+
+function sidecarPortsOf(snapshot: NodeSnapshot, assignment: Assignment): NodePort[] {
+  const { mesh, run, service } = assignment;
+  const address = needsMesh(snapshot, assignment) ? localAddress(snapshot, service) : undefined;
+  if (address === undefined) return [];
+  const [abilities, control, file] = [appAbilitiesOf(assignment), controlAddress(snapshot, service), snapshot.mesh.files.get(service)];
+  const binds = (mesh.upstreams ?? []).map(({ bind }) => bind);
+  const [configured, inUse] = [localAddressesIn(file?.config), addressesInUse(snapshot, meshKey(service))];
+  const stateOf = (port: number): NodePort['state'] => {
+    // The rules for a port of the sidecar would silence the cluster's program there.
+    if (snapshot.ownPorts?.has(port) && ownPortOf(snapshot, assignment) !== undefined) return 'refused';
+    if (inUse.includes(hostPort(address, port))) return 'refused';
+    return (file && !file.config) || configured.includes(hostPort(address, port)) ? 'claimed' : 'new';
+  };
+  const accessOf = (port: number): NodePort['access'] => {
+    // The `upstreams` of a container are ports of the machine if it has no bridge, or is on the machine's network.
+    const lacksBridge = abilities?.hasOwnNetwork && !networkOf(snapshot, service);
+    const taken = run?.network === 'host' && stateOf(port) === 'claimed' ? snapshot.mesh.served.get(service)?.taken : undefined;
+    if (binds.includes(port) && (lacksBridge || taken?.includes(hostPort(address, port)))) return 'shared';
+    // On a bridge, the rules for its gateway decide who connects.
+    return abilities?.hasOwnNetwork === false || service === reservedService ? 'private' : 'public';
+  };
+  // A container on the machine's network is known by its cgroup, and has no user.
+  const uid = service === reservedService ? snapshot.packetFilter?.caddy.uid : uidOf(snapshot, assignment);
+  const owner = { program: 'sidecar', assignment, uid } as const;
+  const ports = control === undefined ? binds : [portOf(control), ...binds];
+  return ports.map((port) => ({ address, port, owner, access: accessOf(port), state: stateOf(port) }));
+}
+
+/** Returns the private ports of the last rules that the assignments no longer protect, as long as a sidecar may listen there. */
+function closingPortsOf(snapshot: NodeSnapshot, assigned: readonly NodePort[]): NodePort[] {
+  const { files, served } = snapshot.mesh;
+  const kept = assigned.filter(({ access, owner, state }) => owner.program === 'sidecar' && access !== 'public' && state !== 'refused');
+  const addresses = new Set(kept.map(addressOf));
+  const left = privateSidecarPortsOf(snapshot).filter((port) => !addresses.has(addressOf(port)));
+  if (left.length === 0) return [];
+  const isUnknown =
+    [...files.values()].some(({ isIntact }) => !isIntact) ||
+    [...served].some(([service, { configDigest }]) => configDigest !== files.get(service)?.digest);
+  const configured = [...files.values()].flatMap(({ config }) => localAddressesIn(config));
+  return left
+    .filter((port) => isUnknown || configured.includes(addressOf(port)))
+    .map(({ address, port }) => ({ address, port, owner: { program: 'sidecar' }, access: 'private', state: 'closing' }));
+}
+
+/** Returns the ports of sidecars that are private in the rules that this agent has written. */
+export function privateSidecarPortsOf(snapshot: NodeSnapshot): Port[] {
+  return writtenRulesOf(snapshot)?.ports.filter(({ isPrivate, listener }) => isPrivate && listener === 'sidecar') ?? [];
+}
+
+/** Returns the admin API of an external Caddy: it asks for no password, and can add a route to any port of the sidecar. */
+function caddyPortsOf({ assignments, packetFilter }: NodeSnapshot): NodePort[] {
+  const { admin = '', uid } = packetFilter?.caddy ?? {};
+  const [, host, port = '80'] = /^https?:\/\/(localhost|[0-9.]+|\[[0-9a-f:]+\])(?::([0-9]+))?$/i.exec(admin) ?? [];
+  if (host === undefined || !assignments.some(({ service }) => service === reservedService)) return [];
+  const addresses = host.toLowerCase() === 'localhost' ? ['127.0.0.1', '::1'] : [host.replace(/^\[|\]$/g, '')];
+  return addresses.map((address) => ({
+    address,
+    port: Number(port),
+    owner: { program: 'caddy', uid },
+    access: 'private',
+    state: 'claimed',
+  }));
+}
+
+/** Returns the ports that the agent must check for `portsInUse`. The start of an app checks its public ports itself. */
+export function newPortsOf(snapshot: NodeSnapshot): NewPort[] {
+  const ports = portTableOf(snapshot).flatMap(({ access, address, owner: { assignment, program }, port, state }) => {
+    if (state !== 'new' || !assignment) return [];
+    if (program === 'sidecar') return [{ address, port, key: meshKey(assignment.service) }];
+    return access === 'private' ? [{ address, port, key: instanceKey(instanceName(assignment)) }] : [];
+  });
+  return [...new Map(ports.map((one) => [`${one.key} ${addressOf(one)}`, one])).values()];
+}
+
+/** Returns the addresses that an instance or a sidecar does not get, because they are in use. `key`: that of its actions. */
+export function addressesInUse({ portsInUse = [] }: Pick<NodeSnapshot, 'portsInUse'>, key: string): string[] {
+  return portsInUse.filter((one) => one.key === key).map(addressOf);
+}
+
+/** Returns the addresses of a service's sidecar at which another process listens. */
+export function takenAddresses(
+  snapshot: Pick<NodeSnapshot, 'portsInUse'> & { mesh: Pick<NodeSnapshot['mesh'], 'served'> },
+  service: string,
+): string[] {
+  return [...(snapshot.mesh.served.get(service)?.taken ?? []), ...addressesInUse(snapshot, meshKey(service))];
+}

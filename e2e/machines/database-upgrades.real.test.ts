@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { quote } from '#install/ssh/shell.ts';
 import { condaProgram } from '#e2e/harness/real-parts.ts';
-import { readRecord, readStore } from '#e2e/harness/records.ts';
+import { readRecord } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import type { Service } from '#model/core/generated.ts';
+import type { DatabaseChange, Service } from '#model/core/generated.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
 import { appOf, type DatabaseCommands, databaseCommands, postgres, psql, small, wait } from './databases.ts';
 import { addDatabaseImages } from './images.ts';
@@ -84,9 +84,11 @@ test('once the cluster has a target, a server is backed up and verified without 
 
 test('if the load fails, the server returns to its version with every acknowledged row', async () => {
   const before = await readRecord(cluster, 'services/main');
-  const { code, stderr } = await cluster.admin.ctl(['db', 'upgrade', 'main', postgres(16)]);
+  const { code, stderr, stdout } = await cluster.admin.ctl(['db', 'upgrade', 'main', postgres(16)]);
   assert.equal(code, 1, stderr);
-  assert.match(stderr, /extension "citext" is not available.*It runs localhost\/postgres:15 again/s);
+  assert.match(stderr, /extension "citext" is not available/);
+  assert.match(stdout, /returns to localhost\/postgres:15, with all its data/);
+  assert.match((await cluster.admin.ctl(['problems'])).stdout, /could not upgrade to localhost\/postgres:16/);
   assert.deepEqual(await readRecord(cluster, 'services/main'), before);
   await on.assertNoRowIsLost();
 });
@@ -101,12 +103,12 @@ test('an upgrade continues after its command is killed, loses no acknowledged ro
   await cluster.first.must(
     `systemd-run --unit=upgrade --setenv=PHOTONCLOUD_CONFIG=/etc/photoncloud/config.toml photoncloud-ctl db upgrade main ${postgres(18)}`,
   );
-  await waitFor('the load to be requested', async () => [...(await readStore(cluster, 'jobs/main-load-')).records].length > 0);
+  await waitFor('the request', async () => (await readRecord<DatabaseChange>(cluster, 'databases/main'))?.upgrade?.image === postgres(18));
   await cluster.first.must('systemctl kill --signal=KILL upgrade');
   await waitFor('version 18 to answer', async () => (await on.inApp('writer', psql('SHOW server_version'))).startsWith('18.'));
   await on.assertNoRowIsLost();
-  assert.match(await on.ctl('db', 'list'), / upgrading /);
-  assert.match(await on.ctl('db', 'upgrade', 'main', postgres(18)), /the volume main-data keeps its previous data/);
+  await waitFor('the end of the upgrade', async () => (await readRecord<DatabaseChange>(cluster, 'databases/main'))?.outcome === 'done');
+  assert.match(await on.ctl('db', 'upgrade', 'main', postgres(18)), /main runs .* already/);
   assert.equal((await readRecord<Service>(cluster, 'services/main'))?.after, undefined);
   assert.equal(await cluster.first.must('cat $(docker volume inspect --format {{.Mountpoint}} main-data)/PG_VERSION'), '15\n');
   assert.equal(await on.inApp('shop-web', psql('SELECT text, rolsuper FROM orders, pg_roles WHERE rolname = current_user')), 'first|f');

@@ -82,7 +82,8 @@ export { listServices, listStacks, stackStatus } from './stacks/list.ts';
 // Databases
 export { rotateDatabases } from './databases/rotate.ts';
 export { allowDatabases, createDatabaseServer, listDatabases } from './databases/servers.ts';
-export { upgradeDatabaseServer } from './databases/upgrade.ts';
+export { startDatabaseUpgrade } from './databases/upgrade.ts';
+export { cancelDatabaseChange, waitDatabaseChange } from './databases/change.ts';
 
 // Nodes and certificates
 export { addFirstCa, advanceCaRotation, caRotationStatus, checkCaRotation, checkNoCa, startCaRotation } from './certificates/ca.ts';

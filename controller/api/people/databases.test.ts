@@ -96,3 +96,20 @@ test('an allowed stack gets a limited number of databases', async (t) => {
   assert.match((await pipeline('applyDocuments', documentsOf(...apps))).text, /has 20 databases on main/);
   assert.equal(await jobOf('web0'), undefined);
 });
+
+test("a stack's deployer cannot write a change that names another stack, or the server of one", async (t) => {
+  const { operator, pipelineOf } = await start(t, 'data');
+  const write = (caller: typeof operator, fields: object) => {
+    const record = { kind: 'DatabaseChange', service: 'data-main', request_id: 'abcdef', since: '2026-12-01T00:00:00Z', ...fields };
+    return caller('putRecord', { kind: 'database-change', force: true, ...documentsOf(record) });
+  };
+  const [shop, data] = [await pipelineOf('shop'), await pipelineOf('data')];
+  const upgrade = { image: 'postgres:18' };
+  for (const [caller, fields] of [
+    [shop, { stack: 'data', upgrade }],
+    [shop, { stack: 'shop', upgrade }],
+    [data, { upgrade }],
+  ] as const)
+    assert.match((await write(caller, fields)).text, /you may not write/);
+  assert.match((await write(data, { stack: 'data', upgrade })).text, /"created"/);
+});

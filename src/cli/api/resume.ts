@@ -157,6 +157,7 @@ export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [neve
   listUsage: () => ({ interrupted: () => [] }),
   leaveNode: wait,
   waitBackup: wait,
+  waitDatabaseChange: wait,
   waitDeployed: wait,
   waitDrained: wait,
   waitGone: wait,

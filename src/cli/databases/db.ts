@@ -1,6 +1,10 @@
-// db create|list|allow|disallow|shell|rotate|upgrade: database servers, and the databases that apps have on them.
+// db create|list|allow|disallow|shell|rotate|upgrade|cancel: database servers, and the databases that apps have on them.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import type { DatabaseChange } from '#model/core/generated.ts';
+import { forEverMs } from '#ops/jobs/runs.ts';
+import type { Wait } from '#ops/store/wait-rows.ts';
+import { showWait } from '#cli/output/wait.ts';
 import type { ListedServer } from '#ops/databases/servers.ts';
 import type { MessageEvent } from '#ops/stacks/events.ts';
 import { parseImage } from '#plan/databases/engines.ts';
@@ -41,7 +45,7 @@ export function addDatabaseCommands(program: Command, action: Action, { env, str
           context.terminal.out(tableOf(servers, context.terminal.colour));
           for (const { allowed_stacks: stacks, server } of servers)
             if (stacks.length > 0) context.terminal.out(`Stacks that may create databases on ${server}: ${visible(stacks.join(', '))}\n`);
-          for (const { advice } of servers) if (advice !== undefined) context.terminal.out(`${visible(advice)}\n`);
+          for (const { problem, server } of servers) if (problem !== undefined) context.terminal.out(`${server}: ${visible(problem)}\n`);
         });
         return exitCodes.done;
       }),
@@ -102,13 +106,42 @@ function addChanges(db: Command, action: Action): void {
     .description('stop SERVER, dump its data, load it into a new volume with IMAGE, and keep the previous volume')
     .action(
       onService(action)(async (context, server, image) => {
-        const result = await follow(context.ops.upgradeDatabaseServer({ server, image }), printStep(context));
-        const { previous_volume: volume } = result;
+        const { request_id: id, ...started } = await context.ops.startDatabaseUpgrade({ server, image });
+        if (id !== undefined) progressContext(context).terminal.out(`${server} stops until its data is dumped and loaded\n`);
+        const { change, code = exitCodes.done } = id === undefined ? {} : await showChange(context, server, id);
+        if (code !== exitCodes.done) return code;
+        const volume = change?.upgrade?.previous_volume;
         const kept = volume === undefined ? ' already' : `; the volume ${volume} keeps its previous data`;
-        printResult(context, result, () => context.terminal.out(`${server} runs ${result.image}${kept}\n`));
+        printResult(context, { server, image: started.image, previous_volume: volume }, () =>
+          context.terminal.out(`${server} runs ${started.image}${visible(kept)}\n`),
+        );
         return exitCodes.done;
       }),
     );
+  db.command('cancel <server>')
+    .description('cancel the upgrade or the rotation of SERVER, or acknowledge its failure')
+    .action(
+      onService(action)(async (context, server) => {
+        printResult(context, await context.ops.cancelDatabaseChange({ server }), ({ changed }) =>
+          context.terminal.out(changed ? `cancelled; for the state: photoncloud-ctl why ${server}\n` : 'there is nothing to cancel\n'),
+        );
+        return exitCodes.done;
+      }),
+    );
+}
+
+/** Shows a change until its end, and returns the exit code and its last record. */
+async function showChange(context: Context, server: string, id: string): Promise<{ code?: number; change?: DatabaseChange | undefined }> {
+  const last: { change?: DatabaseChange | undefined } = {};
+  async function* wait(): Wait {
+    const result = yield* context.ops.waitDatabaseChange({ server, request_id: id });
+    last.change = result.change;
+    return result;
+  }
+  const code = await showWait(context, wait(), forEverMs);
+  for (const line of last.change?.output ?? []) context.terminal.err(`${visible(line)}\n`);
+  if (code === exitCodes.interrupted) context.terminal.err(`To cancel it: photoncloud-ctl db cancel ${server}\n`);
+  return { code, ...last };
 }
 
 function printStep(context: Context): (event: MessageEvent) => void {

@@ -329,6 +329,11 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
     { name: 'DONE', cell: (r) => String(r.done) },
     { name: 'STATE', cell: (r) => r.outcome ?? r.message ?? '' },
   ],
+  'database-change': [
+    { name: 'SERVER', cell: (r) => r.service },
+    { name: 'CHANGE', cell: (r) => (r.upgrade ? `upgrade to ${r.upgrade.image}` : 'rotation') },
+    { name: 'STATE', cell: (r) => r.outcome ?? r.message ?? '' },
+  ],
   'alert-channel': [
     { name: 'NAME', cell: (r) => r.name },
     { name: 'HOST', cell: (r) => r.host },

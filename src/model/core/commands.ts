@@ -38,10 +38,6 @@ export function revertCommand(slot: string, node: string): string {
   return `photoncloud-ctl volume move ${slot} --to ${node} --machine-is-off`;
 }
 
-export function upgradeCommand(server: string, image: string): string {
-  return `photoncloud-ctl db upgrade ${server} ${image}`;
-}
-
 export function uncordonCommand(node: string): string {
   return `photoncloud-ctl node uncordon ${node}`;
 }

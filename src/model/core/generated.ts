@@ -411,6 +411,7 @@ export interface Records {
   ClusterMeta?: ClusterMeta;
   Controller?: Controller;
   Credential?: Credential;
+  DatabaseChange?: DatabaseChange;
   Event?: Event;
   Grant?: Grant;
   IngressTable?: IngressTable;
@@ -2562,6 +2563,71 @@ export interface Credential {
    * When the certificate or token expires that it came from.
    */
   root_expires_at?: string;
+}
+/**
+ * The last `db upgrade` or `db rotate` of a database server: key `databases/{service}`. The command writes the request, and the controller carries it out.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "DatabaseChange".
+ */
+export interface DatabaseChange {
+  /**
+   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   */
+  service: string;
+  /**
+   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   */
+  stack?: string;
+  /**
+   * Identifies the request, and ends the names of the jobs and the volume of an upgrade.
+   */
+  request_id: string;
+  /**
+   * An upgrade. Its two jobs must exist.
+   */
+  upgrade?: {
+    /**
+     * The new image.
+     */
+    image: string;
+    /**
+     * Has the data from before the upgrade. Set once the data is upgraded.
+     */
+    previous_volume?: string;
+  };
+  /**
+   * A user has cancelled it, or acknowledged its failure.
+   */
+  cancelled?: boolean;
+  /**
+   * Absent until a controller has seen it.
+   */
+  phase?: 'stopping' | 'loading' | 'returning' | 'settling';
+  /**
+   * When it was requested, entered its phase, or ended.
+   */
+  since: string;
+  /**
+   * What it waits for.
+   */
+  message?: string;
+  /**
+   * Absent until it has ended.
+   */
+  outcome?: 'done' | 'failed';
+  /**
+   * Why it has failed.
+   */
+  problem?: string;
+  /**
+   * The last lines of the job that has failed an upgrade.
+   *
+   * @maxItems 15
+   *
+   * Items: A line.
+   */
+  output?: string[];
 }
 /**
  * Something that happened: key `events/{kind}/{id}/{reason}`, for agents below `reports/{node_id}/`, bound to a lease. A repeated reason raises the count instead of adding a record.

@@ -33,6 +33,7 @@ export interface RecordByKind {
   move: t.Move;
   rebalance: t.Rebalance;
   reboot: t.RollingReboot;
+  'database-change': t.DatabaseChange;
   'job-run': t.JobRun;
   'job-output': t.JobOutput;
   controller: t.Controller;
@@ -197,6 +198,7 @@ export const kinds = {
   move: { title: 'Move', schema: 'move', path: 'moves/{service}/{move_id}', aliases: ['moves'], operator: false },
   rebalance: { title: 'Rebalance', schema: 'rebalance', path: 'rebalance', aliases: [], operator: false },
   reboot: { title: 'RollingReboot', schema: 'reboot', path: 'reboot', aliases: [], operator: false },
+  'database-change': { title: 'DatabaseChange', schema: 'database-change', path: 'databases/{service}', aliases: [], operator: false },
   'job-run': {
     title: 'JobRun',
     schema: 'job-run',

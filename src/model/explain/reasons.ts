@@ -11,6 +11,7 @@ import { failureReasons } from '#model/core/failures.ts';
 import { type Details, fits, type Row, type Shape } from '#model/core/reason-row.ts';
 import { recordReasons } from '#model/core/reasons.ts';
 import { alertReasons } from './alert-reasons.ts';
+import { databaseReasons } from '#model/databases/reasons.ts';
 import { imageReasons } from '#model/images/reasons.ts';
 import { ingressReasons } from '#model/ingress/reasons.ts';
 import { installReasons } from '#model/install/reasons.ts';
@@ -41,6 +42,7 @@ const reasons = {
   ...jobReasons,
   ...moveReasons,
   ...backupReasons,
+  ...databaseReasons,
   ...installReasons,
   ...alertReasons,
 } as const;

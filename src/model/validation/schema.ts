@@ -47,6 +47,7 @@ import service from '#schemas/service.json' with { type: 'json' };
 import peer from '#schemas/peer.json' with { type: 'json' };
 import rebalance from '#schemas/rebalance.json' with { type: 'json' };
 import reboot from '#schemas/reboot.json' with { type: 'json' };
+import databaseChange from '#schemas/database-change.json' with { type: 'json' };
 import storeHistory from '#schemas/store-history.json' with { type: 'json' };
 import tlsReport from '#schemas/tls-report.json' with { type: 'json' };
 import volume from '#schemas/volume.json' with { type: 'json' };
@@ -131,6 +132,7 @@ const files: Record<SchemaFile, unknown> = {
   peer,
   rebalance,
   reboot,
+  'database-change': databaseChange,
   'store-history': storeHistory,
   volume,
   grant,

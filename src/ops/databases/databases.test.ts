@@ -108,8 +108,8 @@ test('invalid requests are refused, and nothing is written', async () => {
     [() => ops.putRecord(context, { kind: 'service', sources: sourcesOf(appOf('web')) }), /needs further records/],
     [() => ops.createDatabaseServer(context, { image: 'postgres:latest', name: 'new', resources }), /with a version/],
     [() => ops.createDatabaseServer(context, { image: 'postgres:17', name: server, resources }), /exists already/],
-    [() => collect(ops.upgradeDatabaseServer(context, { server, image: 'valkey:7' })), /an older version/],
-    [() => collect(ops.upgradeDatabaseServer(context, { server, image: 'postgres:17' })), /different programs/],
+    [() => ops.startDatabaseUpgrade(context, { server, image: 'valkey:7' }), /an older version/],
+    [() => ops.startDatabaseUpgrade(context, { server, image: 'postgres:17' }), /different programs/],
   ];
   for (const [attempt, message] of refused) await assert.rejects(attempt, message);
   assert.deepEqual(await records(), before);
@@ -152,18 +152,25 @@ test('a rotation restarts an app with the image that its deployment has pinned',
   assert.deepEqual([restart, run?.pinned_image], [1, pin]);
 });
 
+async function upgrade(context: TestOpContext, failing?: RegExp) {
+  const { request_id: id = '' } = await ops.startDatabaseUpgrade(context, { server, image: 'postgres:18' });
+  return withController(context, ops.waitDatabaseChange(context, { server, request_id: id }), failing);
+}
+
 for (const step of ['dump', 'load'])
   test(`if the ${step} of an upgrade fails, the server has its previous record, and no job is left`, async () => {
     const context = await start();
     const before = await read(context, server);
-    const upgrade = ops.upgradeDatabaseServer(context, { server, image: 'postgres:18' });
-    await assert.rejects(withController(context, upgrade, new RegExp(step)), new RegExp(`main-${step}-.* has failed`));
+    const { change, outcome } = await upgrade(context, new RegExp(step));
+    assert.equal(outcome, 'failed');
+    assert.match(change?.problem ?? '', new RegExp(`main-${step}-.* has failed.* returns to postgres:17`));
+    assert.equal((await ops.listDatabases(context))[0]?.problem, change?.problem);
     assert.deepEqual(await readServices(context), [before]);
   });
 
 test('after an upgrade, db create does not start a deleted server on its outdated volume', async () => {
   const context = await start();
-  await withController(context, ops.upgradeDatabaseServer(context, { server, image: 'postgres:18' }));
+  await upgrade(context);
   const { source = '', target } = (await read(context, server)).run?.volumes?.[0] ?? {};
   assert.equal(target, '/var/lib/postgresql');
   const volume = { service: server, slot: '0', node_id: 'n1', sources: ['main-data', source], created_at: time };
@@ -175,43 +182,21 @@ test('after an upgrade, db create does not start a deleted server on its outdate
   assert.equal((await read(context, server)).run?.volumes?.[0]?.source, source);
 });
 
-test('if the load fails after an interrupt, db list says so, and the same command returns to the previous version', async () => {
-  const context = await start();
-  const before = await read(context, server);
-  const input = { server, image: 'postgres:18' };
-  await assert.rejects(
-    withController(context, ops.upgradeDatabaseServer({ ...context, signal: AbortSignal.abort() }, input), /load/),
-    /interrupted/,
-  );
-  await withController(
-    context,
-    ops.waitRun(context, { run: (await ops.listRecords(context, { kind: 'job-run' })).at(-1)?.id ?? '' }),
-    /load/,
-  );
-  const [listed] = await ops.listDatabases(context);
-  assert.equal(listed?.state, 'upgrade failed');
-  assert.match(listed.advice ?? '', /the server is down.*: photoncloud-ctl db upgrade main postgres:18$/);
-  await assert.rejects(collect(ops.upgradeDatabaseServer(context, { server, image: 'postgres:19' })), /has not ended/);
-  await assert.rejects(withController(context, ops.upgradeDatabaseServer(context, input)), /main-load-.* has failed/);
-  assert.deepEqual(await readServices(context), [before]);
-});
-
-test('if the jobs have succeeded, a resumed upgrade keeps the new version although the server fails', async () => {
+test('an upgrade completes after its command is interrupted, and only the same command follows it', async () => {
   const context = await start();
   const input = { server, image: 'postgres:18' };
-  await assert.rejects(
-    withController(context, ops.upgradeDatabaseServer({ ...context, signal: AbortSignal.abort() }, input)),
-    /interrupted/,
-  );
-  const { run } = await read(context, server);
-  await assert.rejects(
-    withController(context, ops.upgradeDatabaseServer(context, input), /^main$/),
-    /is upgraded to .*, but it is not ready/,
-  );
+  const { request_id: id = '' } = await ops.startDatabaseUpgrade(context, input);
+  const interrupted = await collect(ops.waitDatabaseChange({ ...context, signal: AbortSignal.abort() }, { server, request_id: id }));
+  assert.equal(interrupted.result.outcome, 'interrupted');
+  assert.equal((await ops.listDatabases(context))[0]?.state, 'upgrading');
+  await assert.rejects(ops.startDatabaseUpgrade(context, { server, image: 'postgres:19' }), { code: 'conflict' });
+  assert.partialDeepStrictEqual(await ops.startDatabaseUpgrade(context, input), { request_id: id, under_way: true });
+  assert.equal((await withController(context, ops.waitDatabaseChange(context, { server, request_id: id }))).outcome, 'done');
   assert.deepEqual(
-    (await readServices(context)).map((one) => [one.run, one.after]),
-    [[run, undefined]],
+    (await readServices(context)).map(({ after, run }) => [run?.image, after]),
+    [['postgres:18', undefined]],
   );
+  assert.equal((await withController(context, ops.waitDatabaseChange(context, { server, request_id: 'abcdef' }))).outcome, 'failed');
 });
 
 test('no operation adds an instance to a server, and scaling down stays possible', async () => {

@@ -25,7 +25,7 @@ import {
   usersOf,
   withAllowedStack,
 } from '#plan/databases/records.ts';
-import { failedUpgradeAdvice, upgradeOf } from '#plan/databases/upgrade.ts';
+import { changeFailure } from '#plan/databases/change.ts';
 import { hasSecret, newPassword } from './provide.ts';
 
 /** The input of `createDatabaseServer`. */
@@ -123,9 +123,9 @@ export async function allowDatabases(
 export interface ListedServer {
   server: string;
   image: string;
-  state: 'ready' | 'not ready' | 'stopped' | 'upgrading' | 'upgrade failed';
-  /** What to do about a failed upgrade. */
-  advice?: string;
+  state: 'ready' | 'not ready' | 'stopped' | 'upgrading';
+  /** Why its last upgrade or rotation has failed. */
+  problem?: string;
   /** The stacks whose deployers may create databases on it. */
   allowed_stacks: string[];
   /** `job` creates it. Without `services`, its apps were deleted. */
@@ -135,21 +135,21 @@ export interface ListedServer {
 /** Needs no controller. @role viewer for stacks */
 export async function listDatabases(context: OpContext): Promise<ListedServer[]> {
   await checkExists(context);
-  const [services, found, runs] = await Promise.all([
+  const [services, found, changed] = await Promise.all([
     readServices(context),
     listKind(context, 'service-status'),
-    listKind(context, 'job-run'),
+    listKind(context, 'database-change'),
   ]);
-  const jobRuns = runs.flatMap((one) => (one.ok && one.kind === 'job-run' ? one.entry.record : []));
+  const changes = changed.flatMap((one) => (one.ok && one.kind === 'database-change' ? one.entry.record : []));
   const statuses = new Map(found.map((one) => [idsOfFound(one)[0], entryOf(one)?.record as ServiceStatus | undefined]));
   return services
     .flatMap((one) => serverOf(one) ?? [])
     .map(({ image, service }) => {
       const isReady = (statuses.get(service.name)?.ready ?? 0) > 0;
-      const upgrade = upgradeOf(service, services);
+      const change = changes.find((one) => one.service === service.name);
       const usual = service.stopped ? 'stopped' : isReady ? 'ready' : 'not ready';
-      const advice = upgrade && failedUpgradeAdvice(upgrade, jobRuns);
-      const state = upgrade ? (advice === undefined ? 'upgrading' : 'upgrade failed') : usual;
+      const state = change?.upgrade && change.outcome === undefined ? 'upgrading' : usual;
+      const problem = change && changeFailure(change, context.clock.now())?.message;
       const databases = databasesOn(service, services).map((one) => ({
         database: sqlNameOf(one),
         job: jobNameOf(one),
@@ -159,7 +159,7 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
         server: service.name,
         image,
         state,
-        ...(advice !== undefined && { advice }),
+        ...(problem !== undefined && { problem }),
         allowed_stacks: allowedStacksOf(service),
         databases,
       };

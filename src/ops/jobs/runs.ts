@@ -4,7 +4,6 @@ import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { JobRun, Service } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
-import { timestamp } from '#model/core/time.ts';
 import { commitChange } from '#ops/store/audited-commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { checkGranted } from '#ops/write/grants.ts';
@@ -23,6 +22,7 @@ import { currentRun } from '#plan/stacks/deploy.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { runIn, runOf } from './find-run.ts';
 import { isOver, runProgress } from '#plan/jobs/progress.ts';
+import { newRun } from '#plan/jobs/run.ts';
 
 /** A run as `get` prints it. */
 export type RunDocument = JobRun & { kind: string; mod_revision: number };
@@ -52,10 +52,8 @@ export async function runJob(context: OpContext, { job }: { job: string }): Prom
 /** Creates the record of a run. Throws `conflict` if its random id is in use. */
 export async function createRun(context: OpContext, name: string): Promise<{ run: JobRun; modRevision: number }> {
   const { clock, clusterId, random } = context;
-  const now = timestamp(clock.now());
-  const tail = `-${now.slice(0, 19).replaceAll(/[-:]/g, '').replace('T', '-')}-${random.hex(2)}`;
-  const runId = `${name.slice(0, 63 - tail.length).replace(/-+$/, '')}${tail}`;
-  const run: JobRun = { service: name, run_id: runId, trigger: 'operator', created_at: now, desired: 'running' };
+  const run = newRun(name, clock.now(), random.hex(2));
+  const { run_id: runId } = run;
   const key = keyOf(clusterId, 'job-run', name, runId);
   const outcome = await commitChange(context, { key, value: encodeRecord(run), expect: 0 }, undefined);
   if (outcome.status === 'failed') throw outcome.error;

@@ -1,8 +1,23 @@
-// Plays the controller for operations on databases: ends each run, and reports each service as ready.
+// Plays the controller for operations on databases: ends each run, reports each service as ready, and advances the changes of servers.
 import type { JobRun, ServiceStatus } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { entryOf, idsOfFound, listKind } from '#ops/store/read.ts';
 import { collect, putAs, type TestOpContext } from './context.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
+import { createContext } from '#plan/core/cluster/context.ts';
+import { emptyMemory } from '#plan/core/cluster/snapshot.ts';
+import { advanceDatabaseChanges } from '#plan/databases/advance.ts';
+import { commit } from '#store/commit.ts';
+
+async function advance(context: TestOpContext): Promise<void> {
+  const plan = createContext({ ...(await readSnapshot(context)).snapshot, memory: emptyMemory() });
+  advanceDatabaseChanges(plan);
+  const groups = plan.actions.map(({ writes }) => ({
+    writes: writes.map(({ record, ...write }) => ({ ...write, ...(record && { value: encodeRecord(record) }) })),
+  }));
+  await commit(context.store, groups);
+}
 
 /** Runs the operation to its end. The runs of jobs, and the rollouts of services, that match `failing` fail. */
 export async function withController<R>(context: TestOpContext, operation: AsyncGenerator<unknown, R>, failing = /^$/): Promise<R> {
@@ -28,6 +43,7 @@ export async function withController<R>(context: TestOpContext, operation: Async
       const ended = { ...run, revision: '0'.repeat(16), state: failing.test(run.service) ? 'failed' : 'succeeded' };
       if (run.state === undefined) await putAs(context, keyOf('demo', 'job-run', ...idsOfFound(found)), ended);
     }
+    await advance(context);
     await context.clock.advance(100);
   }
   return (await ending).result;

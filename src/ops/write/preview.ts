@@ -38,7 +38,7 @@ export interface Preview {
 /** The reason of a rollout that waits for its instances. */
 const rolloutReason = 'rollout_deadline';
 /** Reasons that only wait for time to pass. */
-const timers: ReadonlySet<string> = new Set([rolloutReason, 'job_timer', 'schedule', 'reboot_turn']);
+const timers: ReadonlySet<string> = new Set([rolloutReason, 'job_timer', 'schedule', 'reboot_turn', 'database_changing']);
 
 /** Reasons of work that a change meets, although it does not cause it. */
 const underWay: ReadonlySet<string> = new Set(['moving', 'rebalancing']);

@@ -116,7 +116,7 @@ export function storeRoles(clusterId: string, client: StoreClient): StoreRole[] 
  * Each change is audited by its author, so a deployer also writes audit records. It writes no instances: sidecars connect to the address
  * that such a record names.
  */
-const deployed = ['service', 'job-run', 'backup-request', 'policy', 'audit-record', 'audit-head'] as const;
+const deployed = ['service', 'job-run', 'backup-request', 'database-change', 'policy', 'audit-record', 'audit-head'] as const;
 
 function rolesOfPerson(clusterId: string, person: PersonRole): StoreRole[] {
   const all = [clusterPrefix(clusterId), deployerPrefix(clusterId)];

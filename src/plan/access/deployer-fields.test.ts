@@ -63,6 +63,9 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
   'backup-request': {
     harmless: 'service request_id task slot snapshot created_at results.slot results.snapshot results.problem results.warning ended_at',
   },
+  'database-change': {
+    harmless: 'service stack request_id upgrade.image upgrade.previous_volume cancelled phase since message outcome problem output',
+  },
   policy: { harmless: 'policy_id environment source_service target_service mtls_required mode access stack updated_at' },
   'audit-record': {
     harmless:

@@ -94,6 +94,11 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   },
   backup: { isSeen: (scope, shown) => (shown.fields() ? scope.hasStack(shown.fields()?.['stack']) : ofService.isSeen(scope, shown)) },
   'backup-request': { ...ofService, changeRefusal: () => undefined },
+  // The controller changes the records of the stacks that it names.
+  'database-change': {
+    isSeen: (scope, shown) => ofService.isSeen(scope, shown) && (!shown.fields() || hasStacksOf(scope, shown.fields() ?? {})),
+    changeRefusal: (scope, after) => (!after || hasStacksOf(scope, after) ? undefined : 'it would change records outside your stacks'),
+  },
   'backup-target': ofAll,
   grant: ofService,
   'service-status': ofService,
@@ -139,7 +144,14 @@ function isAbout(scope: StackScope, subject: unknown): boolean {
   const [, kind = '', id] = /^(?:spiffe:\/\/photoncloud\/[^/]+\/)?([a-z-]+)\/([^/ ]+)/.exec(String(subject)) ?? [];
   if (kind === 'secret') return scope.hasStack(id) && String(subject).startsWith(`secret/${id}/`);
   if (kind === 'quota') return scope.hasStack(id);
-  return ['service', 'grant', 'instance', 'job-run', 'backup-request', 'volume', 'policy'].includes(kind) && scope.hasService(id);
+  return (
+    ['service', 'grant', 'instance', 'job-run', 'backup-request', 'database-change', 'volume', 'policy'].includes(kind) &&
+    scope.hasService(id)
+  );
+}
+
+function hasStacksOf(scope: StackScope, { stack }: { stack?: unknown }): boolean {
+  return scope.hasStack(stack);
 }
 
 function hasHost(scope: StackScope): (one: { host: string }) => boolean {

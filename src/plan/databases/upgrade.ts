@@ -1,7 +1,6 @@
 // The records of an upgrade: one job dumps the stopped server, another loads the dump into a new volume, and the server waits for it. Pure.
 // Guarantees: no client reaches the server of a job. A job that runs a second time fails before it changes a file.
-import type { JobRun, Run, Service } from '#model/core/generated.ts';
-import { upgradeCommand } from '#model/core/commands.ts';
+import type { Run, Service } from '#model/core/generated.ts';
 import { initDirectory, scriptFor } from '#plan/backups/dumps.ts';
 import { marker, type Server, volumeNameOf } from './records.ts';
 
@@ -86,13 +85,6 @@ export function upgradeOf(server: Service, services: readonly Service[]): Upgrad
   const load = before(server);
   const dump = load && before(load);
   return dump && { server, dump, load };
-}
-
-/** What to do if one of these runs has failed the upgrade; undefined if none has. */
-export function failedUpgradeAdvice({ dump, load, server }: Upgrade, runs: readonly JobRun[]): string | undefined {
-  if (!runs.some(({ service, state }) => [dump.name, load.name].includes(service) && (state === 'failed' || state === 'stopped')))
-    return undefined;
-  return `the upgrade of ${server.name} has failed, and the server is down. To start ${dump.run?.image} again, with all its data: ${upgradeCommand(server.name, server.run?.image ?? '')}`;
 }
 
 /** The server after its upgrade; if that has failed, with the image and the volume that were dumped. */

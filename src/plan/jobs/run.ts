@@ -186,3 +186,11 @@ function whyWritten(before: JobRun, { ending, started_at: startedAt, state }: Jo
   if (startedAt === undefined) return 'it waits to start';
   return before.started_at === undefined ? 'its tasks start' : 'its tasks continue';
 }
+
+/** Returns the record that requests a run of a job. `suffix` makes its id unique within a second. */
+export function newRun(job: string, nowMs: number, suffix: string): JobRun {
+  const now = timestamp(nowMs);
+  const tail = `-${now.slice(0, 19).replaceAll(/[-:]/g, '').replace('T', '-')}-${suffix}`;
+  const id = `${job.slice(0, 63 - tail.length).replace(/-+$/, '')}${tail}`;
+  return { service: job, run_id: id, trigger: 'operator', created_at: now, desired: 'running' };
+}

@@ -21,6 +21,8 @@ export const tour: Tour = async (ops, context) => {
     sources: ['main-data'],
     created_at: time,
   });
-  const upgraded = await withController(context, ops.upgradeDatabaseServer(context, { server, image: 'postgres:18' }));
-  assert.equal(upgraded.previous_volume, 'main-data');
+  const { request_id: id = '' } = await ops.startDatabaseUpgrade(context, { server, image: 'postgres:18' });
+  const { change } = await withController(context, ops.waitDatabaseChange(context, { server, request_id: id }));
+  assert.equal(change?.upgrade?.previous_volume, 'main-data');
+  assert.deepEqual(await ops.cancelDatabaseChange(context, { server }), { changed: false });
 };

@@ -21,6 +21,7 @@ export const clusterActionKinds = {
   move_advance: 'advance a move of data',
   rebalance_advance: 'begin or end steps of the rebalance',
   reboot_advance: 'continue the rolling reboot',
+  database_advance: 'continue the upgrade or the rotation of a database server',
   job_schedule: 'start a scheduled run',
   job_advance: 'advance a run of a job: start its tasks, record their ends',
   instance_create: 'start an instance',

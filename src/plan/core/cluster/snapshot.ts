@@ -61,6 +61,8 @@ export interface ClusterTables {
   readonly backupTargets: Map<string, Entry<t.BackupTarget>>;
   /** service → request. */
   readonly backupRequests: Map<string, Map<string, Entry<t.BackupRequest>>>;
+  /** By server. */
+  readonly databaseChanges: Map<string, Entry<t.DatabaseChange>>;
   /** Virtual addresses of services. */
   readonly addresses: Map<string, Entry<t.ServiceAddress>>;
   readonly policies: Map<string, Entry<t.MTLSPolicy>>;
@@ -109,6 +111,8 @@ interface JobOutputPlace {
   key: string;
   runId: string;
   modRevision: number;
+  /** Empty if the report is invalid. */
+  text: string;
 }
 
 /** The last valid state of lost or broken records (last-known.ts). */
@@ -221,6 +225,7 @@ export function emptyTables(clusterId: string): ClusterTables {
     backups: new Map(),
     backupTargets: new Map(),
     backupRequests: new Map(),
+    databaseChanges: new Map(),
     addresses: new Map(),
     policies: new Map(),
     reports: new Map(),
@@ -368,6 +373,9 @@ function putOther(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): vo
     case 'peer':
       tables.peers.set(parsed.entry.record.address, parsed.entry);
       return;
+    case 'database-change':
+      tables.databaseChanges.set(parsed.entry.record.service, parsed.entry);
+      return;
     case 'reboot':
       tables.reboot = parsed.entry;
       return;
@@ -416,7 +424,8 @@ function putReport(tables: ClusterTables, parsed: ParsedEntry): void {
   if (kind === 'node-report')
     reports.node =
       parsed.ok && parsed.kind === 'node-report' ? { ...parsed.entry, record: boundedNodeReport(parsed.entry.record) } : undefined;
-  else if (kind === 'job-output') reports.outputs.set(key, { key, service, runId, modRevision });
+  else if (kind === 'job-output')
+    reports.outputs.set(key, { key, service, runId, modRevision, text: parsed.ok && parsed.kind === kind ? parsed.entry.record.text : '' });
   else if (kind === 'order-report') {
     const status = parsed.ok && parsed.kind === 'order-report' ? boundedOrderStatus(parsed.entry.record) : undefined;
     reports.orders.set(key, { orderId: ids['order_id'] ?? '', modRevision, status });
@@ -476,6 +485,7 @@ function removeRecord(tables: ClusterTables, key: string, kind: Kind, ids: Recor
   else if (kind === 'ca') tables.authorities = undefined;
   else if (kind === 'peer') tables.peers.delete(ids['address'] ?? '');
   else if (kind === 'rebalance') tables.rebalance = undefined;
+  else if (kind === 'database-change') tables.databaseChanges.delete(service);
   else if (kind === 'reboot') tables.reboot = undefined;
   else if (kind === 'controller') tables.controllers.delete(ids['controller_id'] ?? '');
   else if (kind === 'move') tables.moves.delete(key);

@@ -9,6 +9,7 @@ import { certificateProblems, channelProblems, controllerProblems, dashboardProb
 import { bySeverity, type ClusterProblem, type ProblemFacts, problemOf, recordOfSubject } from './problem.ts';
 import {
   callProblems,
+  databaseProblems,
   dataProblems,
   instanceProblems,
   jobProblems,
@@ -31,6 +32,7 @@ const checks: readonly ((facts: ProblemFacts) => ClusterProblem[])[] = [
   instanceProblems,
   jobProblems,
   moveProblems,
+  databaseProblems,
   dataProblems,
   unsavedProblems,
   callProblems,

@@ -20,6 +20,7 @@ import { reasonIn } from '#plan/core/explained-reason.ts';
 import { localNameStates } from '#plan/explain/why/local-names.ts';
 import { runFailure } from '#plan/explain/why/run.ts';
 import { type ClusterProblem, type ProblemFacts, problemOf } from './problem.ts';
+import { changeFailure } from '#plan/databases/change.ts';
 import { rebootFailure } from '#plan/reboots/advance.ts';
 
 /** An invalid record has a problem of its own, and mass loss is one problem of the cluster. */
@@ -126,6 +127,14 @@ export function jobProblems({ all }: ProblemFacts): ClusterProblem[] {
     const failure = runFailure(run);
     const explained = { ...failure, message: `run ${run.run_id}: ${failure.message}`, since: run.ended_at };
     return problemOf(`service/${service}`, explained, { service, run: `${service}/${run.run_id}` });
+  });
+}
+
+/** Returns the upgrades and rotations of database servers that have failed. */
+export function databaseProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
+  return recordsOf(all, 'database-change').flatMap((change) => {
+    const failure = changeFailure(change, nowMs);
+    return failure ? problemOf(`service/${change.service}`, { ...failure, since: change.since }) : [];
   });
 }
 

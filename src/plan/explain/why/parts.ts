@@ -12,7 +12,6 @@ import { cycleConditions, dependencyWait } from '#plan/apps/services/dependencie
 import { failedUpdateOf, recordedRevisions } from '#plan/apps/rollouts/requested-revision.ts';
 import { previousRevision } from '#plan/apps/rollouts/rollback-target.ts';
 import { hasEnded } from '#plan/jobs/run.ts';
-import { failedUpgradeAdvice, upgradeOf } from '#plan/databases/upgrade.ts';
 import type { EventKind } from '#plan/core/event.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
@@ -199,13 +198,6 @@ export function dependencyAdvice({ context, tables }: Why, service: Service): st
     return `apply service ${unknown.join(' and ')}, or correct the name in ${fieldOf(unknown[0])}: ${editCommand('service', service.name)}`;
   const [first] = waits;
   if (first === undefined) return undefined;
-  const upgrade = upgradeOf(
-    service,
-    [...tables.services.values()].map(({ record }) => record),
-  );
-  const runs = [...tables.jobRuns.values()].flatMap((row) => [...row.values()].map(({ record }) => record));
-  const failed = upgrade && failedUpgradeAdvice(upgrade, runs);
-  if (failed !== undefined) return failed;
   const look = adviceOn('waiting_for_dependency', {}, { services: [first] });
   const instances = [...(tables.instances.get(first)?.values() ?? [])].map(({ record }) => record);
   const stuck = instances.find((one) => desiredOf(one) === 'running' && one.state !== 'ready' && one.reason !== undefined);

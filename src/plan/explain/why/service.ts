@@ -19,6 +19,7 @@ import { followInstance } from './follow.ts';
 import { grantLines } from './grant.ts';
 import { blockInstance, instanceLine, lastCrash, outputOf } from './instance.ts';
 import { localNameStates, wildcardNote } from './local-names.ts';
+import { changeFailure, explainChange } from '#plan/databases/change.ts';
 import { explainMoves, explainRebalance } from './moves.ts';
 import { blockStart, blockWaiting } from './placement.ts';
 import { blockRun, followRun, runLine } from './run.ts';
@@ -84,6 +85,7 @@ export function explainService(why: Why, name: string): boolean {
   if (status) blockStatus(why, name, status);
   explainMoves(why, (move) => [move, ...(move.slots ?? [])].some(({ service }) => service === name));
   explainRebalance(why, (step) => servicesOf(step).includes(name));
+  explainDatabaseChange(why, name);
   blockBarred(why, name, instances);
   blockCertificates(why, ({ host }) => entry?.record.routes?.some((route) => route.host === host) ?? false);
   if (entry) explainRoutes(why, entry.record, status);
@@ -352,4 +354,11 @@ function nextRunText(why: Why, service: Service | undefined): string {
 function isOf(clusterId: string, key: string, service: string): boolean {
   const ids = parseKey(clusterId, key)?.ids;
   return ids !== undefined && (ids['service'] ?? ids['name']) === service;
+}
+
+function explainDatabaseChange(why: Why, name: string): void {
+  const change = why.tables.databaseChanges.get(name)?.record;
+  const failure = change && changeFailure(change, why.snapshot.nowMs);
+  if (failure) why.block(`service ${name}`, { ...failure, since: change.since });
+  else if (change && change.outcome === undefined) why.answer.actual.push(explainChange(change).message);
 }

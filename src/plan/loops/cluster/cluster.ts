@@ -33,6 +33,7 @@ import { hasHeldInstance } from '#plan/volumes/holds.ts';
 import { planMoves } from '#plan/moves/moves.ts';
 import { planBackups } from '#plan/backups/plan.ts';
 import { forgetVolumes } from '#plan/volumes/placement.ts';
+import { advanceDatabaseChanges } from '#plan/databases/advance.ts';
 import { advanceRollingReboot } from '#plan/reboots/advance.ts';
 
 /** A plan, and what the controller must remember for the next one. */
@@ -75,6 +76,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
       reportFault(context, name, thrown);
     }
   }
+  advanceDatabaseChanges(context);
   planBackups(context);
   forgetVolumes(context);
   planRunSpecs(context);

@@ -1,0 +1,70 @@
+// Carries out the upgrades and rotations of database servers (ADR 23). Pure.
+// Guarantees: all progress is in the record of a change, and each step is one transaction with it. A change writes only records of the stacks
+// that it names, which the API has compared with the roles of its writer. Nothing changes while the server or one of its jobs is invalid.
+import type { Entry } from '#model/store/entry.ts';
+import type { DatabaseChange } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { parseKey } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
+import { validateRecord } from '#model/validation/validate.ts';
+import { planAction, type PlanContext, remove, replace } from '#plan/core/cluster/context.ts';
+import { ending, explainChange, type Step } from './change.ts';
+import { serverOf } from './records.ts';
+import { jobsOfUpgrades, nextOfUpgrade } from './upgrade-steps.ts';
+
+const longestText = 1024;
+
+/** Adds the next step of each open change to the plan, and deletes the records of deleted servers. */
+export function advanceDatabaseChanges(context: PlanContext): void {
+  const { invalid, snapshot } = context;
+  const { databaseChanges, services } = snapshot.tables;
+  for (const name of [...databaseChanges.keys()].sort()) {
+    const entry = databaseChanges.get(name);
+    if (!entry || invalid.services.has(name)) continue;
+    if (!services.has(name))
+      planAction(
+        context,
+        'database_advance',
+        entry.key,
+        'its server was deleted',
+        [entry, ...jobsOfUpgrades(context, entry.record)].map(remove),
+      );
+    else if (entry.record.outcome === undefined) advance(context, entry);
+  }
+}
+
+function advance(context: PlanContext, entry: Entry<DatabaseChange>): void {
+  const { key, record: before } = entry;
+  const { change, retryAt, writes = [] } = validStep(context, before, nextStep(context, before));
+  context.blocked.push({ key, ...explainChange(before), ...(retryAt !== undefined && { retryAt }) });
+  const next = { ...change };
+  if (next.phase !== before.phase || next.outcome !== undefined) next.since = timestamp(context.snapshot.nowMs);
+  for (const field of ['message', 'problem'] as const) if (next[field] !== undefined) next[field] = next[field].slice(0, longestText);
+  if (writes.length === 0 && sameJson(next, before)) return;
+  planAction(context, 'database_advance', key, next.outcome ?? next.message ?? 'it continues', [replace(entry, next), ...writes]);
+}
+
+function nextStep(context: PlanContext, change: DatabaseChange): Step {
+  const { invalid, snapshot } = context;
+  const { service: name, stack, upgrade } = change;
+  const entry = snapshot.tables.services.get(name);
+  const server = serverOf(entry?.record);
+  if (!entry || !server || entry.record.stack !== stack) return ending(change, `${name} is no longer a database server of the same stack`);
+  const broken = [...invalid.services.keys(), ...invalid.partsOf.keys()].find((one) => one === name || isJobOf(one, change));
+  if (broken !== undefined) return { change: { ...change, message: `a record of ${broken} is invalid: fix it to continue` } };
+  return upgrade ? nextOfUpgrade(context, { change, upgrade, entry, server }) : ending(change, 'its record names no work');
+}
+
+/** Returns whether a name has the form of a job of the server. An invalid record shows no more than its name. */
+function isJobOf(name: string, { service }: DatabaseChange): boolean {
+  return name.startsWith(`${service}-`) && /-((dump|load)-[0-9a-f]+|[0-9a-f]{12})$/.test(name);
+}
+
+/** Returns the step, or a failure if it would write an invalid record. */
+function validStep({ snapshot }: PlanContext, before: DatabaseChange, step: Step): Step {
+  const invalid = step.writes?.find(({ key, record }) => {
+    const kind = parseKey(snapshot.tables.clusterId, key)?.kind;
+    return record && kind && !validateRecord(kind, record, { unknownFields: 'keep' }).ok;
+  });
+  return invalid ? ending(before, `its next step would make ${invalid.key} invalid`) : step;
+}

@@ -1,0 +1,89 @@
+// What upgrades and rotations of a database server share: their record, their steps, and what they wait for. Pure.
+import { sha256Hex } from '#model/core/digest.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { DatabaseChange, JobRun, Service } from '#model/core/generated.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
+import { parseTimestamp } from '#model/core/time.ts';
+import { findCrashLoop } from '#plan/apps/rollouts/crash-loops.ts';
+import { findFailedStarts } from '#plan/apps/rollouts/failed-starts.ts';
+import { failureOf, type Progress, progressOf } from '#plan/apps/rollouts/progress.ts';
+import { requestedReplicas } from '#plan/apps/rollouts/request.ts';
+import type { RecordWrite } from '#plan/core/cluster/actions.ts';
+import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { runProgress } from '#plan/jobs/progress.ts';
+import { newRun } from '#plan/jobs/run.ts';
+
+/** The next state of a change, and the records that are written with it. */
+export interface Step {
+  change: DatabaseChange;
+  writes?: RecordWrite[];
+  /** When time alone leads to another step. */
+  retryAt?: number;
+}
+
+export function waiting(change: DatabaseChange, message: string): Step {
+  return { change: { ...change, message } };
+}
+
+/** Returns the step that ends a change. It has failed if it has a `problem`. */
+export function ending({ message: _message, ...change }: DatabaseChange, problem = change.problem): Step {
+  return { change: { ...change, ...(problem === undefined ? { outcome: 'done' } : { outcome: 'failed', problem }) } };
+}
+
+export function recordsIn<R>(table: ReadonlyMap<string, Entry<R>> | undefined): R[] {
+  return [...(table?.values() ?? [])].map(({ record }) => record);
+}
+
+/** Returns the write that starts a run of a job. */
+export function startRun(context: PlanContext, job: string): RecordWrite {
+  const { nonce, nowMs } = context.snapshot;
+  const run = newRun(job, nowMs, sha256Hex(`${nonce}/${job}`).slice(0, 4));
+  return { key: context.key('job-run', job, run.run_id), record: run, expect: 0 };
+}
+
+/** Returns the failure of a service or a job that waits for a grant or a login, which only a person can add. */
+function obstacleOf({ services, statuses }: ClusterTables, name: string): Progress | undefined {
+  const status = statuses.get(name)?.record;
+  const blocked = status?.blocked.find(({ reason }) => reason === 'grant_missing' || reason === 'login_needed');
+  const isCurrent = status?.observed_mod_revision === services.get(name)?.modRevision;
+  return blocked && isCurrent ? { state: 'failed', text: `${blocked.reason}: ${blocked.message}` } : undefined;
+}
+
+/** Returns the state of a run of a job. `run`: undefined if its record is deleted. */
+export function progressOfRun(tables: ClusterTables, job: string, run: JobRun | undefined): Progress {
+  const progress = runProgress(run);
+  const isBlocked = progress.state === 'waiting' && !run?.tasks?.some(({ state }) => state === 'running');
+  return (isBlocked && obstacleOf(tables, job)) || progress;
+}
+
+/** Returns whether a service runs its present record. It fails as `--wait` does, but waits for the promotion of canaries. */
+export function progressOfService({ invalid, snapshot: { tables } }: PlanContext, { modRevision, record }: Entry<Service>): Progress {
+  const { name } = record;
+  const [status, instances] = [tables.statuses.get(name)?.record, recordsIn(tables.instances.get(name))];
+  const replicas = requestedReplicas(record);
+  const unreadable = invalid.partsOf.get(name)?.length ?? 0;
+  const observed = { service: modRevision, ...(replicas !== undefined && { replicas }), status, instances, unreadable };
+  const progress = obstacleOf(tables, name) ?? progressOf({ service: name, modRevision }, observed);
+  if (progress.state === 'done' && status?.rollout?.canary) return { ...progress, state: 'waiting' };
+  if (progress.state !== 'waiting' || !status || status.observed_mod_revision < modRevision) return progress;
+  // The change has started the instances of this revision, so all their failures count.
+  const none = new Map(instances.map(({ instance_id: id }) => [id, 0]));
+  const { looping } = findCrashLoop({ service: record, status, instances }, [], { past: none, starting: '', atChange: none });
+  const unstarted = findFailedStarts(instances, new Set()).failed.find(({ revision }) => revision === status.revision);
+  return looping ? failureOf(looping, 'crash loop') : unstarted ? failureOf(unstarted, 'not started') : progress;
+}
+
+/** Returns what a change does now, as a reason. */
+export function explainChange({ message = 'waiting for a controller', service, upgrade }: DatabaseChange): Explained {
+  return explain('database_changing', { service, work: upgrade ? `upgrade to ${upgrade.image}` : 'rotation', progress: message });
+}
+
+const failureShownMs = 86_400_000;
+
+/** Returns why a change has failed within the last day, unless a user has cancelled it. */
+export function changeFailure(change: DatabaseChange, nowMs: number): Explained | undefined {
+  const { cancelled, outcome, problem = '', service, since } = change;
+  const isRecent = nowMs - (parseTimestamp(since) ?? 0) < failureShownMs;
+  return outcome === 'failed' && !cancelled && isRecent ? explain('database_change_failed', { service, problem }) : undefined;
+}

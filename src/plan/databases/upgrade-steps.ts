@@ -1,0 +1,155 @@
+// Decides the next step of an upgrade, whose jobs the requester has written. Pure.
+// Guarantees: the server has stopped before the dump, so no acknowledged write is lost. If a job fails, the server returns to the previous
+// image and volume. It never returns once the new version may have been ready.
+import type { Entry } from '#model/store/entry.ts';
+import type { DatabaseChange, JobRun, Service } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { parseTimestamp } from '#model/core/time.ts';
+import { lastRun } from '#plan/apps/services/dependencies.ts';
+import { type PlanContext, remove, replace } from '#plan/core/cluster/context.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { hasEnded } from '#plan/jobs/run.ts';
+import { ending, progressOfRun, progressOfService, recordsIn, startRun, type Step, waiting } from './change.ts';
+import { marker, type Server, serverOf } from './records.ts';
+import { afterUpgrade, planUpgrade, type Upgrade, upgradeOf } from './upgrade.ts';
+
+/** An open upgrade with its server. */
+interface Upgrading {
+  change: DatabaseChange;
+  upgrade: NonNullable<DatabaseChange['upgrade']>;
+  entry: Entry<Service>;
+  server: Server;
+}
+
+const stopWithinMs = 180_000;
+const cancelled = 'it was cancelled';
+
+export function nextOfUpgrade(context: PlanContext, at: Upgrading): Step {
+  const { change, entry } = at;
+  if (change.phase === 'settling') return settle(context, at);
+  const begun = upgradeOf(entry.record, recordsIn(context.snapshot.tables.services));
+  if (begun) return change.phase === 'returning' ? stopJobs(context, at, begun) : followJobs(context, at, begun);
+  if (change.phase === undefined || change.phase === 'stopping') return stopServer(context, at);
+  return ending(change, problemOf(at, `the server no longer waits for its jobs. See: photoncloud-ctl why ${change.service}`));
+}
+
+function problemOf({ upgrade }: Upgrading, why: string): string {
+  return `could not upgrade to ${upgrade.image}: ${why}`;
+}
+
+/** Returns the jobs of all upgrades of the server, also those of a request that was not completed. */
+export function jobsOfUpgrades({ snapshot }: PlanContext, { service, stack }: DatabaseChange): Entry<Service>[] {
+  const isOwn = new RegExp(`^${service}-(dump|load)-[0-9a-f]+$`);
+  const jobs = [...snapshot.tables.services.values()].filter(
+    ({ record }) => record.metadata?.[marker] === 'upgrade' && record.stack === stack && isOwn.test(record.name),
+  );
+  // A transaction is limited.
+  return jobs.sort((a, b) => b.createRevision - a.createRevision || (a.key < b.key ? -1 : 1)).slice(0, 20);
+}
+
+/** Returns the records of the upgrade, if the stored jobs mount the same volumes: the requester's role has allowed only these. */
+function plannedOf({ snapshot: { tables } }: PlanContext, { change, server, upgrade: { image } }: Upgrading): Upgrade | undefined {
+  const to = serverOf({ ...server.service, run: { ...server.service.run, image } });
+  const node = tables.volumes.get(change.service)?.get('0')?.record.node_id;
+  const planned = to && node !== undefined ? planUpgrade(server, to, { id: change.request_id, node }) : undefined;
+  const termsOf = ({ after, kind, metadata, placement, run, stack }: Partial<Service> = {}) => [
+    { after, kind, metadata, placement, stack },
+    run?.image,
+    run?.volumes?.map(({ source }) => source),
+  ];
+  const isStored = (job: Service): boolean => sameJson(termsOf(job), termsOf(tables.services.get(job.name)?.record));
+  return planned && isStored(planned.dump) && isStored(planned.load) ? planned : undefined;
+}
+
+function stopServer(context: PlanContext, at: Upgrading): Step {
+  const { change, entry } = at;
+  const { nowMs, tables } = context.snapshot;
+  const { stopped, ...running } = entry.record;
+  const isStopping = change.phase === 'stopping';
+  const giveUp = (why: string): Step => ({
+    ...ending(change, problemOf(at, `${why}; its data is unchanged`)),
+    writes: [...(isStopping && stopped ? [replace(entry, running)] : []), ...jobsOfUpgrades(context, change).map(remove)],
+  });
+  const planned = plannedOf(context, at);
+  if (change.cancelled) return giveUp(cancelled);
+  if (!planned || (isStopping && !stopped)) return giveUp('the server or a job was changed meanwhile');
+  if (!isStopping)
+    return { ...waiting({ ...change, phase: 'stopping' }, 'stopping the server'), writes: [replace(entry, { ...running, stopped: true })] };
+  if (tables.instances.has(change.service) || tables.assignments.has(change.service)) {
+    const retryAt = (parseTimestamp(change.since) ?? 0) + stopWithinMs;
+    return nowMs < retryAt ? { change, retryAt } : giveUp('it did not stop');
+  }
+  const runs = [planned.dump, planned.load].map(({ name }) => startRun(context, name));
+  return { ...waiting({ ...change, phase: 'loading' }, 'starting the dump'), writes: [replace(entry, planned.server), ...runs] };
+}
+
+function followJobs(context: PlanContext, at: Upgrading, begun: Upgrade): Step {
+  const { change, entry } = at;
+  const { memory, monotonicMs, nowMs, tables } = context.snapshot;
+  const goBack = (why: string, output: string[] = []): Step =>
+    waiting(
+      { ...change, phase: 'returning', problem: problemOf(at, why), ...(output.length > 0 && { output }) },
+      'returning to the previous version',
+    );
+  let loadedMs = 0;
+  for (const { name } of [begun.dump, begun.load]) {
+    const run = lastRun(recordsIn(tables.jobRuns.get(name)));
+    const { state, text } = progressOfRun(tables, name, run);
+    if (state === 'failed') return goBack(`${name} has failed: ${text}`, run && lastOutputOf(tables, run));
+    if (state === 'waiting') return change.cancelled ? goBack(cancelled) : waiting({ ...change, phase: 'loading' }, `${name}: ${text}`);
+    loadedMs = parseTimestamp(run?.ended_at ?? '') ?? 0;
+  }
+  const { state, text } = progressOfService(context, entry);
+  if (state === 'waiting' && !change.cancelled) return waiting({ ...change, phase: 'loading' }, `starting the new version: ${text}`);
+  // Without a leader, the new version may have taken writes for days.
+  const wasWatched = monotonicMs - memory.leaderSinceMs >= nowMs - loadedMs;
+  if (state === 'done' || !wasWatched) return finish(context, at, begun);
+  return goBack(state === 'waiting' ? cancelled : `the new version has failed: ${text}`);
+}
+
+/** Returns the last lines of a run, whose output is deleted with its job. */
+function lastOutputOf({ reports }: ClusterTables, { run_id: id, service, tasks }: JobRun): string[] {
+  const outputs = [...(reports.get(tasks?.[0]?.node_id ?? '')?.outputs.values() ?? [])];
+  const text = outputs.find((one) => one.service === service && one.runId === id)?.text.trimEnd();
+  return text
+    ? text
+        .split('\n')
+        .slice(-15)
+        .map((line) => line.slice(0, 1024))
+    : [];
+}
+
+/** Waits until the runs have ended, because two servers must never run on the previous volume. */
+function stopJobs(context: PlanContext, at: Upgrading, begun: Upgrade): Step {
+  const { jobRuns } = context.snapshot.tables;
+  const active = [begun.dump, begun.load]
+    .flatMap(({ name }) => [...(jobRuns.get(name)?.values() ?? [])])
+    .filter(({ record }) => !hasEnded(record));
+  if (active.length === 0) return finish(context, at, begun);
+  const running = active.filter(({ record }) => record.desired !== 'stopped').slice(0, 20);
+  return { change: at.change, writes: running.map((run) => replace(run, { ...run.record, desired: 'stopped' })) };
+}
+
+/** Deletes the jobs, and gives the server its final record. */
+function finish(context: PlanContext, { change, entry, upgrade }: Upgrading, begun: Upgrade): Step {
+  const { image, volumes = [] } = begun.dump.run ?? {};
+  const [previous = '', next] = volumes.map(({ source }) => source);
+  const hasFailed = change.phase === 'returning';
+  const back = `The server returns to ${image}, with all its data. To delete the incomplete copy: photoncloud-ctl volume delete ${next}`;
+  const result = hasFailed
+    ? { problem: `${change.problem?.slice(0, 600)}. ${back}` }
+    : { upgrade: { ...upgrade, previous_volume: previous } };
+  return {
+    ...waiting({ ...change, ...result, phase: 'settling' }, 'waiting for the server'),
+    writes: [replace(entry, afterUpgrade(begun, hasFailed)), ...jobsOfUpgrades(context, change).map(remove)],
+  };
+}
+
+function settle(context: PlanContext, { change, entry, upgrade }: Upgrading): Step {
+  const { state, text } = progressOfService(context, entry);
+  const isGivenUp = change.cancelled && change.problem === undefined;
+  if (state === 'waiting' && !isGivenUp) return waiting(change, `waiting for the server: ${text}`);
+  if (state === 'done' || change.problem !== undefined) return ending(change);
+  const kept = `The volume ${upgrade.previous_volume} has the data from before the upgrade`;
+  return ending(change, `its data is upgraded to ${upgrade.image}, but it is not ready: ${text.slice(0, 600)}. ${kept}`);
+}

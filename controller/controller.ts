@@ -5,7 +5,7 @@
 import type { ChangeSet } from '#store/follow.ts';
 import { retryOnce } from '#platform/exceptions.ts';
 import { createStateFiles, type StateFiles } from '#platform/system/state-files.ts';
-import type { Clock, Files, Log, Random, Registries, Store } from '#platform/ports.ts';
+import type { Clock, Files, KeyValue, Log, Random, Registries, Store } from '#platform/ports.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import { createRunner, type Pass, type Runner } from '#loop/runner.ts';
 import { timingsOf } from '#model/nodes/defaults.ts';
@@ -46,6 +46,7 @@ import { StoreIdentity } from './store/known-store.ts';
 import { ClusterView } from './cluster-view.ts';
 import type { Voter } from '#plan/reboots/impact.ts';
 import { QuorumCheck } from './quorum-check.ts';
+import { oncePer } from '#model/once-per.ts';
 
 export interface ControllerPorts {
   store: Store;
@@ -151,6 +152,7 @@ class ClusterController implements Controller {
   readonly #prunes: Prunes;
   readonly #quorum: QuorumCheck;
   readonly #planCache = new PlanCache();
+  readonly #parse = oncePer((kv: KeyValue) => parseEntry(this.#config.clusterId, kv));
   /** The state of `nameChanges` that needs no more writes; a full pass checks again, as time frees addresses. */
   #settledNames: number | undefined;
   /** What all nodes together ask for again and again. */
@@ -359,7 +361,7 @@ class ClusterController implements Controller {
     const { clusterId } = this.#config;
     const view = viewOfStore(clusterId, this.#mirror.revision, (key) => {
       const kv = this.#mirror.get(key);
-      return kv && parseEntry(clusterId, kv);
+      return kv && this.#parse(kv);
     });
     const isFirst = !this.#identity.isKnown;
     const trust = this.#identity.trust(view);

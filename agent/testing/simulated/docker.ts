@@ -132,9 +132,9 @@ export class SimulatedDocker {
     };
   }
 
-  /** Units of all agents, for the simulation's own checks. */
+  /** Units of all agents. Later changes of a container replace the fields of its unit, so they do not show in these copies. */
   units(): Unit[] {
-    return [...this.#containers.values()].map(({ unit }) => structuredClone(unit));
+    return [...this.#containers.values()].map(({ unit }) => ({ ...unit }));
   }
 
   /** What the running containers were created with. */

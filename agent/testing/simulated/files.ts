@@ -69,7 +69,8 @@ export class SimulatedFiles {
   /** Names of the files and directories in a directory. */
   list(path: string): string[] {
     const names = new Set<string>();
-    for (const known of this.#files.keys()) if (known.startsWith(`${path}/`)) names.add(known.slice(path.length + 1).split('/')[0] ?? '');
+    const prefix = `${path}/`;
+    for (const known of this.#files.keys()) if (known.startsWith(prefix)) names.add(known.slice(prefix.length).split('/', 1)[0] ?? '');
     return [...names].sort();
   }
 }

@@ -96,7 +96,7 @@ export class SimulatedProcesses {
 
   /** Only the parent gets an exit code, unless the spec has `keepExit`. */
   #seenBy({ observed, parent }: Process, life: Life): ObservedProcess {
-    const { exitCode, ...rest } = structuredClone(observed);
+    const { exitCode, ...rest } = observed;
     return { ...rest, ...(exitCode !== undefined && (parent === life || rest.spec.keepExit) ? { exitCode } : {}) };
   }
 

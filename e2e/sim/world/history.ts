@@ -6,7 +6,7 @@ import type { ParsedEntry } from '#model/store/entry.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Assignment, Node, Service, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf, leaderKey, parseKey, prefixOf } from '#model/core/keys.ts';
-import type { Kind, RecordByKind } from '#model/core/kinds.ts';
+import type { AnyRecord, Kind, RecordByKind } from '#model/core/kinds.ts';
 import { withRunSpec } from '#model/apps/run-specs.ts';
 import type { MemoryStore } from '#store/testing/memory-store.ts';
 import { clusterId } from './world.ts';
@@ -30,6 +30,8 @@ export interface Bounds {
 export class History {
   readonly clock: Clock;
   readonly stored = new Map<string, StoredRecord>();
+  /** The valid records in `stored`, by kind and key. */
+  readonly #valid = new Map<Kind, Map<string, AnyRecord>>();
   /** Since when each node has no liveness record, and when it last had none. */
   readonly absentSinceMs = new Map<string, number>();
   readonly absentUntilMs = new Map<string, number>();
@@ -84,6 +86,7 @@ export class History {
       this.stored.set(key, { value: kv.value, lease: kv.lease, modRevision: kv.modRevision, writtenAtMs: now, parsed });
     } else this.stored.delete(key);
     const found = parseKey(clusterId, key);
+    if (found) this.#index(found.kind, key);
     if (found?.kind === 'liveness') this.#noteLiveness(found.ids['node_id'] ?? '', event.type === 'put');
     if (found?.kind === 'service') this.#noteBounds(found.ids['name'] ?? '');
     if (found?.kind === 'instance') {
@@ -112,10 +115,8 @@ export class History {
     return parsed?.ok && parsed.kind === kind ? (parsed.entry.record as RecordByKind[K]) : undefined;
   }
 
-  *records<K extends Kind>(kind: K): Iterable<{ key: string; record: RecordByKind[K] }> {
-    for (const [key, { parsed }] of this.stored) {
-      if (parsed?.ok && parsed.kind === kind) yield { key, record: parsed.entry.record as RecordByKind[K] };
-    }
+  records<K extends Kind>(kind: K): Iterable<{ key: string; record: RecordByKind[K] }> {
+    return [...(this.#valid.get(kind) ?? [])].map(([key, record]) => ({ key, record: record as RecordByKind[K] }));
   }
 
   node(id: string): Node | undefined {
@@ -175,6 +176,13 @@ export class History {
     const from = this.clock.monotonic() - ms;
     const all = this.#bounds.get(service) ?? [];
     return all.filter((_one, at) => (all[at + 1]?.fromMs ?? Number.POSITIVE_INFINITY) >= from).map(({ bounds }) => bounds);
+  }
+
+  #index(kind: Kind, key: string): void {
+    const [records, record] = [this.#valid.get(kind) ?? new Map<string, AnyRecord>(), this.record(kind, key)];
+    if (record) records.set(key, record);
+    else records.delete(key);
+    this.#valid.set(kind, records);
   }
 
   #noteLiveness(nodeId: string, present: boolean): void {

@@ -20,28 +20,15 @@ export function mayAnswer({ reason_code: code, state }: Pick<ObservedInstance, '
   return state === 'unhealthy' && (code === 'node_lost' || code === 'rebooting');
 }
 
-/** The observed fields of a record or report, without absent ones. */
+const observedFields = [
+  'state', 'reason', 'reason_code', 'reason_details', 'started', 'restarts', 'image_digest', 'container_id', 'listening_ports', 'exit_code', 'ended_at', 'secret_versions', 'has_image_volumes', 'written_volumes', 'copies',
+] as const satisfies (keyof ObservedInstance)[];
+
+/** Returns the observed fields of a record or report, without absent ones. */
 export function observedPart(record: ServiceInstance | InstanceReport): ObservedInstance {
-  const {
-    state,
-    reason,
-    reason_code,
-    reason_details,
-    started,
-    restarts,
-    image_digest,
-    container_id,
-    listening_ports,
-    secret_versions,
-    has_image_volumes,
-    copies,
-    written_volumes,
-    exit_code,
-    ended_at,
-  } = record;
-  const all = { reason, reason_code, reason_details, started, restarts, image_digest, container_id, listening_ports, exit_code, ended_at };
-  const mounted = { secret_versions, has_image_volumes, written_volumes, copies };
-  return { state, ...Object.fromEntries(Object.entries({ ...all, ...mounted }).filter(([, value]) => value !== undefined)) };
+  const observed: Record<string, unknown> = {};
+  for (const field of observedFields) if (record[field] !== undefined) observed[field] = record[field];
+  return observed as ObservedInstance;
 }
 
 const mostListeningPorts = 64;

@@ -130,8 +130,19 @@ export function registeredAccessOf(service: Service, { instance, node }: Registe
   return loopbackAccessOf(ip, port, [...(isBeyond ? [port] : []), ...extra, ...binds]);
 }
 
-/** What an instance runs, or what it needs beyond its registration. `ofRoute`: the access of a route that is to lead to it. */
-export function workloadOfAssignment(assignment: Assignment, reserved: Reserved, ofRoute: readonly string[] = []): Workload {
+const workloads = new WeakMap<Assignment, { reserved: Reserved; workload: Workload }>();
+
+/** Returns what an instance runs, or what it needs beyond its registration. The caller must not change the assignment later. */
+export function workloadOfAssignment(assignment: Assignment, reserved: Reserved): Workload {
+  const known = workloads.get(assignment);
+  if (known?.reserved === reserved) return known.workload;
+  const workload = workloadWithRoute(assignment, reserved, []);
+  workloads.set(assignment, { reserved, workload });
+  return workload;
+}
+
+/** Returns the workload of an instance with the access of a route that is to lead to it. */
+export function workloadWithRoute(assignment: Assignment, reserved: Reserved, ofRoute: readonly string[]): Workload {
   const { app, host_access: access = [], image_digest: digest, managed, mesh, run } = assignment;
   if (!managed || !run) return { access: [...access, ...ofRoute] };
   const image = digest ?? run.image;

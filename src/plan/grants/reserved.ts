@@ -28,6 +28,7 @@ type Holder = Pick<Grant, 'service' | 'access' | 'later_revisions' | 'previous'>
 
 /** What these grants reserve, also for the previous revisions that they cover. */
 export function reservedBy(grants: readonly Holder[]): Reserved {
+  if (grants.length === 0) return nothingReserved;
   const open = new Set(grants.map(claimOf));
   const [volumes, callers, joined] = [new Set<string>(), new Set<string>(), new Set<string>()];
   const names: [string, string[]][] = [];

@@ -26,7 +26,7 @@ import { partsOf } from './instances.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
 import { imageOfRevision } from '#plan/apps/rollouts/revision-image.ts';
 import { secretWait } from './secrets.ts';
-import { clusterVolumesOf, type Reserved } from '#plan/grants/reserved.ts';
+import { clusterVolumesOf } from '#plan/grants/reserved.ts';
 
 /** Why a workload waits for its grant; undefined if it need not. `gapIn` gets undefined if the service has no grant. */
 export function grantWait(
@@ -96,14 +96,9 @@ function writerWait(context: PlanContext, sources: readonly string[]): Explained
   return undefined;
 }
 
-const workloads = new WeakMap<Assignment, { reserved: Reserved; workload: Workload }>();
-
 /** Whether the grant of its service is known not to cover an assignment. */
 export function isUngranted(context: PlanContext, assignment: Assignment): boolean {
-  const [{ reserved }, known] = [context, workloads.get(assignment)];
-  const workload = known?.reserved === reserved ? known.workload : workloadOfAssignment(assignment, reserved);
-  if (workload !== known?.workload) workloads.set(assignment, { reserved, workload });
-  return grantWait(context, assignment.service, workload)?.reason === 'grant_missing';
+  return grantWait(context, assignment.service, workloadOfAssignment(assignment, context.reserved))?.reason === 'grant_missing';
 }
 
 /** A deployer chooses `drain_s`, and could keep a revoked instance running with it. */

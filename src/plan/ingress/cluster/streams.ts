@@ -6,7 +6,7 @@ import type { Assignment, Service, StreamRoute } from '#model/core/generated.ts'
 import { explain, type Explained } from '#model/explain/reasons.ts';
 import { mostStreams, placeOfStream, type Stream, streamName, streamsOf } from '#model/ingress/routes.ts';
 import { reservedService } from '#model/network/rules.ts';
-import { runGap, workloadOfAssignment } from '#plan/grants/grants.ts';
+import { runGap, workloadWithRoute } from '#plan/grants/grants.ts';
 import { accessBeyond, streamAccessOf } from '#plan/grants/host-access.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import { portUser } from '#plan/placement/explain.ts';
@@ -104,7 +104,7 @@ function isGranted(context: PlanContext, stream: Stream, published: StreamRoute 
   if (invalid.has(context.key('grant', stream.service))) return published?.service === stream.service;
   const grant = grants.get(stream.service)?.record;
   const isCovered = ({ record }: Entry<Assignment>): boolean =>
-    record.desired !== 'running' || !runGap(grant, workloadOfAssignment(record, context.reserved, access));
+    record.desired !== 'running' || !runGap(grant, workloadWithRoute(record, context.reserved, access));
   return accessBeyond(grant?.access ?? [], access).length === 0 && [...(assignments.get(stream.service)?.values() ?? [])].every(isCovered);
 }
 

@@ -49,6 +49,22 @@ test('a drained app gets its pre_stop call, and is stopped after its answer', ()
     assert.deepEqual(bed.units(), []);
   }));
 
+test('neither a heartbeat nor the wait for connections makes the agent observe its machine', () =>
+  withBed(async (bed) => {
+    await start(bed, { drain_s: 600 });
+    bed.host.connections.set('web/web-0', 1);
+    await bed.desire('web-0', 'draining');
+    await bed.clock.advance(10_000);
+    const lists = (): number => bed.host.gate.counts.get('engine.list') ?? 0;
+    const [listsBefore, revision] = [lists(), bed.store.revision];
+    await bed.clock.advance(240_000);
+    // A full pass is due every 24 to 30 s.
+    assert.ok(lists() - listsBefore <= 10, `${lists() - listsBefore} looks at the engine`);
+    assert.ok(bed.store.revision - revision >= 7, 'the heartbeats continue');
+    bed.host.connections.clear();
+    await bed.clock.until(() => stops(bed) === 1, 1000, 'the stop');
+  }));
+
 test('an app whose pre_stop call times out, fails or is refused is still stopped, and the problem is reported', () =>
   withBed(async (bed) => {
     const cases = [

@@ -46,7 +46,7 @@ import { StoreIdentity } from './store/known-store.ts';
 import { ClusterView } from './cluster-view.ts';
 import type { Voter } from '#plan/reboots/impact.ts';
 import { QuorumCheck } from './quorum-check.ts';
-import { oncePer } from '#model/once-per.ts';
+import { oncePer } from '#model/core/once-per.ts';
 
 export interface ControllerPorts {
   store: Store;

@@ -20,7 +20,9 @@ import { adminSocket } from '#agent/network/sidecars/sidecar.ts';
 import { deletionKnownAfterMs, type StoreReading } from '#agent/store/desired.ts';
 import { MachineWatch } from './machine-watch.ts';
 import { PassEvents } from './pass-events.ts';
-import { createNamedParts, type NamedParts, type Wiring } from './wiring.ts';
+import { createNamedParts, heartbeatKey, type NamedParts, type Wiring } from './wiring.ts';
+import type { SnapshotRequest } from './snapshot.ts';
+import { keyOf } from '#model/core/keys.ts';
 
 /** The agent of one node. */
 export interface Agent {
@@ -56,11 +58,16 @@ class NodeAgent implements Agent {
   readonly #list: readonly Part[];
   #runner: Runner | undefined;
   #lastPass: PassResult | undefined;
+  /** When time alone changes the last plan. */
+  #planAgainAtMs = Infinity;
+  /** Their marks change nothing on the machine. A new mark in the store's history reaches all agents of the cluster at once. */
+  readonly #quietKeys: ReadonlySet<string>;
   #startedAtMs = 0;
   #shutdown: PromiseWithResolvers<void> | undefined;
 
   constructor(interfaces: AgentInterfaces, config: AgentConfig, registry: Registry | undefined) {
     this.#interfaces = interfaces;
+    this.#quietKeys = new Set([heartbeatKey, keyOf(config.cluster.cluster_id, 'history')]);
     this.#metrics = registry && createAgentMetrics(registry, { cluster: config.cluster.cluster_id, node: config.node.node_id });
     const wiring: Wiring = {
       interfaces,
@@ -116,11 +123,25 @@ class NodeAgent implements Agent {
     return this.#lastPass?.plan;
   }
 
-  async #pass({ full }: Pass): Promise<{ againInMs?: number }> {
-    const { actions, dependencies, orders, probes, records, saved, session, snapshots } = this.#parts;
-    const { executor } = actions;
+  async #pass({ dirty, full }: Pass): Promise<{ againInMs?: number }> {
+    const { records, reports, saved, session } = this.#parts;
+    const { clock } = this.#interfaces;
     const reading = session.confirm(saved.desired.read(records.mirror));
     const storeOutage = saved.outage.measure(reading.trustLevel === 'trusted', records.mirror);
+    const last = this.#lastPass;
+    const isQuiet = !full && dirty.size > 0 && dirty.isSubsetOf(this.#quietKeys) && clock.monotonic() < this.#planAgainAtMs;
+    if (isQuiet && last?.reading.trustLevel === 'trusted' && reading.trustLevel === 'trusted') {
+      const pass = { ...last, reading, snapshot: { ...last.snapshot, nowMs: clock.now(), monotonicMs: clock.monotonic() } };
+      if (dirty.has(heartbeatKey)) await reports.follow(pass);
+      await saved.follow(pass);
+    } else await this.#reconcile({ reading, storeOutage, full });
+    return this.#planAgainAtMs === Infinity ? {} : { againInMs: Math.max(10, this.#planAgainAtMs - clock.monotonic()) };
+  }
+
+  /** Observes the machine, plans, and lets all parts follow. */
+  async #reconcile({ reading, storeOutage, full }: Pick<SnapshotRequest, 'full' | 'reading' | 'storeOutage'>): Promise<void> {
+    const { actions, dependencies, orders, probes, snapshots } = this.#parts;
+    const { executor } = actions;
     const reboot = { dependencies: dependencies.views, isShuttingDown: this.#shutdown !== undefined };
     const { snapshot } = await snapshots.make({
       reading,
@@ -139,7 +160,7 @@ class NodeAgent implements Agent {
     if (isShutDown(snapshot, work)) this.#shutdown?.resolve();
     const due = [planAgainInMs(snapshot, work), executor.nextRetryInMs()].filter((ms) => ms !== undefined);
     if (reading.nodeDeleted === undefined) due.push(deletionKnownAfterMs);
-    return due.length === 0 ? {} : { againInMs: Math.max(10, Math.min(...due)) };
+    this.#planAgainAtMs = this.#interfaces.clock.monotonic() + Math.min(...due);
   }
 }
 
@@ -168,6 +189,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     new PassEvents(interfaces, named.events),
     named.probes,
     named.listening,
+    named.drains,
     named.dependencies,
     interfaces.tunnels,
     interfaces.usage,

@@ -1,7 +1,6 @@
 // Offers each pass to the reporter, with the facts and conditions of the node.
 // Guarantees: offers nothing unless the store is trusted.
 import { reportedEngineOf } from '#model/nodes/container-engines.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Assignment, Node, NodeReport } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { eventsOfInstance, eventsOfNode } from '#plan/loops/node/events.ts';
@@ -34,7 +33,7 @@ interface NodeReportsOptions {
   conditions: () => ConditionView[];
   localNames: (before: Node['local_names']) => NodeReport['local_names'];
   /** Called if a report is due without any change: start a pass. */
-  onDue: () => void;
+  onDue: (isHeartbeat?: boolean) => void;
 }
 
 type Listed = Pick<NodeReport, 'volumes' | 'volumes_epoch'>;
@@ -67,8 +66,8 @@ export class NodeReports implements Part {
     const nodeId = config.node.node_id;
     this.#addressCheck = new AddressCheck({ ...interfaces, storeEndpoints, mayMove: config.node.follow_address === true });
     const store = storeOf(interfaces.engines, 'volumes');
-    this.#written = store && new WrittenVolumes({ ...interfaces, store, onFound: onDue });
-    this.#copies = interfaces.findCopy && new StartedCopies({ find: interfaces.findCopy, log: interfaces.log, onFound: onDue });
+    this.#written = store && new WrittenVolumes({ ...interfaces, store, onFound: () => onDue() });
+    this.#copies = interfaces.findCopy && new StartedCopies({ find: interfaces.findCopy, log: interfaces.log, onFound: () => onDue() });
     this.reporter = new Reporter({
       ...interfaces,
       clusterId: config.cluster.cluster_id,
@@ -99,8 +98,7 @@ export class NodeReports implements Part {
     if (reading.trustLevel !== 'trusted' || !reading.node || !session) return;
     const { apiPort, facts, pushed } = this.#options.context.interfaces;
     const conditions = [...reading.conditions, ...(await this.#warningConditions(snapshot.assignments))];
-    // The record was valid when the store was found to be trusted.
-    const node = JSON.parse(reading.node.value) as Node;
+    const { node } = reading;
     const address = await this.#addressCheck.check(node.ip);
     const problem = addressProblem(address);
     if (problem) conditions.push(problem);
@@ -108,8 +106,7 @@ export class NodeReports implements Part {
     const pools = this.#pools ?? node.pools ?? [];
     for (const { name } of pools.filter(({ free_bytes: free }) => free === undefined))
       conditions.push({ type: 'pool_unmounted', ...explain('pool_unmounted', { node: node.node_id, pool: name }) });
-    const meta = reading.meta && parseEntry(snapshot.clusterId, reading.meta);
-    const volumes = await this.#listVolumes(work, (meta?.ok && meta.kind === 'cluster' && meta.entry.record.epoch) || 0);
+    const volumes = await this.#listVolumes(work, reading.meta?.record.epoch ?? 0);
     const { machineId, hostname, cpuMillicores, memoryBytes } = facts;
     const platform = await this.#readPlatform();
     // Until the engine has answered, the record stays as it is.

@@ -9,7 +9,7 @@ import { afterFailure, type Backoff, processBackoff } from '#plan/core/backoff.t
 import { sameJson } from '#model/core/json.ts';
 import { appliedRevision } from '#plan/ingress/node/caddy.ts';
 import { newPortsOf } from '#plan/network/ports/port-table.ts';
-import { needsMesh, portOf } from '#plan/network/addresses/service-addresses.ts';
+import { portOf } from '#plan/network/addresses/service-addresses.ts';
 import { mayHaveNames, namesOf } from '#plan/network/firewall/packet-filter.ts';
 import { tableOf, cgroupNameOf } from '#plan/network/firewall/table-names.ts';
 import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
@@ -37,13 +37,12 @@ import type { ListeningPorts } from '#agent/apps/health/listening-ports.ts';
 import type { StoreReading } from '#agent/store/desired.ts';
 import type { CertificateCheck } from '#agent/certificates/node-certificate.ts';
 import type { Machine, Observer } from './observe.ts';
-import { ownPortsOf } from '#agent/network/own-ports.ts';
+import { ownPortsOf, machineAddresses } from '#agent/network/own-ports.ts';
 import type { Revocations } from '#agent/certificates/revocations.ts';
 import { adminSocket, namesFlagsOf, sidecarLabels, sidecarProcess } from '#agent/network/sidecars/sidecar.ts';
 import { secretKey } from '#model/secrets/secrets.ts';
 import { usedRouteSecrets } from '#plan/ingress/node/route-secrets.ts';
-import { machineAddresses } from '#agent/network/own-ports.ts';
-import { waitsForConnections } from '#plan/apps/instances/instance.ts';
+import type { Drains } from '#agent/apps/drains.ts';
 
 const takenAfterMs = 10_000;
 
@@ -60,6 +59,7 @@ export interface SnapshotRequest {
 
 export class SnapshotMaker {
   readonly #context: ApplyContext;
+  readonly #drains: Drains;
   readonly #listening: ListeningPorts;
   readonly #observer: Observer;
   readonly #revocations: Revocations;
@@ -77,8 +77,9 @@ export class SnapshotMaker {
   #caddyPendingSinceMs: number | undefined;
   #caddyBehindSinceMs: number | undefined;
 
-  constructor(options: { context: ApplyContext; listening: ListeningPorts; observer: Observer; revocations: Revocations }) {
+  constructor(options: { context: ApplyContext; drains: Drains; listening: ListeningPorts; observer: Observer; revocations: Revocations }) {
     this.#context = options.context;
+    this.#drains = options.drains;
     this.#listening = options.listening;
     this.#observer = options.observer;
     this.#revocations = options.revocations;
@@ -93,12 +94,7 @@ export class SnapshotMaker {
     const busy = new Set(executor.busy());
     const machine = await this.#observer.observe({ caddy: reading.desired.table !== undefined || config.caddy.mode === 'external' });
     const trust = { record: this.#revocations.authorities(), bundle: await this.#context.bundle.fingerprints(full) };
-    const check: CertificateCheck = (certificate) => {
-      const superseded =
-        supersededView(trust.record, certificate.issuer, { nowMs: clock.now(), monotonicMs: clock.monotonic() }) ??
-        unrecordedView(reading.restore, certificate.issuer);
-      return { ...this.#revocations.check(certificate), ...(superseded && { superseded }) };
-    };
+    const check = this.#certificateCheck(trust.record, reading);
     const waits = waitsOf(executor);
     const [processUsers, confinedUids] = [await users.choose(reading.desired.assignments), users.ownRange()];
     const observed = await this.#packetFilter(machine, reading, busy, processUsers);
@@ -150,9 +146,23 @@ export class SnapshotMaker {
       busy,
       waits,
     };
-    const work = this.#listening.observe(await this.#withConnections(base), probes);
+    const work = this.#listening.observe(
+      localInstancesOf(base).map((one) => this.#drains.withCount(one)),
+      probes,
+    );
     this.#memory = remember(base, work, probes, () => interfaces.random.next());
     return { snapshot: { ...base, memory: this.#memory, portsInUse: await this.#portsInUse(base) } };
+  }
+
+  /** Returns a function that adds to a certificate whether it is revoked, or its CA superseded. */
+  #certificateCheck(authorities: ReturnType<Revocations['authorities']>, { restore }: StoreReading): CertificateCheck {
+    const { clock } = this.#context.interfaces;
+    return (certificate) => {
+      const superseded =
+        supersededView(authorities, certificate.issuer, { nowMs: clock.now(), monotonicMs: clock.monotonic() }) ??
+        unrecordedView(restore, certificate.issuer);
+      return { ...this.#revocations.check(certificate), ...(superseded && { superseded }) };
+    };
   }
 
   async #withLocalCalls(observed: PacketFilterSnapshot, reading: StoreReading): Promise<PacketFilterSnapshot> {
@@ -220,24 +230,6 @@ export class SnapshotMaker {
         const flags = state === 'running' ? namesFlagsOf(spec) : undefined;
         if (flags) sidecarNames.set(name, flags);
       }
-  }
-
-  /** Asks the sidecars and the kernel for the open connections of draining instances. */
-  async #withConnections(snapshot: NodeSnapshot): Promise<ReturnType<typeof localInstancesOf>> {
-    const { config, localCalls, paths } = this.#context;
-    const countLocal = localCalls.counter(snapshot);
-    return Promise.all(
-      localInstancesOf(snapshot).map(async (work) => {
-        if (!waitsForConnections(snapshot, work)) return work;
-        const { inbound: _previous, ...memory } = work.memory;
-        if (!needsMesh(snapshot, work.assignment)) return { ...work, memory };
-        const { service, instance_id } = work.assignment;
-        const inbound = await this.#observer.inbound(adminSocket(config, paths, service), service, instance_id);
-        // A look at the kernel starts a process, and matters only for the last connections.
-        const local = inbound === 0 ? await countLocal(work) : 0;
-        return { ...work, memory: inbound === undefined || local === undefined ? memory : { ...memory, inbound: inbound + local } };
-      }),
-    );
   }
 
   async #mesh(

@@ -26,7 +26,7 @@ import { FilterObserver } from '#agent/network/firewall/observe.ts';
 import type { PassResult } from '#agent/core/part.ts';
 import { SecretCache } from '#agent/secrets/cache.ts';
 import { InstanceFiles } from '#agent/secrets/instance-files.ts';
-import { MeshStore } from '#agent/network/sidecars/sidecar.ts';
+import { adminSocket, MeshStore } from '#agent/network/sidecars/sidecar.ts';
 import { ServiceUsers } from '#agent/processes/service-users.ts';
 import { AgentIdentity } from '#agent/nodes/agent-identity.ts';
 import { Dependencies } from '#agent/apps/dependencies.ts';
@@ -40,6 +40,10 @@ import { Observer } from './observe.ts';
 import { SavedState } from '#agent/store/saved-state.ts';
 import { SnapshotMaker } from './snapshot.ts';
 import { OutageTimer } from '#agent/store/store-outage.ts';
+import { Drains } from '#agent/apps/drains.ts';
+
+/** Marks a pass that is due only for the node's heartbeat. */
+export const heartbeatKey = 'heartbeat';
 
 /** What parts are built from. */
 export interface Wiring {
@@ -67,16 +71,9 @@ export type NamedParts = ReturnType<typeof createNamedParts>;
 
 /** Creates the parts that the loop or another part calls, and starts none. */
 export function createNamedParts(wiring: Wiring) {
-  const { common, metrics, mark, lastPass } = wiring;
+  const { common, metrics, mark } = wiring;
   const context = createApplyContext(wiring);
-  const events = createEventRecorder({
-    ...common,
-    by: `agent/${common.nodeId}`,
-    fence: common.guard,
-    ttlS: () => lastPass()?.reading.eventsTtlS ?? 0,
-    kept: { files: common.files, path: common.paths.eventsLease },
-    onOutcome: (outcome, count) => metrics?.events(outcome, count),
-  });
+  const events = createEvents(wiring);
   const identity = new AgentIdentity(common);
   const observer = new Observer({ ...common, onLate: () => mark('late') });
   const revocations = new Revocations({ ...common, onChange: () => mark('revoked') });
@@ -91,7 +88,7 @@ export function createNamedParts(wiring: Wiring) {
     session: () => session.current,
     localNames: (before) => localNames.report(before),
     conditions: () => [saved, reboots, common.wireguard, common.ufw].flatMap((part) => part?.conditions() ?? []),
-    onDue: () => mark('report'),
+    onDue: (isHeartbeat) => mark(isHeartbeat ? heartbeatKey : 'report'),
   });
   const session = new NodeSession({
     ...common,
@@ -115,13 +112,20 @@ export function createNamedParts(wiring: Wiring) {
   const probes = new Probes({ ...common, onChange: mark });
   const actions = new Actions({ context, events, metrics, onFree: mark });
   const listening = new ListeningPorts({ ...common, onChange: mark });
-  const snapshots = new SnapshotMaker({ context, listening, observer, revocations });
+  const drains = new Drains({
+    ...common,
+    inSidecar: ({ instance_id, service }) => observer.inbound(adminSocket(wiring.config, common.paths, service), service, instance_id),
+    localCalls: context.localCalls,
+    onChange: mark,
+  });
+  const snapshots = new SnapshotMaker({ context, drains, listening, observer, revocations });
   const dependencies = new Dependencies({ ...common, onRead: () => mark('dependencies') });
   const orders = createOrders(wiring, context, records);
   return {
     actions,
     context,
     dependencies,
+    drains,
     events,
     identity,
     listening,
@@ -136,6 +140,17 @@ export function createNamedParts(wiring: Wiring) {
     session,
     snapshots,
   };
+}
+
+function createEvents({ common, metrics, lastPass }: Wiring) {
+  return createEventRecorder({
+    ...common,
+    by: `agent/${common.nodeId}`,
+    fence: common.guard,
+    ttlS: () => lastPass()?.reading.eventsTtlS ?? 0,
+    kept: { files: common.files, path: common.paths.eventsLease },
+    onOutcome: (outcome, count) => metrics?.events(outcome, count),
+  });
 }
 
 function createOrders({ common, mark }: Wiring, context: ApplyContext, records: NodeRecords): Orders {

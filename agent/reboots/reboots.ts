@@ -3,7 +3,6 @@
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
 import { asPhotonError } from '#model/core/errors.ts';
-import type { Node } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { appliedRevision } from '#plan/ingress/node/caddy.ts';
 import { forbidsReboot, orderFor } from '#plan/reboots/record.ts';
@@ -33,7 +32,7 @@ export class Reboots implements Part {
   follow({ reading, snapshot }: PassResult): void {
     const { facts, log, onRefused } = this.#options;
     if (reading.trustLevel !== 'trusted' || !reading.node || snapshot.isShuttingDown) return;
-    const node = JSON.parse(reading.node.value) as Node;
+    const { node } = reading;
     const { mode, table } = snapshot.caddy;
     const lacksRoutes = node.reboot && mode !== 'off' && table && appliedRevision(snapshot) === undefined;
     if (this.#routes !== 'served') this.#routes = lacksRoutes ? 'missing' : 'served';

@@ -59,7 +59,7 @@ export interface ReporterOptions {
   onInstance?: (before: ServiceInstance, after: ServiceInstance) => void;
   onNode?: (before: Partial<NodeReport>, after: NodeReport) => void;
   /** Called if a report is due without any change: the node's heartbeat, or a delayed condition or report. The agent must offer a new view. */
-  onDue: () => void;
+  onDue: (isHeartbeat: boolean) => void;
 }
 
 type ReportKind = 'node-report' | 'instance-report';
@@ -194,7 +194,7 @@ export class Reporter {
     const { clock, onDue } = this.#options;
     const dueMs = Math.min(this.#conditionsHeld ? this.#conditionsAtMs() : this.#heartbeatAtMs, this.#steadyAtMs, this.#heldUntilMs);
     this.#timer?.cancel();
-    this.#timer = clock.after(Math.max(10, dueMs - clock.monotonic()), onDue);
+    this.#timer = clock.after(Math.max(10, dueMs - clock.monotonic()), () => onDue(dueMs === this.#heartbeatAtMs));
   }
 
   /** Returns whether everything was written. */

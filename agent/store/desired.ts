@@ -59,8 +59,8 @@ export interface StoreReading {
   refusal?: StoreRefusal | undefined;
   desired: DesiredState;
   /** The own Node record and the cluster's meta record; only while the store is trusted. */
-  node?: KeyValue;
-  meta?: KeyValue;
+  node?: Node;
+  meta?: { key: string; modRevision: number; record: ClusterMeta };
   restore?: ClusterMeta['restore'];
   /** Only while the store is trusted, but also without a session. */
   callRules?: CallRules;
@@ -154,7 +154,12 @@ export class DesiredStateReader {
       const details = { agent: environment, cluster: record.environment };
       conditions.push({ type: 'environment_mismatch', ...explain('environment_mismatch', details) });
     }
-    const records = { node: node.kv, meta: meta.kv, restore: record.restore, callRules: this.#callRules.read(mirror, record) };
+    const records = {
+      node: node.parsed.entry.record,
+      meta: { key: meta.kv.key, modRevision: meta.kv.modRevision, record },
+      restore: record.restore,
+      callRules: this.#callRules.read(mirror, record),
+    };
     return { ...common, trustLevel: 'trusted', reason: undefined, desired: this.#desired, ...records, conditions };
   }
 

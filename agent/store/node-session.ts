@@ -4,7 +4,6 @@
 import type { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { explain } from '#model/explain/reasons.ts';
-import type { KeyValue } from '#platform/ports.ts';
 import type { EventRecorder } from '#store/events.ts';
 import type { AgentPaths } from '#agent/config/config.ts';
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
@@ -31,7 +30,7 @@ export class NodeSession implements Part {
   #session: Session | undefined;
   #everHeld = false;
   /** The meta record of the currently trusted store. */
-  #meta: KeyValue | undefined;
+  #meta: StoreReading['meta'];
 
   constructor(options: NodeSessionOptions) {
     this.#options = options;

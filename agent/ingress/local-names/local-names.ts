@@ -63,7 +63,7 @@ export class LocalNames implements Part {
     const listen = table && caddy.mode !== 'off' && !isShuttingDown ? addressesOf(table, caddy) : [];
     // A controller of 1.0.0 keeps the list while it changes the routes.
     const desired = { isUsed: routed.size > 0, hosts: (table?.announces ?? []).filter((host) => routed.has(host)), listen };
-    if (reading.node) this.#nodeIp = (JSON.parse(reading.node.value) as { ip: string }).ip;
+    if (reading.node) this.#nodeIp = reading.node.ip;
     if (sameJson(desired, this.#desired)) return;
     this.#desired = desired;
     this.#run();

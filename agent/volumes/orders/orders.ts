@@ -10,7 +10,7 @@ import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { type OrderStatus, statusOfStep } from '#model/volumes/orders.ts';
 import { instancesUsing } from '#plan/apps/instances/local-instances.ts';
 import { markName, type MarkViews } from '#plan/volumes/marks.ts';
-import type { Clock, Log } from '#platform/ports.ts';
+import type { Clock, KeyValue, Log } from '#platform/ports.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { isSameApp } from '#plan/backups/dumps.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
@@ -18,6 +18,7 @@ import { OwnReport, type OwnReportOptions } from '#agent/core/own-report.ts';
 import { type FindCopy, requireCopies } from '#agent/volumes/copy-ids.ts';
 import type { CopyIds } from '#plan/volumes/copy-ids.ts';
 import type { OrderHandlers, OrderTools, Progress } from './handler.ts';
+import { oncePer } from '#model/core/once-per.ts';
 
 export interface OrdersOptions extends OwnReportOptions, Pick<OrderTools, 'marks' | 'pullImage'> {
   clock: Clock;
@@ -49,6 +50,7 @@ export class Orders implements Part {
   #handlers: OrderHandlers = {};
   #orders = new Map<string, VolumeOrder>();
   #pass: PassResult | undefined;
+  readonly #parse = oncePer((kv: KeyValue) => parseEntry(this.#options.clusterId, kv));
   #needsSweep = true;
 
   constructor(options: OrdersOptions) {
@@ -124,7 +126,7 @@ export class Orders implements Part {
     const { clusterId, mirror, nodeId } = this.#options;
     const prefix = prefixOf(clusterId, 'volume-order', nodeId);
     const stored = [...mirror().entries(prefix)];
-    const parsed = stored.map((kv) => parseEntry(clusterId, kv));
+    const parsed = stored.map(this.#parse);
     return {
       ids: new Set(stored.map(({ key }) => key.slice(prefix.length))),
       valid: parsed.flatMap((one) => (one?.ok && one.kind === 'volume-order' ? [one.entry] : [])),

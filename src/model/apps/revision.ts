@@ -30,6 +30,9 @@ export function revisionOf(
   return sha256Hex(canonicalJson(spec)).slice(0, 16);
 }
 
+/** Returns the revision of a service's record, which the caller must not change later. */
+export const revisionOfStored = oncePer((service: Service) => revisionOf(service));
+
 /** The id of the RunSpec with this `run`, which the caller must not change later. */
 export const specIdOf = oncePer((run: Run) => sha256Hex(canonicalJson(run)).slice(0, 32));
 

@@ -21,7 +21,21 @@ export function mayAnswer({ reason_code: code, state }: Pick<ObservedInstance, '
 }
 
 const observedFields = [
-  'state', 'reason', 'reason_code', 'reason_details', 'started', 'restarts', 'image_digest', 'container_id', 'listening_ports', 'exit_code', 'ended_at', 'secret_versions', 'has_image_volumes', 'written_volumes', 'copies',
+  'state',
+  'reason',
+  'reason_code',
+  'reason_details',
+  'started',
+  'restarts',
+  'image_digest',
+  'container_id',
+  'listening_ports',
+  'exit_code',
+  'ended_at',
+  'secret_versions',
+  'has_image_volumes',
+  'written_volumes',
+  'copies',
 ] as const satisfies (keyof ObservedInstance)[];
 
 /** Returns the observed fields of a record or report, without absent ones. */

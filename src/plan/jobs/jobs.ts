@@ -2,7 +2,7 @@
 // Guarantees: an instance without an active run ends; the job's `keep` limits how many ended runs stay; a broken run
 // stays as it is, with its instances.
 import { jobOf } from '#model/jobs/defaults.ts';
-import { revisionOf } from '#model/apps/revision.ts';
+import { revisionOfStored } from '#model/apps/revision.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { JobRun, Service } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
@@ -24,7 +24,7 @@ export function planJob(context: PlanContext, entry: Entry<Service>): ServiceRep
   const parts = partsOf(context, service.name, 0);
   const runs = runsOf(context, service.name);
   const active = runs.filter(({ record }) => !hasEnded(record));
-  const report = emptyReport(revisionOf(service));
+  const report = emptyReport(revisionOfStored(service));
   const pass: JobPass = {
     context,
     service,
@@ -42,7 +42,7 @@ export function planJob(context: PlanContext, entry: Entry<Service>): ServiceRep
   for (const run of active) advanceRun(pass, run);
   endOthers(pass);
   prune(context, service, runs);
-  const current = revisionOf(service);
+  const current = revisionOfStored(service);
   deleteOldRevisions(context, service.name, (of) => of === current || active.some(({ record }) => record.revision === of));
   count(pass, report);
   for (const { slot: _slot, ...reason } of report.blocked) context.blocked.push({ key: entry.key, ...reason });
@@ -122,7 +122,7 @@ export function planPreviousJob(context: PlanContext, entry: Entry<Service>): Se
   if (orphans.length === 0 && tasks.every((view) => isHeldForRun(context, view)))
     forgetRuns(context, service.name, 'its service is no longer a job');
   else endRuns(context, service.name);
-  const report = emptyReport(revisionOf(service));
+  const report = emptyReport(revisionOfStored(service));
   const reason = explain('previous_job');
   report.blocked.push(reason);
   context.blocked.push({ key: entry.key, ...reason });

@@ -2,7 +2,7 @@
 // Guarantees: each pass over a run is one transaction. The reason for an early end is recorded before any task stops, so that a clock
 // change can't reverse the decision. An ended run never changes.
 import { jobOf } from '#model/jobs/defaults.ts';
-import { revisionOf } from '#model/apps/revision.ts';
+import { revisionOfStored } from '#model/apps/revision.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { JobRun } from '#model/core/generated.ts';
 import { type Explained, explain, reasonTextOf } from '#model/explain/reasons.ts';
@@ -57,7 +57,7 @@ function begin(step: Step): void {
   const { context, service } = pass;
   const wait = pass.ungranted ?? secretWait(context, service) ?? waitsForRun(step) ?? dependencyWait(context, service);
   if (wait) step.waits.push(wait);
-  const revision = revisionOf(service);
+  const revision = revisionOfStored(service);
   const spec = specOf(service);
   if (wait || revision === undefined || !spec) return;
   const image = imageOfRevision(context, service, revision);

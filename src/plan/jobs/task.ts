@@ -1,7 +1,7 @@
 // Starts the tasks of a run as instances, and writes their records.
 // Guarantees: the transaction that counts an attempt also creates its instance, so that two attempts of a task never run at once.
 import { resolveRun } from '#model/apps/run.ts';
-import { revisionOf } from '#model/apps/revision.ts';
+import { revisionOfStored } from '#model/apps/revision.ts';
 import type { Assignment, Run, Service, ServiceInstance } from '#model/core/generated.ts';
 import { explain, reasonFields, reasonOf, reasonTextOf } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
@@ -143,13 +143,13 @@ function specOfRun({ pass, run }: Step): InstanceSpec | undefined {
   const { context, parts, service } = pass;
   const { revision = '' } = run;
   const recorded = context.snapshot.tables.revisions.get(service.name)?.get(revision)?.record;
-  const spec = recorded?.spec ?? (revisionOf(service) === revision ? specOf(service) : undefined);
+  const spec = recorded?.spec ?? (revisionOfStored(service) === revision ? specOf(service) : undefined);
   const image = imageOfRevision(context, service, revision, parts.instances);
   return spec && { service, revision, spec, imageDigest: image?.image_digest };
 }
 
 function specNow(service: Service): InstanceSpec | undefined {
-  const [revision, spec] = [revisionOf(service), specOf(service)];
+  const [revision, spec] = [revisionOfStored(service), specOf(service)];
   return revision !== undefined && spec ? { service, revision, spec, imageDigest: undefined } : undefined;
 }
 

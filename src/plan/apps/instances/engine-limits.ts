@@ -20,7 +20,7 @@ export function missingLimits({ MemoryLimit: memory, CpuCfsQuota: cpu, PidsLimit
 
 /** Returns those of the `missingLimits` that the containers of a service have. */
 export function ignoredLimits({ resources, run }: Pick<Service, 'resources' | 'run'>, missing: readonly string[]): string[] {
-  if (!run || !abilitiesOf(run).isContainer) return [];
+  if (missing.length === 0 || !run || !abilitiesOf(run).isContainer) return [];
   const limits: Record<string, unknown> = {
     memory: resources?.memory_bytes ?? run.memory_reservation_bytes,
     CPU: resources?.cpu_millicores ?? run.cpu_shares,

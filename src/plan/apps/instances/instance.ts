@@ -60,9 +60,11 @@ export function drainEndsAt(work: LocalInstance): number | undefined {
   return drainBeganAt === undefined ? undefined : drainBeganAt + drainMs(work);
 }
 
-/** Whether the agent must count the open connections of an instance. It need not once they have ended and the stop has begun. */
-export function waitsForConnections({ busy }: Pick<NodeSnapshot, 'busy'>, work: LocalInstance): boolean {
-  return isEnding(work) && serves(work) && !(work.memory.inbound === 0 && busy.has(instanceKey(work.name)));
+/** Returns the pause before the agent counts the connections of an instance: short at first; undefined if its drain does not wait for them. */
+export function countAgainInMs(work: LocalInstance, monotonicMs: number): number | undefined {
+  const since = work.memory.drainingSinceMs;
+  if (since === undefined || !serves(work) || phaseOf(work, monotonicMs) !== 'draining') return undefined;
+  return Math.min(500, Math.max(100, (monotonicMs - since) / 2));
 }
 
 /** Whether its connections have ended, or its time for them. */
@@ -106,9 +108,8 @@ export function dueInMs(work: LocalInstance, monotonicMs: number): number | unde
   }
   const since = work.memory.drainingSinceMs;
   if (since === undefined || phaseOf(work, monotonicMs) !== 'draining') return undefined;
-  const endMs = since + drainMs(work) - monotonicMs;
-  // The sidecar does not report that its connections have ended: the agent asks often at first, then twice a second.
-  return Math.max(0, Math.min(endMs, 500, Math.max(100, (monotonicMs - since) / 2)));
+  const elapsedMs = monotonicMs - since;
+  return Math.max(0, Math.min(drainMs(work), elapsedMs < drainAtLeastMs ? drainAtLeastMs : Infinity) - elapsedMs);
 }
 
 /** The next steps of an instance that the agent runs itself. */

@@ -1,7 +1,7 @@
 // The state of a managed service in one pass: what its record requests, its instances, and the revision that they should run.
 // Guarantees: decides nothing about instances, and writes nothing.
 import { isGlobal, replicasOf, updateOf } from '#model/apps/defaults.ts';
-import { revisionOf } from '#model/apps/revision.ts';
+import { revisionOfStored } from '#model/apps/revision.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Service } from '#model/core/generated.ts';
 import type { Explained } from '#model/explain/reasons.ts';
@@ -20,7 +20,6 @@ import { exists, type InstanceView, partsOf, type ServiceParts } from '#plan/app
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
 import { imageOfRevision, loginWait, type RevisionImage } from '#plan/apps/rollouts/revision-image.ts';
 import { decideRollout, type RolloutDecision } from '#plan/apps/rollouts/rollout.ts';
-import { oncePer } from '#model/core/once-per.ts';
 
 /** The result of `observeService`. */
 export interface ManagedService {
@@ -66,7 +65,7 @@ export function observeService(context: PlanContext, entry: Entry<Service>): Man
   };
   const update = updateOf(service, found.instances.some(hasVolumes));
   const { tables, nowMs } = context.snapshot;
-  const base = revisionOfEntry(entry);
+  const base = revisionOfStored(service) ?? '';
   const revision = requestedIn(tables, service, base);
   const image = imageOfRevision(context, service, revision, found.instances);
   const slotNodes = isGlobal(service) ? globalSlots(context, service, found, { revision, ...image }) : undefined;
@@ -129,8 +128,6 @@ function once<T>(evaluate: () => T): () => T {
   let found: { value: T } | undefined;
   return () => (found ??= { value: evaluate() }).value;
 }
-
-const revisionOfEntry = oncePer(({ record }: Entry<Service>) => revisionOf(record) ?? '');
 
 function isComplete(running: readonly InstanceView[], revision: string, replicas: number, maxUnavailable: number): boolean {
   const slots = new Set<number>();

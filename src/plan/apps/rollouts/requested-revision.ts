@@ -1,6 +1,6 @@
 // Decides which revision a service requests: that of its spec, or a later one with the same spec that `update.follow` has added. Pure.
 // Guarantees: the result depends on records alone, and the controller changes it without a write to the service.
-import { revisionOf } from '#model/apps/revision.ts';
+import { revisionOfStored } from '#model/apps/revision.ts';
 import type { Condition, Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
@@ -19,7 +19,7 @@ export function requestedRevision(
   service: Service,
   revisions: readonly ServiceRevision[],
   status?: ServiceStatus,
-  base = revisionOf(service),
+  base = revisionOfStored(service),
 ): string | undefined {
   // Without this, a broken record would start an older image on newer data.
   if (base !== undefined && status?.base_revision === base && !revisions.some(({ revision }) => revision === status.revision))
@@ -39,7 +39,7 @@ export function recordedRevisions({ revisions }: Pick<ClusterTables, 'revisions'
 }
 
 /** The same, from the tables. */
-export function requestedIn(tables: ClusterTables, service: Service, base = revisionOf(service) ?? ''): string {
+export function requestedIn(tables: ClusterTables, service: Service, base = revisionOfStored(service) ?? ''): string {
   return requestedRevision(service, recordedRevisions(tables, service.name), tables.statuses.get(service.name)?.record, base) ?? base;
 }
 

@@ -5,7 +5,6 @@
 // host names.
 import { explain } from '#model/explain/reasons.ts';
 import type { Steps } from '#plan/apps/instances/local-instances.ts';
-import { canonicalJson } from '#model/core/digest.ts';
 import type { IngressTable } from '#model/core/generated.ts';
 import { noRoute, routeErrorHeader } from '#model/ingress/route-options.ts';
 import type { AccountSource } from './basic-auth.ts';
@@ -16,6 +15,7 @@ import { desiredTls, httpsServer } from './https.ts';
 import { type CaddySnapshot, type CaddyServer, type CaddyWrite, meshProcessOf, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { type LoadedPem, loadedPems, planRouteSecrets } from './route-secrets.ts';
 import { loadedConfigOf, localAddressesIn } from '#plan/core/node/sidecar-config.ts';
+import { sameJson } from '#model/core/json.ts';
 
 /** Path of the server `photoncloud` in Caddy's configuration. */
 export const caddyServerPath = 'apps/http/servers/photoncloud';
@@ -91,7 +91,7 @@ function takenOf({ served }: Routed['mesh']): readonly string[] {
 function missingWrite({ caddy, mesh }: Routed, table: IngressTable, running: unknown): CaddyWrite | undefined {
   const server = desiredServer(table, caddy, takenOf(mesh));
   const tls = desiredTls(table, caddy, server.listen, desiredPems(table, caddy));
-  const differs = (path: string, value: unknown): boolean => canonicalJson(at(running, path)) !== canonicalJson(value);
+  const differs = (path: string, value: unknown): boolean => !sameJson(at(running, path), value);
   if (caddy.mode === 'managed' && differs('apps/tls', tls)) {
     const acmeRoots = table.https?.acme?.roots_pem;
     return { path: 'apps', value: { http: { servers: { photoncloud: server } }, ...(tls && { tls }) }, ...(acmeRoots && { acmeRoots }) };

@@ -17,6 +17,7 @@ import {
 import { applied, assignment, later, network, nodeState, running, unit } from '#plan/loops/node/testing/fixtures.ts';
 import type { Unit, UnitSpec } from '#plan/core/unit.ts';
 import { sidecarConfig, sidecarFile } from './testing/fixtures.ts';
+import { countAgainInMs } from '#plan/apps/instances/instance.ts';
 import assert from 'node:assert/strict';
 import fc from '#model/testing/fast-check.ts';
 
@@ -406,8 +407,13 @@ test('if a plan changes only with time, it has the time of the next evaluation',
       memory: memoryOf('a', { drainingSinceMs: 1_000_000 - ms }),
     };
   const again = (snapshot: NodeSnapshot): number | undefined => planAgainInMs(snapshot, localInstancesOf(snapshot));
-  assert.equal(again(drainingAt(0)), 100);
-  assert.equal(again(drainingAt(5000)), 500);
+  assert.equal(again(drainingAt(0)), 3000);
+  assert.equal(again(drainingAt(5000)), 15_000);
+  const counts = (snapshot: NodeSnapshot) => localInstancesOf(snapshot).map((work) => countAgainInMs(work, snapshot.monotonicMs));
+  assert.deepEqual(
+    [0, 5000, 20_000].flatMap((ms) => counts(drainingAt(ms))),
+    [100, 500, undefined],
+  );
   assert.equal(again(drainingAt(19_900)), 100);
   assert.equal(again(running(assignment('a'))), undefined);
 });

@@ -34,10 +34,12 @@ import { clusterTargetOf } from '#plan/install/recovery/backups.ts';
 import { backupStepsOf, basisIn, startBackups } from '#controller/install/cluster-backups.ts';
 import { createControllerMetrics } from './metrics.ts';
 import { openOwnStore } from './store/connect.ts';
+import { backupArgument, runBackupWorker } from '#controller/store/backup-worker.ts';
 
 const dayMs = 86_400_000;
 
 if (process.argv[2] === workerArgument && process.send) await import('./api/people/parser/main.ts');
+else if (process.argv[2] === backupArgument) await runMain({ name: 'photoncloud-controller', run: runBackupWorker, graceMs: 0 });
 else
   await runMain({
     name: 'photoncloud-controller',

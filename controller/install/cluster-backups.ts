@@ -1,7 +1,6 @@
 // Writes a backup of the cluster each day and after changes, keeps the last ones, and copies the newest one to a target and by a command.
 // Guarantees: a store that this controller does not trust replaces no backup. A failed step is repeated with the next check.
 import { join } from 'node:path';
-import { PhotonError } from '#model/core/errors.ts';
 import type { Controller } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -20,11 +19,13 @@ import {
 } from '#plan/install/recovery/backups.ts';
 import { keysInUse } from '#plan/secrets/master-keys.ts';
 import type { Clock, Files, Log, Store } from '#platform/ports.ts';
-import { findBeside, runProgram } from '#platform/system/exec.ts';
+import { runProgram } from '#platform/system/exec.ts';
 import { makeDirectory } from '#platform/system/files.ts';
 import { sendClusterBackup } from '#store/secrets/cluster-backups.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import type { ControllerSettings } from '#controller/config/config.ts';
+import { realpathSync } from 'node:fs';
+import { backupArgument, type BackupRequest } from '#controller/store/backup-worker.ts';
 
 type Status = NonNullable<Controller['backup']>;
 
@@ -138,7 +139,10 @@ export function basisIn(tables: ClusterTables, caIds: string[]): Omit<BackupBasi
   return { content: restoredContent(tables), caIds, keyIds, nodeIds: [...nodes.keys()], certificates };
 }
 
-/** Undefined without a CA or a state directory. Another process writes the file, so that the controller needs no memory for it. */
+/**
+ * Returns the steps of this controller; undefined without a CA or a state directory. A worker process writes the file, so that the size of
+ * the store costs the controller neither memory nor time on its event loop.
+ */
 export function backupStepsOf(
   { api, backup = {}, cluster, state_dir: stateDir }: ControllerSettings,
   { log, ...ports }: { store: Store; vault: Vault; log: Log },
@@ -146,25 +150,17 @@ export function backupStepsOf(
   if (!api || stateDir === undefined) return undefined;
   const { copy_command: command, keep = 7 } = backup;
   const dir = join(stateDir, 'backups');
-  const flags = Object.entries({
-    '--config': '/dev/null',
-    '--cluster': cluster.cluster_id,
-    '--endpoints': cluster.endpoints.join(),
-    '--ca-file': cluster.ca_file,
-    '--ca-dir': api.ca_dir,
-    '--passphrase-file': api.passphrase_file,
-  }).flatMap(([flag, value]) => (value === undefined ? [] : [flag, value]));
+  // An upgrade changes the symlink `current`.
+  const program = realpathSync(process.argv[1] ?? '');
   const env = { HOME: stateDir, XDG_STATE_HOME: stateDir };
   return {
     dir,
     keep,
     recipient: async () => (await readBackupKeys(api.ca_dir))?.recipient,
-    write: async (file, signal) => {
-      const ctl = await findBeside('photoncloud-ctl');
-      if (ctl === undefined)
-        throw new PhotonError('not_found', 'could not find photoncloud-ctl, neither beside this program nor in the PATH');
+    write: (file, signal) => {
       makeDirectory(dir);
-      return runProgram(process.execPath, [ctl, 'cluster', 'backup', file, ...flags], { env, signal });
+      const request: BackupRequest = { cluster, caDir: api.ca_dir, passphraseFile: api.passphrase_file, file };
+      return runProgram(process.execPath, [program, backupArgument], { input: JSON.stringify(request), signal });
     },
     ...(command !== undefined && { copy: (file, signal) => runProgram('sh', ['-c', command, 'copy_command', file], { env, signal }) }),
     send: (file, signal, target) => {

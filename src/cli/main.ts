@@ -8,7 +8,7 @@ import { buffer } from 'node:stream/consumers';
 import { runMain } from '#platform/program/main.ts';
 import { become, findBeside } from '#platform/system/exec.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
-import type { Terminal } from '#cli/core/context.ts';
+import type { Terminal } from '#platform/terminal.ts';
 import { runCommand } from './program.ts';
 
 /** The answer is empty if the input ends first. */

@@ -17,21 +17,15 @@ import { chooseApi, refuseOtherCluster } from './api/logins.ts';
 import { auditKeyFile, openOperatorChain } from '#cli/core/audit-key.ts';
 import { addCertCommands } from '#cli/certificates/index.ts';
 import { addClusterCommands } from '#cli/install/cluster.ts';
-import { type Context, type DirectContext, limitStore, type OutputFormat, type StoreContext, type Terminal } from '#cli/core/context.ts';
+import { type Context, type DirectContext, limitStore, type OutputFormat, type StoreContext } from '#cli/core/context.ts';
+import type { Terminal } from '#platform/terminal.ts';
 import { allKinds } from '#ops/store/kinds.ts';
 import { addAuditCommands } from '#cli/access/audit.ts';
 import { addBackupCommands } from '#cli/backups/index.ts';
 import { addAuthCommands } from '#cli/access/auth.ts';
 import { addNodeCommands } from '#cli/nodes/index.ts';
-import {
-  clusterOf,
-  configFileFor,
-  type Environment,
-  type GlobalFlags,
-  resolveSettings,
-  type Settings,
-  stateDirectory,
-} from '#cli/core/options.ts';
+import { clusterOf, configFileFor, type Environment, type GlobalFlags, resolveSettings, type Settings } from '#cli/core/options.ts';
+import { stateDirectory } from '#platform/user-directories.ts';
 import { addStoreCommands, explainDenied } from '#cli/store/index.ts';
 import type { Action, ActionWith, DirectAction, StoreAction } from '#cli/core/command.ts';
 import { addAlertCommands } from '#cli/explain/alert.ts';
@@ -49,7 +43,8 @@ import { addGetCommand } from '#cli/records/get.ts';
 import { addGrantCommands } from '#cli/grants/grant.ts';
 import { addImageCommands } from '#cli/images/image.ts';
 import { addInitCommand } from '#cli/install/init.ts';
-import { addInstallCommands, type InstallHost } from '#cli/install/install.ts';
+import { addInstallCommands } from '#cli/install/install.ts';
+import type { InstallHost } from '#install/context.ts';
 import { addLoginCommands } from '#cli/access/login.ts';
 import { addMeshCommands } from '#cli/network/mesh.ts';
 import { addPolicyCommands } from '#cli/network/policy.ts';
@@ -82,6 +77,8 @@ import { directOperations } from '#cli/core/operations.ts';
 import { storeInspector } from '#cli/core/store-inspector.ts';
 import { explainRefusal } from '#cli/core/connection-diagnosis.ts';
 import { addDevCommand } from '#cli/dev/command.ts';
+import { readKeys } from '#cli/backups/target.ts';
+import { showWait } from './output/wait.ts';
 
 const outputs: OutputFormat[] = ['table', 'wide', 'json', 'yaml'];
 
@@ -244,12 +241,14 @@ function runners(host: Host, open: Open, ran: (code: number) => void): { action:
   return { action: Object.assign(action, { direct }), storeAction };
 }
 
-function installHostOf(host: Host, open: Open, ran: (code: number) => void): InstallHost {
+function installHostOf(host: Host, open: Open, ran: (code: number) => void): InstallHost & { ran: typeof ran } {
   return {
     ...host,
     ran,
     open: (flags, other) => open(flags, { ...host, ...other }),
     execute: (other) => execute({ ...host, ...other, isDirect: true }, open),
+    readTargetKeys: (given, input) => readKeys(host, given, input),
+    showWait: (endpoints, ...wait) => showWait({ clock: systemClock, endpoints, output: 'table', terminal: host.terminal }, ...wait),
   };
 }
 

@@ -3,7 +3,8 @@ import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
 import type { Action } from '#cli/core/command.ts';
 import { printResult } from '#cli/output/result.ts';
-import { renderTable, visible } from '#cli/output/table.ts';
+import { renderTable } from '#cli/output/table.ts';
+import { visible } from '#platform/terminal.ts';
 
 export function addAuthCommands(program: Command, action: Action): void {
   const group = program.command('auth').description('show your roles, and what they allow');

@@ -9,9 +9,11 @@ import { describeRoles } from '#plan/access/credentials.ts';
 import { diskFiles, makeDirectory } from '#platform/system/files.ts';
 import { type Action, collect, durationFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { type Environment, stateDirectory } from '#cli/core/options.ts';
+import type { Environment } from '#cli/core/options.ts';
+import { stateDirectory } from '#platform/user-directories.ts';
 import { printResult } from '#cli/output/result.ts';
-import { renderTable, visible } from '#cli/output/table.ts';
+import { renderTable } from '#cli/output/table.ts';
+import { visible } from '#platform/terminal.ts';
 
 const groups = {
   token: { about: 'manage API tokens for pipelines', list: 'listApiTokens', verb: 'revoke', end: 'revokeApiToken', done: 'revoked' },

@@ -3,7 +3,7 @@ import { type DeviceLogin, type DeviceSession, type LoginMethods, loginPaths } f
 import { PhotonError } from '#model/core/errors.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { LoginHost } from '#cli/access/login.ts';
-import { visible } from '#cli/output/table.ts';
+import { visible } from '#platform/terminal.ts';
 import type { Connection } from './connection.ts';
 
 /** Returns the secret of a session; undefined if the cluster has no provider. */

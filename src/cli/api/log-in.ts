@@ -7,7 +7,7 @@ import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import { parseSecret } from '#plan/access/credentials.ts';
 import { confirm } from '#cli/output/host-access.ts';
 import { type GlobalFlags, resolveSettings, timeoutOf } from '#cli/core/options.ts';
-import { visible } from '#cli/output/table.ts';
+import { visible } from '#platform/terminal.ts';
 import type { LoginHost } from '#cli/access/login.ts';
 import { Connection, readText } from './connection.ts';
 import { logInByDevice } from './device-login.ts';

@@ -12,7 +12,8 @@ import { describeDifference } from '#ops/store/differences.ts';
 import { readCanaryCalls } from '#cli/output/canary.ts';
 import { ageOf, programOf, stateCell } from '#cli/output/columns.ts';
 import { printResult, printsData } from '#cli/output/result.ts';
-import { renderTable, visible } from '#cli/output/table.ts';
+import { renderTable } from '#cli/output/table.ts';
+import { visible } from '#platform/terminal.ts';
 import { showWaitWithOutput } from '#cli/logs/last-output.ts';
 
 export function addRolloutCommands(program: Command, anyAction: Action): void {

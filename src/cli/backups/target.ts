@@ -5,7 +5,8 @@ import { type NewStorage, storageOf } from '#plan/backups/targets.ts';
 import { type Action, idArgument, wholeNumber } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printResult } from '#cli/output/result.ts';
-import { renderTable, visible } from '#cli/output/table.ts';
+import { renderTable } from '#cli/output/table.ts';
+import { visible } from '#platform/terminal.ts';
 
 const staysOnNode =
   '\nUnless all nodes mount this directory, backups stay on the node that made them, also if the data moves.\nA directory is no protection against an intruder: root on a node can delete its backups. Use S3 or SFTP for that.';

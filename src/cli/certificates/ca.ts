@@ -7,7 +7,7 @@ import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import type { Context, DirectContext } from '#cli/core/context.ts';
 import { ageOf } from '#cli/output/columns.ts';
 import { printResult, printWarnings } from '#cli/output/result.ts';
-import { visible } from '#cli/output/table.ts';
+import { visible } from '#platform/terminal.ts';
 import { type CaOptions, type Generation, nextGeneration, recordFirstKeys, recordGeneration } from './ca-generation.ts';
 
 /** Creates the first CA of a cluster. */

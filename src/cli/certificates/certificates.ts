@@ -11,7 +11,8 @@ import type { InventoryEntry } from '#plan/certificates/inventory.ts';
 import type { Context } from '#cli/core/context.ts';
 import { ageOf, stateCell, untilOf } from '#cli/output/columns.ts';
 import { follow, printResult, printWarnings } from '#cli/output/result.ts';
-import { type Cell, paint, renderTable, visible } from '#cli/output/table.ts';
+import { type Cell, renderTable } from '#cli/output/table.ts';
+import { paint, visible } from '#platform/terminal.ts';
 
 function resultOf<R>(context: Context, operation: AsyncGenerator<WarningEvent, R>): Promise<R> {
   return follow(operation, ({ message }) => printWarnings(context, { warnings: [message] }));

@@ -13,7 +13,8 @@ import { parseKey, prefixOf } from '#model/core/keys.ts';
 import { isUsable, secretName } from '#model/secrets/secrets.ts';
 import { chooseApi } from '#cli/api/logins.ts';
 import type { Context, StoreContext } from '#cli/core/context.ts';
-import { cacheDirectory, clusterOf, type Environment, type GlobalFlags, resolveSettings } from '#cli/core/options.ts';
+import { cacheDirectory } from '#platform/user-directories.ts';
+import { clusterOf, type Environment, type GlobalFlags, resolveSettings } from '#cli/core/options.ts';
 import type { Records } from './line.ts';
 
 export interface Openers {

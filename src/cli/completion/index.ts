@@ -1,6 +1,6 @@
 // Command line definitions of `completion`, and of the hidden command that its scripts call.
 import { Argument, type Command } from '@commander-js/extra-typings';
-import type { Terminal } from '#cli/core/context.ts';
+import type { Terminal } from '#platform/terminal.ts';
 import type { Environment, GlobalFlags } from '#cli/core/options.ts';
 import { idsOf, type Openers } from './ids.ts';
 import { continuationOf } from './line.ts';

@@ -4,7 +4,8 @@
 import { join } from 'node:path';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { AuditChain, AuditChainOptions } from '#store/audit/chain.ts';
-import { type Environment, stateDirectory } from './options.ts';
+import type { Environment } from './options.ts';
+import { stateDirectory } from '#platform/user-directories.ts';
 
 /** The file with the operator's audit key for a cluster. */
 export function auditKeyFile(env: Environment, clusterId: string): string {

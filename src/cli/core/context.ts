@@ -4,26 +4,15 @@ import type { WebSocket } from 'ws';
 import type { Clock, Random, Store } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { AgentsContext, ChannelsContext } from '#ops/core/agents.ts';
-import type { SecretsContext } from '#ops/core/secret-values.ts';
 import type { KeysContext } from '#ops/secrets/master-key.ts';
 import type { FormatExceptions } from '#store/format-guard.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { explainDeniedWrite } from '#ops/store/write-access.ts';
 import type { Operations } from './operations.ts';
+import type { Terminal } from '#platform/terminal.ts';
+import type { InstallContext } from '#install/context.ts';
 
 export type OutputFormat = 'table' | 'wide' | 'json' | 'yaml';
-
-export interface Terminal {
-  out: (text: string) => void;
-  err: (text: string) => void;
-  /** Prints a question and returns the typed line; absent if no person can answer. A secret is not shown. */
-  ask?: (question: string, isSecret?: boolean) => Promise<string>;
-  /** Stdout is a terminal on which progress can be drawn in place. */
-  interactive: boolean;
-  colour: boolean;
-  columns: number;
-  rows: number;
-}
 
 /** For commands that work on the whole store instead of one cluster. */
 export interface StoreContext {
@@ -44,14 +33,9 @@ export interface Context extends Omit<StoreContext, 'store' | 'connection'>, Cha
 }
 
 /** For commands that need the store itself. */
-export interface DirectContext extends StoreContext, AgentsContext<WebSocket>, SecretsContext, KeysContext {
+export interface DirectContext extends InstallContext, StoreContext, AgentsContext<WebSocket>, KeysContext {
   ops: Operations;
-  /** The same context over another connection. The caller must close its `audit` and `store`. */
-  over: (connection: StoreOptions, exceptions?: FormatExceptions) => DirectContext;
-  /** The current configuration file, or the default path if there is none. */
-  configFile: string;
-  /** Saves the store's endpoints that the controllers report, for later commands. */
-  learnEndpoints?: (context: DirectContext) => Promise<void>;
+  over(connection: StoreOptions, exceptions?: FormatExceptions): DirectContext;
 }
 
 /** Limits the duration of each call. Watches have no limit. */

@@ -7,7 +7,8 @@ import type { OpContext } from '#ops/core/context.ts';
 import { entryOf, listKind } from '#ops/store/read.ts';
 import { reportedEndpoints } from '#plan/store/reported-endpoints.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { type Environment, type GlobalFlags, type Settings, stateDirectory } from './options.ts';
+import type { Environment, GlobalFlags, Settings } from './options.ts';
+import { stateDirectory } from '#platform/user-directories.ts';
 
 export interface LearnedEndpoints {
   endpoints: string[];

@@ -105,16 +105,6 @@ export function ownConfigFile(env: Environment): string {
   return join(env['XDG_CONFIG_HOME'] || join(env['HOME'] || homedir(), '.config'), 'photoncloud/config.toml');
 }
 
-/** The directory of files that this program keeps for its next runs. */
-export function stateDirectory(env: Environment): string {
-  return join(env['XDG_STATE_HOME'] || join(env['HOME'] || homedir(), '.local/state'), 'photoncloud');
-}
-
-/** The directory of files that may be deleted at any time. */
-export function cacheDirectory(env: Environment): string {
-  return join(env['XDG_CACHE_HOME'] || join(env['HOME'] || homedir(), '.cache'), 'photoncloud');
-}
-
 /** The current configuration file, or the default path if there is none. */
 export function configFileFor(flags: GlobalFlags, env: Environment): string {
   return configFile(flags, env) ?? ownConfigFile(env);

@@ -4,18 +4,18 @@
 // this user.
 import { existsSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
-import path from 'node:path';
 import { readTable } from '#platform/config.ts';
 import { diskFiles, makeDirectory } from '#platform/system/files.ts';
 import { findProgram } from '#platform/system/exec.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
-import type { Terminal } from '#cli/core/context.ts';
+import type { Terminal } from '#platform/terminal.ts';
 import { linkToPrint } from '#cli/access/credentials.ts';
 import { host, type Ports, reservePorts } from './ports.ts';
 import { Machine } from '#install/store/processes.ts';
 import type { GlobalFlags } from '#cli/core/options.ts';
+import path from 'node:path';
 
 export interface DevOptions {
   dir: string;

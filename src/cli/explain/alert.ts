@@ -4,7 +4,8 @@ import { exitCodes } from '#model/core/errors.ts';
 import { type Action, collect, durationFlag, idArgument } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { follow, printResult } from '#cli/output/result.ts';
-import { renderTable, visible } from '#cli/output/table.ts';
+import { renderTable } from '#cli/output/table.ts';
+import { visible } from '#platform/terminal.ts';
 
 export function addAlertCommands(program: Command, action: Action, stdin: () => Promise<Uint8Array>): void {
   const group = program.command('alert').description('send problems to a webhook or by e-mail');

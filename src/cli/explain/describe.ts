@@ -11,7 +11,7 @@ import { type Action, splitKind } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { ageOf, readyCell, statusText } from '#cli/output/columns.ts';
 import { printResult, renderData } from '#cli/output/result.ts';
-import { paint, visible } from '#cli/output/table.ts';
+import { paint, visible } from '#platform/terminal.ts';
 import { renderRecords, viewOf } from '#cli/output/view.ts';
 
 /** Adds `describe`. */

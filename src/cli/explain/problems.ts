@@ -4,7 +4,7 @@ import { exitCodes } from '#model/core/errors.ts';
 import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
 import type { Action } from '#cli/core/command.ts';
 import { printResult } from '#cli/output/result.ts';
-import { paint, visible } from '#cli/output/table.ts';
+import { paint, visible } from '#platform/terminal.ts';
 
 const tones = { critical: 'bad', warning: 'warn', notice: 'dim' } as const;
 

@@ -10,7 +10,7 @@ import { version } from '#platform/version.ts';
 import type { Action } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printResult } from '#cli/output/result.ts';
-import { paint, visible } from '#cli/output/table.ts';
+import { paint, visible } from '#platform/terminal.ts';
 import { renderRecords } from '#cli/output/view.ts';
 import { problemText } from './problems.ts';
 

@@ -12,7 +12,7 @@ import type { Context } from '#cli/core/context.ts';
 import { readCanaryCalls } from '#cli/output/canary.ts';
 import { ageOf } from '#cli/output/columns.ts';
 import { printResult } from '#cli/output/result.ts';
-import { paint, visible } from '#cli/output/table.ts';
+import { paint, visible } from '#platform/terminal.ts';
 import { printLastOutput } from '#cli/logs/last-output.ts';
 
 /** Adds `why`. */

@@ -9,7 +9,8 @@ import type { Context } from '#cli/core/context.ts';
 import { allowFlag, confirm, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
 import { grantColumns } from '#cli/output/columns.ts';
 import { printResult } from '#cli/output/result.ts';
-import { type Cell, renderTable, type Tone } from '#cli/output/table.ts';
+import type { Tone } from '#platform/terminal.ts';
+import { type Cell, renderTable } from '#cli/output/table.ts';
 import { exitCodeOf, printDeleted, printWritten } from '#cli/output/written.ts';
 import { idOf } from '#ops/store/kinds.ts';
 

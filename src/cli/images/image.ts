@@ -6,7 +6,7 @@ import { withLocalDocker } from './local-docker.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { follow, printResult, progressContext } from '#cli/output/result.ts';
 import { printStackEvent } from '#cli/output/stack.ts';
-import { visible } from '#cli/output/table.ts';
+import { visible } from '#platform/terminal.ts';
 
 export function addImageCommands(program: Command, action: Action, env: Environment): void {
   program

@@ -4,7 +4,8 @@ import { exitCodes } from '#model/core/errors.ts';
 import { loginTitle } from '#ops/images/registries.ts';
 import type { Action } from '#cli/core/command.ts';
 import { printResult } from '#cli/output/result.ts';
-import { renderTable, visible } from '#cli/output/table.ts';
+import { renderTable } from '#cli/output/table.ts';
+import { visible } from '#platform/terminal.ts';
 
 export function addRegistryCommands(program: Command, action: Action, stdin: () => Promise<Uint8Array>): void {
   const group = program.command('registry').description('manage logins for private registries');

@@ -8,6 +8,8 @@ import { addSealCommands } from '#cli/secrets/master-key.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { printResult } from '#cli/output/result.ts';
 import type { CaPlace } from '#install/backup/backup.ts';
+import type { Reconnected } from '#install/recovery/reconnect-cluster.ts';
+import type { DirectContext } from '#cli/core/context.ts';
 
 const sshUser = ['--ssh-user <user>', 'user for SSH on nodes that `node add` did not add from here'] as const;
 
@@ -31,16 +33,35 @@ export function addClusterCommands(program: Command, action: Action, env: Enviro
     .option('--target <name>', 'also save it in this target for backups')
     .option('--passphrase-file <file>', 'with --ca-dir: file with the passphrase of the CA keys (PHOTONCLOUD_CA_PASSPHRASE)')
     .action(
-      action.direct(async (context, file, options) =>
-        (await import('#install/backup/backup.ts')).backUp(context, { file, target: options.target }, await placeOf(options)),
-      ),
+      action.direct(async (context, file, options) => {
+        const written = await (await import('#install/backup/backup.ts')).backUp(
+          context,
+          { file, target: options.target },
+          await placeOf(options),
+        );
+        printResult(context, written, ({ file: name, read_command: command, target }) => {
+          context.terminal.out(`wrote ${name}: the store and the keys, encrypted for the recovery key\n`);
+          if (command !== undefined)
+            context.terminal.out(`saved it in the target ${target}. To read it without the cluster: ${command} >${name}\n`);
+        });
+        return exitCodes.done;
+      }),
     );
   withCa('recovery-key', 'replace the key that decrypts new backups, and print it once').action(
-    action.direct(async (context, options) =>
-      (await import('#install/backup/backup.ts')).replaceRecoveryKey(context, await placeOf(options)),
-    ),
+    action.direct(async (context, options) => {
+      const { recoveryKeyText } = await import('#install/backup/backup-file.ts');
+      await (await import('#install/backup/backup.ts')).replaceRecoveryKey(context, await placeOf(options), (key) =>
+        printResult(context, key, () => context.terminal.out(recoveryKeyText(key.recovery_key))),
+      );
+      context.terminal.err('The controllers write a backup for this key within five minutes. Earlier backups need the previous key.\n');
+      return exitCodes.done;
+    }),
   );
   addSealCommands(cluster, action, stdin);
+  addRestoreCommands(cluster, action, env);
+}
+
+function addRestoreCommands(cluster: Command, action: Action, env: Environment): void {
   cluster
     .command('reconnect')
     .description('point all nodes at the first machine over SSH, after a restore or a change of its address')
@@ -49,7 +70,10 @@ export function addClusterCommands(program: Command, action: Action, env: Enviro
     .option(...sshUser)
     .action(
       action.direct(async (context, hosts, options) =>
-        (await import('#install/recovery/reconnect-cluster.ts')).reconnect(context, hosts, { ...options, env }),
+        printReconnected(
+          context,
+          await (await import('#install/recovery/reconnect-cluster.ts')).reconnect(context, hosts, { ...options, env }),
+        ),
       ),
     );
   cluster
@@ -69,3 +93,20 @@ function ipAddress(text: string): string {
   if (isIPv4(text)) return text;
   throw new InvalidArgumentError('Expected an IPv4 address.');
 }
+
+function printReconnected(context: DirectContext, { ip, isRestore, result, stepBehindNat }: Reconnected): number {
+  const { err, out } = context.terminal;
+  printResult(context, result, ({ frozen, nodes, risks }) => {
+    out(nodes.map((id) => `node/${id} uses ${ip}\n`).join(''));
+    if (isRestore) out(frozen ? frozenText(risks) : 'The nodes run only what the backup knows: the cluster continues.\n');
+  });
+  if (result.failed.length === 0) return exitCodes.done;
+  err(`Could not reconnect ${result.failed.join(', ')}. To continue, run the same command again.\n`);
+  if (stepBehindNat !== undefined) err(`On a node behind NAT, first run as root:\n  ${stepBehindNat}\n`);
+  return exitCodes.failed;
+}
+
+const frozenText = (risks: readonly string[]): string => `
+The cluster stays frozen, and its apps continue:
+${risks.map((risk) => `  ${risk}\n`).join('')}Apply again what you want to keep (docs/backup.md). Then, to stop the rest: photoncloud-ctl cluster confirm-restore
+`;

@@ -4,26 +4,16 @@ import { PhotonError } from '#model/core/errors.ts';
 import { installPaths } from '#model/install/installation.ts';
 import { parseBackupKeys } from '#pki/ca/recovery-file.ts';
 import type { DirectAction } from '#cli/core/command.ts';
-import type { DirectContext, Terminal } from '#cli/core/context.ts';
-import type { Environment, GlobalFlags } from '#cli/core/options.ts';
+import type { GlobalFlags } from '#cli/core/options.ts';
 import { defaultWireguardRange } from '#model/network/wireguard.ts';
 import type { Peer } from '#model/core/generated.ts';
+import type { InstallHost } from '#install/context.ts';
+import { printExport } from '#cli/store/transfer.ts';
 
-/** What these commands get from the program. */
-export interface InstallHost {
-  env: Environment;
-  terminal: Terminal;
-  signal: AbortSignal;
-  stdin: () => Promise<Uint8Array>;
-  /** Connects to a cluster. The caller must close its `store`. */
-  open: (flags: GlobalFlags, other: { env: Environment; terminal: Terminal }) => Promise<DirectContext>;
-  /** Gets the exit code. */
-  ran: (code: number) => void;
-  /** Runs another command line in this process. */
-  execute: (other: { args: readonly string[]; env: Environment; terminal: Terminal }) => Promise<number>;
-}
+/** What these commands get from the program. `ran` gets the exit code. */
+type Host = InstallHost & { ran: (code: number) => void };
 
-export function addInstallCommands(program: Command<[], GlobalFlags>, host: InstallHost, action: DirectAction): void {
+export function addInstallCommands(program: Command<[], GlobalFlags>, host: Host, action: DirectAction): void {
   const { ran } = host;
   program
     .command('install')
@@ -82,7 +72,7 @@ function refuseConnectionFlags(program: Command<[], GlobalFlags>): void {
     });
 }
 
-function addMachineCommands(program: Command<[], GlobalFlags>, host: InstallHost, action: DirectAction): void {
+function addMachineCommands(program: Command<[], GlobalFlags>, host: Host, action: DirectAction): void {
   const { ran } = host;
   const machine = program.command('machine', { hidden: true }).description('steps that packages and SSH run as root');
   machine
@@ -95,7 +85,7 @@ function addMachineCommands(program: Command<[], GlobalFlags>, host: InstallHost
     .description("export the store, with the CA of this machine's controller")
     .action(
       action(
-        async (context, file) => (await exporting()).exportWithCa(context, file),
+        async (context, file) => printExport(context, file, await (await exporting()).exportWithCa(context, file)),
         async (_file) => (await exporting()).controllerStore(),
       ),
     );

@@ -1,8 +1,12 @@
 // Command line definition of `upgrade`, which loads on demand.
 import { type Command, Option } from '@commander-js/extra-typings';
-import { PhotonError } from '#model/core/errors.ts';
+import { PhotonError, exitCodes } from '#model/core/errors.ts';
 import type { DirectAction } from '#cli/core/command.ts';
 import type { Environment } from '#cli/core/options.ts';
+import { count } from '#model/core/count.ts';
+import type { Upgraded } from '#install/upgrade/upgrade.ts';
+import type { DirectContext } from '#cli/core/context.ts';
+import { printResult } from '#cli/output/result.ts';
 
 export function addUpgradeCommand(program: Command, action: DirectAction, env: Environment): void {
   program
@@ -18,7 +22,27 @@ export function addUpgradeCommand(program: Command, action: DirectAction, env: E
           throw new PhotonError('invalid_argument', 'upgrade needs either packages, or --rollback, or --finish');
         const commands = await import('#install/upgrade/upgrade.ts');
         const run = { ...context, env, sshUser };
-        return finish ? commands.finish(run) : rollback ? commands.rollback(run) : commands.upgrade(run, files);
+        const { out } = context.terminal;
+        if (finish)
+          printResult(context, await commands.finish(run), ({ changed, format }) =>
+            out(`The cluster ${changed ? 'now' : 'already'} has format ${format}.\n`),
+          );
+        else if (rollback)
+          printResult(context, await commands.rollback(run), ({ switched }) =>
+            out(`${count(switched.length, 'machine')} returned to the previous release.\n`),
+          );
+        else printUpgraded(context, await commands.upgrade(run, files));
+        return exitCodes.done;
       }),
     );
+}
+
+function printUpgraded(context: DirectContext, { format, result, version }: Upgraded): void {
+  printResult(context, result, () => {
+    context.terminal.out(`All machines run PhotonCloud ${version}.\n`);
+    if (result.may_finish)
+      context.terminal.out(`The cluster keeps format ${format}. Next:
+  photoncloud-ctl upgrade --finish     raise the format, for good
+  photoncloud-ctl upgrade --rollback   return to the previous release\n`);
+  });
 }

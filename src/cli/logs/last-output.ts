@@ -3,8 +3,8 @@ import { asPhotonError } from '#model/core/errors.ts';
 import type { PlacedInstance } from '#ops/core/agents.ts';
 import type { LastOutput } from '#ops/explain/last-output.ts';
 import type { Wait } from '#ops/store/wait-rows.ts';
-import type { Context, Terminal } from '#cli/core/context.ts';
-import { visible } from '#cli/output/table.ts';
+import type { Context } from '#cli/core/context.ts';
+import { type Terminal, visible } from '#platform/terminal.ts';
 import { showWait } from '#cli/output/wait.ts';
 import { safe } from './print.ts';
 

@@ -6,7 +6,7 @@ import type { PlacedInstance } from '#ops/core/agents.ts';
 import type { LogEvent, OutputEvent } from '#ops/logs/merger.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printEvent } from '#cli/output/result.ts';
-import { visible } from '#cli/output/table.ts';
+import { visible } from '#platform/terminal.ts';
 import { printStoreEvent } from '#cli/output/wait.ts';
 
 const colours = ['cyan', 'yellow', 'green', 'magenta', 'blue', 'greenBright', 'cyanBright', 'magentaBright'] as const;

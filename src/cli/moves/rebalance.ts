@@ -7,7 +7,8 @@ import { slotsOf } from '#plan/volumes/rebalance-step.ts';
 import { type Action, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printResult } from '#cli/output/result.ts';
-import { renderTable, visible } from '#cli/output/table.ts';
+import { renderTable } from '#cli/output/table.ts';
+import { visible } from '#platform/terminal.ts';
 import { showWait } from '#cli/output/wait.ts';
 import { bandwidthFlag, deleteAfterFlag, moveInputOf, pathsFlag } from './volume-move.ts';
 

@@ -13,6 +13,7 @@ import { printChange, printResult, printWarnings } from '#cli/output/result.ts';
 import { printDocuments } from '#cli/output/view.ts';
 import { recordOfDocument } from '#ops/store/read.ts';
 import { shownMachines } from '#plan/nodes/waiting-machines.ts';
+import type { AddedNode } from '#install/installer/add-nodes.ts';
 
 const parseList = (text: string): string[] => text.split(',').map((part) => part.trim());
 
@@ -44,7 +45,7 @@ export function addJoinCommands(node: Command, action: Action, env: Environment,
     .option('-y, --yes', 'install missing packages without asking', false)
     .action(
       action.direct(async (context, hosts, options) =>
-        (await import('#install/installer/add-nodes.ts')).addNodes(context, hosts, { ...options, env }),
+        printAdded(context, await (await import('#install/installer/add-nodes.ts')).addNodes(context, hosts, { ...options, env })),
       ),
     );
   const token = node.command('token').description('manage join tokens');
@@ -88,6 +89,15 @@ export function addJoinCommands(node: Command, action: Action, env: Environment,
         return exitCodes.done;
       }),
     );
+}
+
+function printAdded(context: Context, results: readonly AddedNode[]): number {
+  printResult(context, results, () => {
+    for (const { added, node_id: id } of results) if (added) context.terminal.out(`node/${id} is active\n`);
+  });
+  if (results.every(({ added }) => added)) return exitCodes.done;
+  context.terminal.err('To continue, run the same command again.\n');
+  return exitCodes.failed;
 }
 
 async function create(context: Context, options: TokenOptions): Promise<number> {

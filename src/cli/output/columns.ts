@@ -6,7 +6,6 @@ import { appAddrOf, intentOf, nodeStateOf } from '#model/nodes/defaults.ts';
 import { calledProtocolOf, extraPortsOf } from '#model/network/ports.ts';
 import { meshModeOf } from '#model/network/defaults.ts';
 import { runOf } from '#model/apps/run.ts';
-import type * as t from '#model/core/generated.ts';
 import type { AnyRecord, Kind, RecordByKind } from '#model/core/kinds.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { statedAccessOf } from '#plan/network/policies/access-policy.ts';
@@ -17,7 +16,9 @@ import type { Problem } from '#model/core/problem.ts';
 import { routeText } from '#model/ingress/routes.ts';
 import type { ListedRecord } from '#ops/records/get.ts';
 import { recordOfDocument } from '#ops/store/read.ts';
-import { type Cell, cut, type Tone } from './table.ts';
+import { type Cell, cut } from './table.ts';
+import type { Tone } from '#platform/terminal.ts';
+import type * as t from '#model/core/generated.ts';
 
 /** Data from other records that a table shows. */
 export interface View {

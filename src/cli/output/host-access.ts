@@ -6,7 +6,8 @@ import { PhotonError } from '#model/core/errors.ts';
 import { type AccessRequest, type Consent, GrantNeeded } from '#ops/write/grant-requests.ts';
 import { revealVariables } from '#ops/secrets/variables.ts';
 import { describeHostAccess, describeSecret, escapeInvisible } from '#plan/grants/describe-access.ts';
-import type { Context, Terminal } from '#cli/core/context.ts';
+import type { Context } from '#cli/core/context.ts';
+import type { Terminal } from '#platform/terminal.ts';
 
 /** `--allow-host-access`. */
 export function allowFlag() {

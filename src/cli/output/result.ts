@@ -2,7 +2,7 @@
 import { stringify } from 'yaml';
 import type { Changed } from '#ops/store/change.ts';
 import type { Context, StoreContext } from '#cli/core/context.ts';
-import { visible } from './table.ts';
+import { visible } from '#platform/terminal.ts';
 
 /** Prints a result as JSON or YAML, or calls `print` to show it to people. Await the call if `print` is asynchronous. */
 export function printResult<R, P>(
@@ -47,7 +47,7 @@ export async function follow<E, R>(operation: AsyncGenerator<E, R>, print: (even
 }
 
 /** Sends progress to stderr if stdout is JSON or YAML. */
-export function progressContext(context: Context): Context {
+export function progressContext<C extends Pick<Context, 'output' | 'terminal'>>(context: C): C {
   const { terminal } = context;
   if (!printsData(context)) return context;
   return { ...context, terminal: { ...terminal, out: terminal.err, interactive: false, colour: false } };

@@ -5,9 +5,8 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { PlannedChange } from '#ops/write/change.ts';
 import type { StackEvent } from '#ops/stacks/events.ts';
 import type { ServiceState } from '#ops/stacks/state.ts';
-import type { Terminal } from '#cli/core/context.ts';
+import { type Terminal, visible } from '#platform/terminal.ts';
 import { follow } from './result.ts';
-import { visible } from './table.ts';
 import { printChanges, printDeleteWarnings, printDone, printWriteErrors } from './written.ts';
 
 /** People see only the changes of services and grants: policies follow from them. */

@@ -1,7 +1,5 @@
 // Formats tables with aligned columns, and with coloured states on a terminal.
-import { styleText } from 'node:util';
-
-export type Tone = 'good' | 'warn' | 'bad' | 'dim';
+import { paint, type Tone, visible } from '#platform/terminal.ts';
 
 /** A table cell. Control characters are escaped, so that a record can't move the cursor. */
 export interface Cell {
@@ -9,21 +7,9 @@ export interface Cell {
   tone?: Tone;
 }
 
-const colours = { good: 'green', warn: 'yellow', bad: 'red', dim: 'gray' } as const;
-
-/** Escapes control characters. */
-export function visible(text: string): string {
-  // oxlint-disable-next-line no-control-regex -- control characters are what this is about
-  return text.replaceAll(/[\u0000-\u001f\u007f-\u009f\u2028\u2029]/g, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
-}
-
 /** Shortens a text to a width, and marks the cut with `…`. */
 export function cut(text: string, width: number): string {
   return text.length > width ? `${text.slice(0, Math.max(0, width - 1))}…` : text;
-}
-
-export function paint(text: string, tone: Tone | undefined, colour: boolean): string {
-  return colour && tone ? styleText(colours[tone], text, { validateStream: false }) : text;
 }
 
 /**

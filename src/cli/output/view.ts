@@ -5,7 +5,8 @@ import { parseKey } from '#model/core/keys.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import type { ListedRecord } from '#ops/records/get.ts';
 import { recordOfDocument } from '#ops/store/read.ts';
-import type { Context, Terminal } from '#cli/core/context.ts';
+import type { Context } from '#cli/core/context.ts';
+import type { Terminal } from '#platform/terminal.ts';
 import { type TableRecord, tableOf, type View } from './columns.ts';
 import { type Cell, renderTable } from './table.ts';
 

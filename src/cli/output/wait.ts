@@ -6,9 +6,10 @@ import { adviceOn } from '#model/explain/advice.ts';
 import type { StoreEvent } from '#ops/core/stream.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import type { Wait, WaitResult } from '#ops/store/wait-rows.ts';
-import type { Context, Terminal } from '#cli/core/context.ts';
+import type { Context } from '#cli/core/context.ts';
+import { type Terminal, paint, visible } from '#platform/terminal.ts';
 import { follow, progressContext } from './result.ts';
-import { cut, paint, visible } from './table.ts';
+import { cut } from './table.ts';
 
 const redrawMs = 1000;
 
@@ -19,14 +20,18 @@ const codes: Record<WaitResult['outcome'], number> = {
   interrupted: exitCodes.interrupted,
 };
 
-export function printStoreEvent({ terminal, endpoints }: Context, { reachable }: StoreEvent): void {
+export function printStoreEvent({ terminal, endpoints }: Pick<Context, 'terminal' | 'endpoints'>, { reachable }: StoreEvent): void {
   terminal.err(
     `the store${endpoints.length > 0 ? ` at ${endpoints.join(', ')}` : ''} ${reachable ? 'answers again' : 'does not answer; waiting for it'}\n`,
   );
 }
 
 /** Shows a wait until its end, and returns its exit code. `timeoutMs` is only for the message. */
-export async function showWait(context: Context, wait: Wait, timeoutMs: number): Promise<number> {
+export async function showWait(
+  context: Pick<Context, 'clock' | 'endpoints' | 'output' | 'terminal'>,
+  wait: Wait,
+  timeoutMs: number,
+): Promise<number> {
   const { clock, endpoints, terminal } = progressContext(context);
   const board = new Board(terminal, clock);
   const ticking = terminal.interactive ? tick(clock, () => board.redraw()) : undefined;

@@ -5,10 +5,10 @@ import type { PlannedChange, Verdict } from '#ops/write/change.ts';
 import type { Preview } from '#ops/write/preview.ts';
 import { describeDifference } from '#ops/store/differences.ts';
 import type { Written } from '#ops/store/written.ts';
-import type { Context, Terminal } from '#cli/core/context.ts';
+import type { Context } from '#cli/core/context.ts';
+import { type Terminal, paint, type Tone, visible } from '#platform/terminal.ts';
 import { printRequests } from './host-access.ts';
 import { printResult } from './result.ts';
-import { paint, type Tone, visible } from './table.ts';
 
 /** `service/web`, or `cluster`. */
 export function recordName({ kind, id }: Pick<Written, 'kind' | 'id'>): string {

@@ -7,7 +7,7 @@ import { type Action, durationFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { confirm } from '#cli/output/host-access.ts';
 import { printResult, printWarnings } from '#cli/output/result.ts';
-import { visible } from '#cli/output/table.ts';
+import { visible } from '#platform/terminal.ts';
 import { showWait } from '#cli/output/wait.ts';
 import type { RollingReboot } from '#model/core/generated.ts';
 import type { RebootInput } from '#ops/reboots/reboot.ts';

@@ -12,7 +12,7 @@ import type { Context } from '#cli/core/context.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { printResult, renderData } from '#cli/output/result.ts';
-import { visible } from '#cli/output/table.ts';
+import { visible } from '#platform/terminal.ts';
 import { recordName } from '#cli/output/written.ts';
 
 /** Adds `edit`; the editor is that of VISUAL or EDITOR. */

@@ -8,7 +8,7 @@ import { shareCount, sharesNeeded } from '#plan/secrets/shares.ts';
 import type { Action } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { follow, printResult, printWarnings } from '#cli/output/result.ts';
-import { visible } from '#cli/output/table.ts';
+import { visible } from '#platform/terminal.ts';
 
 const keyIsLost = ['--key-is-lost', 'continue without the previous key: every secret must be set again', false] as const;
 const keyIsStolen = [

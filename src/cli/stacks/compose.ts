@@ -2,7 +2,7 @@
 import { type Command, Option } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
 import { collect } from '#cli/core/command.ts';
-import type { Terminal } from '#cli/core/context.ts';
+import type { Terminal } from '#platform/terminal.ts';
 import type { Environment, GlobalFlags } from '#cli/core/options.ts';
 import { printResult, renderData } from '#cli/output/result.ts';
 import { followCompose } from '#cli/output/stack.ts';

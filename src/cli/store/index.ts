@@ -6,6 +6,7 @@ import { readPassphrase } from '#pki/ca/passphrase.ts';
 import type { CaSource } from '#install/store/certificates.ts';
 import { type DirectAction, durationFlag, type StoreAction } from '#cli/core/command.ts';
 import type { Environment } from '#cli/core/options.ts';
+import { copyStore, printExport, printSummary } from './transfer.ts';
 
 /** Adds `store`. Loads its commands on demand: they need the etcd client, which is most of ctl's code and not needed for --help. */
 export function addStoreCommands(program: Command, action: DirectAction, storeAction: StoreAction, env: Environment): void {
@@ -53,19 +54,23 @@ function addMovingCommands(store: Command, action: StoreAction): void {
   store
     .command('export <path>')
     .description('write all keys to a file, or to a directory in which each record is a file')
-    .action(action(async (context, path) => (await moving()).exportStore(context, path)));
+    .action(action(async (context, path) => printExport(context, path, await (await moving()).exportStore(context.connection, path))));
   store
     .command('import <path>')
     .description('restore an export into an empty store')
     .option(force, 'also write into a store that has keys', false)
-    .action(action(async (context, path, { force }) => (await moving()).importStore(context, path, force)));
+    .action(
+      action(async (context, path, { force }) =>
+        printSummary(context, `written to ${context.endpoints.join(', ')}`, await (await moving()).importStore(context, path, force)),
+      ),
+    );
   store
     .command('copy')
     .description('copy all keys of a store into an empty one')
     .option('--from <urls>', 'endpoints of the source (default: the store in use)')
     .requiredOption('--to <urls>', 'endpoints of the target')
     .option(force, 'also write into a store that has keys', false)
-    .action(action(async (context, options) => (await moving()).copyStore(context, options)));
+    .action(action((context, options) => copyStore(context, options)));
 }
 
 /** `store status`, `compact` and `defrag`. */

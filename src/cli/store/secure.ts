@@ -18,6 +18,7 @@ import type { CaSource } from '#install/store/certificates.ts';
 import { type Checked, checkRights } from './verify-access.ts';
 import { flagsFor, lacksOf, writeMemberFiles } from '#install/store/members.ts';
 import { count } from '#model/core/count.ts';
+import type { InstallContext } from '#install/context.ts';
 
 export interface SecureOptions {
   ca: CaSource;
@@ -91,7 +92,7 @@ export async function prepareMembers(
 
 type Full = Required<Administrator>;
 
-async function nodesOf(context: DirectContext): Promise<NodeClient[]> {
+async function nodesOf(context: InstallContext): Promise<NodeClient[]> {
   return (await listKind(context, 'node')).map((found) => ({
     kind: 'node',
     name: idsOfFound(found)[0] ?? '',

@@ -10,7 +10,8 @@ import type { Context } from '#cli/core/context.ts';
 import { backupCells } from '#cli/output/backups.ts';
 import { ageOf } from '#cli/output/columns.ts';
 import { follow, printResult } from '#cli/output/result.ts';
-import { paint, renderTable, visible } from '#cli/output/table.ts';
+import { renderTable } from '#cli/output/table.ts';
+import { paint, visible } from '#platform/terminal.ts';
 import { exitCodeOf, printDeleted } from '#cli/output/written.ts';
 import { addMoveCommands } from '#cli/moves/volume-move.ts';
 

@@ -3,8 +3,7 @@
 // machines that the operator names, as input of a step.
 import { createReadStream, existsSync } from 'node:fs';
 import { isIPv4 } from 'node:net';
-import { count } from '#model/core/count.ts';
-import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Controller } from '#model/core/generated.ts';
 import { etcdPaths } from '#model/install/installation.ts';
 import { entryOf, listKind } from '#ops/store/read.ts';
@@ -22,12 +21,11 @@ import {
 import { listMembers } from '#store/etcd/members.ts';
 import { insist } from '#install/machine/admin.ts';
 import { printTroubles } from '#install/machine/machine.ts';
-import type { DirectContext } from '#cli/core/context.ts';
-import type { Destinations } from '#install/ssh/destinations.ts';
-import { printResult } from '#cli/output/result.ts';
-import { renderTable, visible } from '#cli/output/table.ts';
-import { Machines, noNode, verifiedNodes } from './machines.ts';
+import { type Destinations, verifiedNodes } from '#install/ssh/destinations.ts';
+import { visible } from '#platform/terminal.ts';
+import { Machines, noNode } from './machines.ts';
 import { namesIn, type Shared } from './member-files.ts';
+import type { InstallContext } from '#install/context.ts';
 
 export interface ChangeOptions {
   sshUser?: string;
@@ -37,9 +35,20 @@ export interface ChangeOptions {
 }
 
 const addressesOf = (members: readonly Member[]): string[] => members.map(({ ip }) => ip);
-const say = ({ terminal }: DirectContext, ip: string, text: string): void => terminal.err(`${visible(`${ip}  ${text}`)}\n`);
+const say = ({ terminal }: InstallContext, ip: string, text: string): void => terminal.err(`${visible(`${ip}  ${text}`)}\n`);
 
-export async function addMembers(context: DirectContext & Destinations, names: readonly string[], options: ChangeOptions): Promise<number> {
+export interface ControlPlane {
+  members: { ip: string; node_id: string | undefined; store: string; version: string | undefined; state: string; controller: string }[];
+  /** Negative without a quorum. */
+  tolerated_losses: number;
+}
+
+/** Adds these machines, and updates all members. Returns undefined, and changes nothing, if a machine fails its checks. */
+export async function addMembers(
+  context: InstallContext & Destinations,
+  names: readonly string[],
+  options: ChangeOptions,
+): Promise<ControlPlane | undefined> {
   if (options.etcd !== undefined && !existsSync(options.etcd))
     throw new PhotonError('invalid_argument', 'this file does not exist', { where: options.etcd, expected: 'the program etcd' });
   const machines = new Machines(context, options.sshUser);
@@ -59,7 +68,7 @@ export async function addMembers(context: DirectContext & Destinations, names: r
       const script = `set -e; rm -f ${etcdPaths.upload}; cat >${etcdPaths.upload}; chmod 755 ${etcdPaths.upload}; sync ${etcdPaths.upload}`;
       await (await machines.shell(ip)).run(script, createReadStream(options.etcd ?? ''));
     }
-    if (!(await checkMachines(context, machines, members, { ...options, added: [...moving, ...joining] }))) return exitCodes.failed;
+    if (!(await checkMachines(context, machines, members, { ...options, added: [...moving, ...joining] }))) return undefined;
     const shared = await readShared(machines, voters);
     const isGiven = options.etcd !== undefined;
     for (const ip of moving) {
@@ -75,7 +84,7 @@ export async function addMembers(context: DirectContext & Destinations, names: r
 
 /** Prints the troubles of the machines that get a member, and what their etcd cannot prevent. False after a failure. */
 async function checkMachines(
-  context: DirectContext,
+  context: InstallContext,
   machines: Machines,
   members: readonly Member[],
   { added, allowOldEtcd = false, etcd }: ChangeOptions & { added: readonly string[] },
@@ -112,7 +121,7 @@ async function readShared(machines: Machines, members: readonly string[]): Promi
 
 /** Returns the members. After a failure, those that have joined still get their controllers. */
 async function joinAll(
-  context: DirectContext,
+  context: InstallContext,
   machines: Machines,
   { isGiven, joining, shared, voters }: { voters: readonly string[]; joining: readonly string[]; shared: Shared; isGiven: boolean },
 ): Promise<string[]> {
@@ -138,7 +147,12 @@ async function joinAll(
   });
 }
 
-export async function removeMachine(context: DirectContext & Destinations, name: string, { sshUser }: ChangeOptions): Promise<number> {
+/** Removes a member, and deletes the keys of the CA on its machine. */
+export async function removeMachine(
+  context: InstallContext & Destinations,
+  name: string,
+  { sshUser }: ChangeOptions,
+): Promise<ControlPlane> {
   const { terminal } = context;
   const machines = new Machines(context, sshUser);
   try {
@@ -177,15 +191,14 @@ export async function removeMachine(context: DirectContext & Destinations, name:
 const rotation = 'docs/control-plane.md#replace-the-ca';
 
 /** The addresses of the running controllers. That of a member is also in its first endpoint, if its API has only names. */
-async function controllerHosts(context: DirectContext): Promise<string[]> {
+async function controllerHosts(context: InstallContext): Promise<string[]> {
   const records = (await listKind(context, 'controller')).flatMap((found) => (entryOf(found)?.record as Controller | undefined) ?? []);
   const addressesIn = (urls: string[]): string[] => urls.map((url) => URL.parse(url)?.hostname ?? '').filter((host) => isIPv4(host));
   return records.flatMap(({ api, endpoints = [] }) => addressesIn(addressesIn(api).length > 0 ? api : endpoints.slice(0, 1)));
 }
 
 /** Waits for the controllers of the `running` members, and lists the members. */
-async function report(context: DirectContext, running: readonly string[]): Promise<number> {
-  const { learnEndpoints, signal } = context;
+async function report(context: InstallContext, running: readonly string[]): Promise<ControlPlane> {
   // After a change of the CA or of the members, the operator's connection may no longer work.
   const now = context.over({ ...context.connection, endpoints: running.map(clientUrl) });
   try {
@@ -193,20 +206,20 @@ async function report(context: DirectContext, running: readonly string[]): Promi
       const next = `The change is complete. If the CA was replaced, get a new certificate: ${rotation}`;
       throw new PhotonError('store_unreachable', asPhotonError(thrown).describe(), { next });
     });
-    await insist(signal, 'the controllers', async () => {
+    await insist(context.signal, 'the controllers', async () => {
       const hosts = await controllerHosts(now);
       return running.every((ip) => hosts.includes(ip)) || undefined;
     });
-    await learnEndpoints?.(now);
-    return await printMembers(now);
+    await context.learnEndpoints?.(now);
+    return await readControlPlane(now);
   } finally {
     await now.audit.close();
     await now.store.close();
   }
 }
 
-export async function printMembers(context: DirectContext): Promise<number> {
-  const { terminal } = context;
+/** Returns the members, each with the state of its store and its controller. */
+export async function readControlPlane(context: InstallContext): Promise<ControlPlane> {
   const members = await listMembers(context.connection);
   const tolerance = toleranceOf(members);
   const [nodes, hosts] = tolerance < 0 ? [[], undefined] : await Promise.all([verifiedNodes(context), controllerHosts(context)]);
@@ -218,13 +231,5 @@ export async function printMembers(context: DirectContext): Promise<number> {
     state,
     controller: hosts ? (hosts.includes(ip) ? 'running' : 'missing') : 'unknown',
   }));
-  printResult(context, { members: rows, tolerated_losses: tolerance }, () => {
-    const cells = rows.map(({ controller, ip, node_id: id = '-', state, store, version = '' }) =>
-      [ip, id, `${store} ${version}`.trim(), state, controller].map((text) => ({ text })),
-    );
-    terminal.out(renderTable(['ADDRESS', 'NODE', 'STORE', 'STATE', 'CONTROLLER'], cells, terminal.colour));
-    const survives = tolerance > 0 ? `survives the loss of ${count(tolerance, 'machine')}` : 'does not survive the loss of a machine';
-    terminal.out(`\nThe control plane ${tolerance < 0 ? 'has no quorum: apps continue, changes wait' : survives}.\n`);
-  });
-  return tolerance < 0 ? exitCodes.failed : exitCodes.done;
+  return { members: rows, tolerated_losses: tolerance };
 }

@@ -5,18 +5,11 @@ import { isIPv4 } from 'node:net';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
 import { installPaths } from '#model/install/installation.ts';
-import { entryOf, listKind } from '#ops/store/read.ts';
 import { clientUrl } from '#plan/install/control-plane.ts';
-import type { DirectContext } from '#cli/core/context.ts';
-import { type Destinations, machineIdOf, openNodeShell } from '#install/ssh/destinations.ts';
+import { type Destinations, machineIdOf, openNodeShell, verifiedNodes } from '#install/ssh/destinations.ts';
 import { checkDestination, openShell, quote, type RootShell } from '#install/ssh/shell.ts';
 import type { Steps } from './steps.ts';
-
-/** The nodes whose address a controller has verified. */
-export async function verifiedNodes(context: DirectContext): Promise<Node[]> {
-  const nodes = (await listKind(context, 'node')).flatMap((found) => (entryOf(found)?.record as Node | undefined) ?? []);
-  return nodes.filter((node) => node.joined_from === undefined);
-}
+import type { InstallContext } from '#install/context.ts';
 
 /** However the move ends, systemd then starts the store that is complete, and the controller. */
 const asMoveUnit = [
@@ -25,14 +18,14 @@ const asMoveUnit = [
 ].join(' ');
 
 export class Machines {
-  readonly #context: DirectContext & Destinations;
+  readonly #context: InstallContext & Destinations;
   readonly #sshUser: string | undefined;
   readonly #shells = new Map<string, RootShell>();
   /** By address: the destination that the operator has named. */
   readonly #destinations = new Map<string, string>();
   #nodes: Promise<Node[]> | undefined;
 
-  constructor(context: DirectContext & Destinations, sshUser: string | undefined) {
+  constructor(context: InstallContext & Destinations, sshUser: string | undefined) {
     this.#context = context;
     this.#sshUser = sshUser;
   }

@@ -14,12 +14,11 @@ import { findProgram, runProgram } from '#platform/system/exec.ts';
 import { diskFiles, makeDirectory } from '#platform/system/files.ts';
 import { readUnitState } from '#platform/system/systemd.ts';
 import { readMachine } from '#install/machine/facts.ts';
-import { createUsers } from '#install/installer/install.ts';
-import { changeMachine, requireRelease } from '#install/machine/machine.ts';
+import { createUsers, changeMachine, requireRelease } from '#install/machine/machine.ts';
 import { type Administrator, asAdministrator } from '#install/store/admin.ts';
 import type { StoreCa } from '#install/store/certificates.ts';
 import { writeMemberFiles } from '#install/store/members.ts';
-import type { DirectContext } from '#cli/core/context.ts';
+import type { InstallContext } from '#install/context.ts';
 
 export const etcd = unitPrograms['photoncloud-etcd'];
 export const controller = unitPrograms['photoncloud-controller'];
@@ -91,7 +90,7 @@ export async function writeCa({ generations, others, passphrase }: Shared): Prom
 }
 
 /** Runs `act` with full access to the store, by a certificate that this machine's CA signs. */
-export async function withStore<T>(context: DirectContext, act: (one: Required<Administrator>) => Promise<T>): Promise<T> {
+export async function withStore<T>(context: InstallContext, act: (one: Required<Administrator>) => Promise<T>): Promise<T> {
   const source = { dir: installPaths.ca, passphrase: await readPassphrase({}, await findPassphraseFile()) };
   return asAdministrator(context, source, ({ access, admin, ...rest }) => {
     if (access && admin) return act({ ...rest, access, admin });
@@ -137,7 +136,7 @@ export async function writeCertificates(ip: string, storeCa: StoreCa): Promise<v
   await writeMemberFiles(etcdPaths.tls, ip, storeCa, (await idsOf(etcd.user)).gid);
 }
 
-export const settingsOf = ({ clusterId }: DirectContext, ip: string, members: readonly string[]): Record<string, string> =>
+export const settingsOf = ({ clusterId }: InstallContext, ip: string, members: readonly string[]): Record<string, string> =>
   etcdSettings(ip, members, storeUser(clusterId, { kind: 'etcd' }));
 
 export const headOf = (program: string): string =>

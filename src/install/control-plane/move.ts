@@ -21,8 +21,8 @@ import { readState } from '#store/etcd/members.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { insist } from '#install/machine/admin.ts';
 import { copyBetween } from '#install/store/export-import.ts';
-import type { DirectContext } from '#cli/core/context.ts';
 import { etcd, idsOf, settingsOf, withStore, writeCertificates, writeEtcdSettings } from './member-files.ts';
+import type { InstallContext } from '#install/context.ts';
 
 const embedded = unitPrograms['photoncloud-chainfire'];
 const unfinished = `${etcdPaths.data}.new`;
@@ -32,7 +32,7 @@ export async function untilHealthy(signal: AbortSignal, options: StoreOptions, e
   await insist(signal, `the store at ${endpoint}`, async () => isHealthy(await readState(options, endpoint)) || undefined);
 }
 
-export function moveStore(context: DirectContext, ip: string): Promise<void> {
+export function moveStore(context: InstallContext, ip: string): Promise<void> {
   return withStore(context, async ({ access, admin, storeCa }) => {
     if (!(await access.isOn()))
       throw new PhotonError('unsupported', 'the permissions of the store are off', { next: 'Run photoncloud-ctl store secure first' });
@@ -62,7 +62,7 @@ export function moveStore(context: DirectContext, ip: string): Promise<void> {
 
 /** Runs both stores on loopback. Until its permissions are on, etcd trusts only a CA that exists in this process. */
 async function copyOffline(
-  { clock, clusterId, connection, signal }: DirectContext,
+  { clock, clusterId, connection, signal }: InstallContext,
   settings: Record<string, string>,
   roots: string,
 ): Promise<void> {

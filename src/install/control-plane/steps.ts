@@ -20,20 +20,19 @@ import { boundPorts } from '#platform/system/procfs.ts';
 import { removeUnit, startUnit } from '#platform/system/release.ts';
 import { addLearner, listMembers, promoteLearner, removeMember } from '#store/etcd/members.ts';
 import { insist, runAsAdmin } from '#install/machine/admin.ts';
-import type { InstallHost } from '#cli/install/install.ts';
+import type { InstallHost, InstallContext } from '#install/context.ts';
 import { outputOf } from '#install/machine/facts.ts';
 import { requireRoot } from '#install/machine/machine.ts';
 import type { StoreCa } from '#install/store/certificates.ts';
 import { changeSettings } from '#install/machine/settings.ts';
-import type { DirectContext } from '#cli/core/context.ts';
-import * as files from './member-files.ts';
 import { moveStore, retireEmbeddedStore, untilHealthy } from './move.ts';
 import { readOwnMesh, readOwnPlace } from '#install/machine/wireguard.ts';
 import { memberTroubles } from '#plan/install/wireguard.ts';
+import * as files from './member-files.ts';
 
 /** `context` names the members that the step may ask. */
 interface Here {
-  context: DirectContext;
+  context: InstallContext;
   host: InstallHost;
   ip: string;
 }
@@ -46,7 +45,7 @@ interface WithEtcd {
 const steps = { check, share, move, join: joinEtcd, update, expel, leave };
 export type Steps = typeof steps;
 
-export async function serveStep(context: DirectContext, host: InstallHost, request: Uint8Array): Promise<number> {
+export async function serveStep(context: InstallContext, host: InstallHost, request: Uint8Array): Promise<number> {
   requireRoot();
   const { input, ip, name } = JSON.parse(Buffer.from(request).toString()) as { name: keyof Steps; ip: string; input: never };
   const own = (await clusterIn(files.controller.settings)) ?? (await clusterIn(defaultConfigFile));
@@ -98,7 +97,7 @@ function refuseEmbeddedStore(): void {
 /** After a failure, the machine is no member, and has no key of the CA. */
 async function joinEtcd(here: Here, { isGiven, shared }: WithEtcd & { shared: files.Shared }): Promise<void> {
   const { context, ip } = here;
-  const hasVote = async (admin: DirectContext): Promise<boolean> =>
+  const hasVote = async (admin: InstallContext): Promise<boolean> =>
     (await listMembers(admin.connection)).some((member) => member.ip === ip && member.state !== 'joining');
   // An interrupted command has completed it meanwhile, or has left a member without a vote.
   if (existsSync(files.etcd.settings) && (await files.withStore(context, ({ admin }) => hasVote(admin)))) return;
@@ -131,7 +130,7 @@ async function joinEtcd(here: Here, { isGiven, shared }: WithEtcd & { shared: fi
   }
 }
 
-async function untilPromoted({ connection, signal }: DirectContext, ip: string): Promise<void> {
+async function untilPromoted({ connection, signal }: InstallContext, ip: string): Promise<void> {
   const failed = async (why: string): Promise<PhotonError> => {
     const journal = await outputOf('journalctl', '--output=cat', '--lines=2', '--identifier=photoncloud-etcd');
     return new PhotonError('unsupported', `etcd could not join: ${why}; ${journal?.trim().slice(-600)}`, {
@@ -202,7 +201,7 @@ async function update(here: Here, { members, shared }: { members: readonly strin
 
 const controllerGroup = async (): Promise<number> => (await files.idsOf(files.controller.user)).gid;
 
-const accessFiles = ({ clusterId }: DirectContext): string[] =>
+const accessFiles = ({ clusterId }: InstallContext): string[] =>
   ['-ca.crt', '.crt', '.key'].map((end) => join(installPaths.settings, clusterId + end));
 
 /** Root can manage the cluster on each member, as the first machine may be lost. */

@@ -1,6 +1,6 @@
 // node add: installs PhotonCloud on machines over SSH, and joins them.
 // Guarantees: changes no machine before all were checked. A token is for one node, and is in no argument list. Can be repeated.
-import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
 import { installPaths } from '#model/install/installation.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -20,19 +20,17 @@ import {
 import { checkFit, checkMeshFit } from '#plan/install/upgrade/upgrade.ts';
 import { ownRelease, type Release } from '#platform/system/release.ts';
 import { insist } from '#install/machine/admin.ts';
-import type { DirectContext } from '#cli/core/context.ts';
 import { rememberDestination, rememberedDestination } from '#install/ssh/destinations.ts';
 import { copyRelease, withReleases } from '#install/ssh/releases.ts';
 import { checkDestination, openShell, quote, type RootShell } from '#install/ssh/shell.ts';
-import type { Environment } from '#cli/core/options.ts';
-import { printResult } from '#cli/output/result.ts';
-import { visible } from '#cli/output/table.ts';
+import { visible } from '#platform/terminal.ts';
+import type { InstallContext } from '#install/context.ts';
 
 export interface AddOptions extends NewNodeOptions {
   /** Packages, for machines of another architecture. */
   release?: string[];
   yes: boolean;
-  env: Environment;
+  env: NodeJS.ProcessEnv;
 }
 
 /** A machine that has passed the first checks. */
@@ -46,7 +44,15 @@ interface Target extends RemoteMachine {
 
 const tokenMs = 15 * 60_000;
 
-export async function addNodes(context: DirectContext, hosts: readonly string[], options: AddOptions): Promise<number> {
+export interface AddedNode {
+  host: string;
+  node_id: string;
+  added: boolean;
+  error?: string;
+}
+
+/** Installs the release on these machines, and joins them. Throws, and changes no machine, if one of them fails the first checks. */
+export async function addNodes(context: InstallContext, hosts: readonly string[], options: AddOptions): Promise<AddedNode[]> {
   for (const host of hosts) checkDestination(host);
   if (options.node !== undefined && hosts.length > 1)
     throw new PhotonError('invalid_argument', '--node allows only one machine', {
@@ -72,14 +78,14 @@ export async function addNodes(context: DirectContext, hosts: readonly string[],
   }
 }
 
-async function readNodes(context: DirectContext): Promise<Node[]> {
+async function readNodes(context: InstallContext): Promise<Node[]> {
   return (await listKind(context, 'node')).flatMap((found) => (entryOf(found)?.record as Node | undefined) ?? []);
 }
 
 const isIngress = ({ roles }: NewNodeOptions): boolean => roles?.includes('ingress') === true;
 
 async function examine(
-  context: DirectContext,
+  context: InstallContext,
   shell: RootShell,
   { given, others, own, ...options }: AddOptions & { given: Release[]; own: Release | undefined; others: readonly Target[] },
 ): Promise<Target> {
@@ -114,7 +120,7 @@ async function examine(
   }
 }
 
-async function confirmPackages({ terminal }: DirectContext, targets: readonly Target[], yes: boolean): Promise<void> {
+async function confirmPackages({ terminal }: InstallContext, targets: readonly Target[], yes: boolean): Promise<void> {
   const lacking = targets.filter(({ missing }) => missing.length > 0);
   if (yes || lacking.length === 0) return;
   const text = lacking.map(({ missing, shell }) => `${shell.name} lacks ${missing.join(', ')}`).join('\n');
@@ -124,9 +130,9 @@ async function confirmPackages({ terminal }: DirectContext, targets: readonly Ta
 }
 
 /** A failure on one machine does not stop the others. */
-async function addAll(context: DirectContext, targets: readonly Target[], options: AddOptions): Promise<number> {
+async function addAll(context: InstallContext, targets: readonly Target[], options: AddOptions): Promise<AddedNode[]> {
   const width = Math.max(...targets.map(({ shell }) => shell.name.length));
-  const results = await Promise.all(
+  return Promise.all(
     targets.map(async (target) => {
       const host = target.shell.name;
       const say = (text: string): void => context.terminal.err(`${host.padEnd(width)}  ${visible(text)}\n`);
@@ -140,15 +146,9 @@ async function addAll(context: DirectContext, targets: readonly Target[], option
       }
     }),
   );
-  printResult(context, results, () => {
-    for (const { added, node_id: id } of results) if (added) context.terminal.out(`node/${id} is active\n`);
-  });
-  if (results.every(({ added }) => added)) return exitCodes.done;
-  context.terminal.err('To continue, run the same command again.\n');
-  return exitCodes.failed;
 }
 
-async function add(context: DirectContext, target: Target, options: AddOptions, say: (text: string) => void): Promise<void> {
+async function add(context: InstallContext, target: Target, options: AddOptions, say: (text: string) => void): Promise<void> {
   const { arch, isNew, missing, nodeId, release, shell, system } = target;
   if (missing.length > 0) {
     say(`installing ${missing.join(', ')}`);
@@ -172,7 +172,7 @@ async function add(context: DirectContext, target: Target, options: AddOptions, 
   });
 }
 
-async function join(context: DirectContext, { isNew, nodeId, shell }: Target, { labels, replace, roles }: NewNodeOptions): Promise<void> {
+async function join(context: InstallContext, { isNew, nodeId, shell }: Target, { labels, replace, roles }: NewNodeOptions): Promise<void> {
   const created = await createToken(context, { node: nodeId, roles, labels, replace: isNew && replace, ttlMs: tokenMs, uses: 1 });
   const args = [...created.controllers, '--ca-fingerprint', created.ca_fingerprint, '--node-id', nodeId].map(quote).join(' ');
   try {

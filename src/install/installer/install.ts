@@ -2,7 +2,7 @@
 // Guarantees: changes nothing before all checks have passed. After an interruption, the same command continues. A flag takes
 // effect or is refused; if only the stopped store knows its setting, after the repair.
 import { existsSync } from 'node:fs';
-import { chmod, rename, rm, stat } from 'node:fs/promises';
+import { rename, rm, stat } from 'node:fs/promises';
 import { isIPv4 } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
@@ -18,7 +18,6 @@ import { validateRecord } from '#model/validation/validate.ts';
 import { describeProblem } from '#model/core/problem.ts';
 import type { CreatedToken } from '#ops/nodes/tokens.ts';
 import { recoveryFileIn } from '#pki/ca/recovery-file.ts';
-import { readAgentSettings } from '#cli/explain/doctor/agent.ts';
 import type { Finding, Trouble } from '#plan/explain/doctor/finding.ts';
 import { isKeyFile } from '#plan/install/files.ts';
 import type { ClusterFiles, MachineFacts } from '#plan/install/facts.ts';
@@ -34,10 +33,9 @@ import { endNewStore } from '#install/store/new-store.ts';
 import { type BackupHead, createRecoveryKey, recoveryKeyText, saveBackupKeys } from '#install/backup/backup-file.ts';
 import { findSudoUser, giveAccess, hasAccess, type SudoUser } from '#install/machine/access.ts';
 import { insist, runAsAdmin } from '#install/machine/admin.ts';
-import type { InstallHost } from '#cli/install/install.ts';
-import { linkToPrint } from '#cli/access/credentials.ts';
+import type { InstallHost } from '#install/context.ts';
 import { outputOf, readMachine } from '#install/machine/facts.ts';
-import { changeMachine, printTroubles, requireRelease, requireRoot, requireSystemd } from '#install/machine/machine.ts';
+import { changeMachine, printTroubles, requireRelease, requireRoot, requireSystemd, createUsers } from '#install/machine/machine.ts';
 import { type KnownSettings, knownSettings } from '#install/machine/readiness.ts';
 import {
   type FoundBackup,
@@ -372,13 +370,6 @@ async function createCluster(
   await rename(unfinishedStore, installPaths.store);
 }
 
-/** Creates the users of the units, and lets them use their files. systemd gives them their directories below /var/lib. */
-export async function createUsers(): Promise<void> {
-  await runProgram('systemd-sysusers', ['-'], { input: unitUsers.map((user) => `u ${user} - PhotonCloud\n`).join('') });
-  await chmod(installPaths.settings, 0o755);
-  await runProgram('chown', ['-R', '-h', `${controllerUser}:`, installPaths.ca]);
-}
-
 function settingsOf({ backup, clusterId, endpoints, facts, ip, mesh }: Installation, program: UnitProgram): string {
   const head = '# Created by photoncloud-ctl install. After a change: systemctl restart';
   if (program === 'photoncloud-chainfire') return `${head} ${program}\nFLAGS=--listen-client-url ${endpoints.join()}\n`;
@@ -424,6 +415,14 @@ async function readMeta(host: InstallHost): Promise<ClusterMeta | undefined> {
   return [await runAsAdmin<ClusterMeta | ClusterMeta[]>(host, ['get', 'cluster'])].flat()[0];
 }
 
+/** Returns whether this machine has an agent that writes nftables rules. */
+async function hasFirewallRules(): Promise<boolean> {
+  const agent: { mesh?: { enabled?: boolean; packet_filter?: boolean } } | undefined = await readTable(defaultConfigFile).catch(
+    () => undefined,
+  );
+  return agent !== undefined && agent.mesh?.enabled !== false && agent.mesh?.packet_filter !== false;
+}
+
 /** Waits until the node is active, and until `doctor` passes. */
 async function finish({ backup, clusterId, host, mesh }: Installation): Promise<number> {
   const { signal, terminal } = host;
@@ -445,9 +444,8 @@ To practise while they run, use --drill instead, and do not reconnect.
     );
   let troubles: Trouble[] = [];
   // Parts that have just started may need a moment. On a slow machine, a node is active before its agent has written its rules.
-  const agent = await readAgentSettings(defaultConfigFile, {}).catch(() => undefined);
-  const mayPassSoon = ({ check, result }: Finding): boolean =>
-    result === 'fail' || (check === 'packet_filter' && agent?.filter?.table !== undefined);
+  const writesRules = await hasFirewallRules();
+  const mayPassSoon = ({ check, result }: Finding): boolean => result === 'fail' || (check === 'packet_filter' && writesRules);
   const until = performance.now() + 60_000;
   await insist(signal, 'doctor', async () => {
     // A new cluster has no target yet, and a restored one is still sending its first backup.
@@ -461,11 +459,11 @@ To practise while they run, use --drill instead, and do not reconnect.
     return exitCodes.done;
   }
   // Tools that install machines keep the output.
-  const link = await linkToPrint(terminal.interactive, () => runAsAdmin(host, ['dashboard']));
+  const link = terminal.interactive ? await runAsAdmin<{ url: string }>(host, ['dashboard']).catch(() => undefined) : undefined;
   const next = ` Next:
   photoncloud-ctl stack deploy NAME --wait   run the compose file of this directory
   photoncloud-ctl backup target add --help   add an S3 bucket or SFTP server; backups of your data need one
   photoncloud-ctl node add root@HOST         add a machine${mesh ? '\n  photoncloud-ctl peer add laptop            let your device reach the dashboard and the routes' : ''}`;
-  terminal.out(`\nThe cluster ${clusterId} is ready.${next}\nDashboard: ${link}\n`);
+  terminal.out(`\nThe cluster ${clusterId} is ready.${next}\nDashboard: ${link?.url ?? 'to get a link, run photoncloud-ctl dashboard'}\n`);
   return exitCodes.done;
 }

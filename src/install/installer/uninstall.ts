@@ -23,7 +23,7 @@ import { runProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { removeUnit, scopeDropIns, unitFileOf } from '#platform/system/release.ts';
 import { endTrial } from '#install/upgrade/activate.ts';
-import type { InstallHost } from '#cli/install/install.ts';
+import type { InstallHost } from '#install/context.ts';
 import { outputOf } from '#install/machine/facts.ts';
 import { requireRelease, requireRoot } from '#install/machine/machine.ts';
 

@@ -5,9 +5,8 @@ import { join } from 'node:path';
 import { installPaths } from '#model/install/installation.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { saveCredentials } from '#install/store/client-config.ts';
-import type { Environment } from '#cli/core/options.ts';
 import { runAsAdmin } from './admin.ts';
-import type { InstallHost } from '#cli/install/install.ts';
+import type { InstallHost } from '#install/context.ts';
 import { outputOf } from './facts.ts';
 
 export interface SudoUser {
@@ -19,7 +18,7 @@ export interface SudoUser {
 }
 
 /** Undefined if root itself runs the command. */
-export async function findSudoUser({ SUDO_USER: name }: Environment): Promise<SudoUser | undefined> {
+export async function findSudoUser({ SUDO_USER: name }: NodeJS.ProcessEnv): Promise<SudoUser | undefined> {
   if (name === undefined) return undefined;
   const [, , uid = '0', gid, , home = ''] = ((await outputOf('getent', 'passwd', '--', name)) ?? '').split(':');
   return uid === '0' ? undefined : { name, uid: Number(uid), gid: Number(gid), dir: join(home, '.config/photoncloud') };

@@ -1,7 +1,7 @@
 // Runs other commands in this process as the administrator of this machine's cluster, whatever the caller has configured.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { InstallHost } from '#cli/install/install.ts';
+import type { InstallHost } from '#install/context.ts';
 
 /** Without a home, neither root's own configuration nor that of the user behind `sudo` is read. */
 export const adminEnvironment = { HOME: '/root', XDG_CONFIG_HOME: '/nonexistent' };

@@ -1,5 +1,5 @@
 // Prepares this machine for a node: the part of an installation that all machines share.
-import { realpath, stat } from 'node:fs/promises';
+import { realpath, stat, chmod } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Trouble } from '#plan/explain/doctor/finding.ts';
@@ -9,10 +9,10 @@ import { runProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { linkRelease, ownRelease, type Release } from '#platform/system/release.ts';
 import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
-import type { Terminal } from '#cli/core/context.ts';
-import { paint, visible } from '#cli/output/table.ts';
-import type { InstallHost } from '#cli/install/install.ts';
+import { type Terminal, paint, visible } from '#platform/terminal.ts';
+import type { InstallHost } from '#install/context.ts';
 import { askDocker, readMachine } from './facts.ts';
+import { installPaths, unitPrograms, unitUsers } from '#model/install/installation.ts';
 
 const byHand = 'docs/install.md#install-by-hand';
 
@@ -93,4 +93,11 @@ async function turnOnLiveRestore(settings: string): Promise<void> {
   await systemctl('reload', 'docker.service');
   // The reload is only a signal. If it has no effect, `doctor` reports that.
   for (let tries = 0; tries < 50 && !(await askDocker())?.liveRestore; tries++) await sleep(100);
+}
+
+/** Creates the users of the units, and lets them use their files. systemd gives them their directories below /var/lib. */
+export async function createUsers(): Promise<void> {
+  await runProgram('systemd-sysusers', ['-'], { input: unitUsers.map((user) => `u ${user} - PhotonCloud\n`).join('') });
+  await chmod(installPaths.settings, 0o755);
+  await runProgram('chown', ['-R', '-h', `${unitPrograms['photoncloud-controller'].user}:`, installPaths.ca]);
 }

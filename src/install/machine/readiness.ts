@@ -13,7 +13,7 @@ import { diskFiles } from '#platform/system/files.ts';
 import { isAlive } from '#platform/system/procfs.ts';
 import { currentRelease, type Release, releaseOfProcess } from '#platform/system/release.ts';
 import { readUnitState, systemctl } from '#platform/system/systemd.ts';
-import { visible } from '#cli/output/table.ts';
+import { visible } from '#platform/terminal.ts';
 
 /** The store has no such page by default: the others are ready only if it answers. */
 const healthPorts: Partial<Record<UnitProgram, number>> = {

@@ -1,24 +1,22 @@
 // cluster reconnect: points the first machine's programs, then all nodes, at its address.
 // Guarantees: stops no app. One failed node does not stop the others, and the command can be repeated.
-import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { confirmRestore, readRestore, setNodeAddress } from '#ops/install/restore.ts';
 import { clientUrl } from '#plan/install/control-plane.ts';
 import { type NodeState, readNodeState, restoreRisks } from '#plan/install/recovery/restore.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { changeSettings } from '#install/machine/settings.ts';
-import type { DirectContext } from '#cli/core/context.ts';
 import { openNodeShell } from '#install/ssh/destinations.ts';
 import { checkDestination, openShell, quote, type RootShell } from '#install/ssh/shell.ts';
-import type { Environment } from '#cli/core/options.ts';
-import { printResult } from '#cli/output/result.ts';
-import { visible } from '#cli/output/table.ts';
+import { visible } from '#platform/terminal.ts';
 import { listKind } from '#ops/store/read.ts';
 import { recordsOf } from '#plan/core/entries.ts';
+import type { InstallContext } from '#install/context.ts';
 
 interface ReconnectOptions {
   ip?: string;
   sshUser?: string;
-  env: Environment;
+  env: NodeJS.ProcessEnv;
 }
 
 /** A machine to reconnect. `nodeId`: absent if the store does not know it. */
@@ -28,7 +26,17 @@ interface Target {
   open: () => Promise<RootShell>;
 }
 
-export async function reconnect(before: DirectContext, hosts: readonly string[], options: ReconnectOptions): Promise<number> {
+export interface Reconnected {
+  result: { nodes: string[]; failed: string[]; frozen: boolean; risks: string[] };
+  /** Of the first machine. */
+  ip: string;
+  isRestore: boolean;
+  /** In a WireGuard mesh: the command for a node that SSH does not reach. */
+  stepBehindNat: string | undefined;
+}
+
+/** Points the first machine and then all nodes at the first machine's address. Confirms a restore if that stops no instance. */
+export async function reconnect(before: InstallContext, hosts: readonly string[], options: ReconnectOptions): Promise<Reconnected> {
   for (const host of hosts) checkDestination(host);
   const { clusterId, configFile, connection, terminal } = before;
   const ip = options.ip ?? new URL(before.endpoints[0] ?? '').hostname;
@@ -62,10 +70,10 @@ async function runStep(shell: RootShell, clusterId: string, args: string): Promi
 }
 
 async function reconnectNodes(
-  context: DirectContext,
+  context: InstallContext,
   hosts: readonly string[],
   { env, first, ip, sshUser }: ReconnectOptions & { ip: string; first: NodeState },
-): Promise<number> {
+): Promise<Reconnected> {
   const { restore, ...restored } = await readRestore(context);
   const others = restored.nodes.filter(({ node_id: id }) => id !== first.node_id);
   const peers = new Map(recordsOf(await listKind(context, 'peer'), 'peer').map((peer) => [peer.address, peer]));
@@ -102,17 +110,6 @@ async function reconnectNodes(
   const risks = restore ? restoreRisks(restored, restore, states) : [];
   const isFrozen = restore !== undefined && risks.length + failed.length > 0;
   if (restore && !isFrozen) await confirmRestore(context);
-  printResult(context, { nodes: states.map(({ node_id: id }) => id), failed, frozen: isFrozen, risks }, () => {
-    context.terminal.out(states.map(({ node_id: id }) => `node/${id} uses ${ip}\n`).join(''));
-    if (restore) context.terminal.out(isFrozen ? frozenText(risks) : 'The nodes run only what the backup knows: the cluster continues.\n');
-  });
-  if (failed.length === 0) return exitCodes.done;
-  context.terminal.err(`Could not reconnect ${failed.join(', ')}. To continue, run the same command again.\n`);
-  if (peers.has(ip)) context.terminal.err(`On a node behind NAT, first run as root:\n  ${stepOf(context.clusterId, args)}\n`);
-  return exitCodes.failed;
+  const result = { nodes: states.map(({ node_id: id }) => id), failed, frozen: isFrozen, risks };
+  return { result, ip, isRestore: restore !== undefined, stepBehindNat: peers.has(ip) ? stepOf(context.clusterId, args) : undefined };
 }
-
-const frozenText = (risks: readonly string[]): string => `
-The cluster stays frozen, and its apps continue:
-${risks.map((risk) => `  ${risk}\n`).join('')}Apply again what you want to keep (docs/backup.md). Then, to stop the rest: photoncloud-ctl cluster confirm-restore
-`;

@@ -18,7 +18,7 @@ import { testHandshake } from '#store/etcd/tls-handshake.ts';
 import { StoreCa } from '#install/store/certificates.ts';
 import { writeMemberCertificate } from '#install/store/members.ts';
 import { asUser } from '#install/machine/access.ts';
-import type { InstallHost } from '#cli/install/install.ts';
+import type { InstallHost } from '#install/context.ts';
 import { askReadiness } from '#install/machine/readiness.ts';
 import { changeSettings } from '#install/machine/settings.ts';
 import { apiInMesh } from '#plan/install/wireguard.ts';

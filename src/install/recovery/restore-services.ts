@@ -9,7 +9,7 @@ import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import { installPaths } from '#model/install/installation.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
-import type { NewBackupTarget } from '#ops/backups/targets.ts';
+import { type NewBackupTarget, addBackupTarget } from '#ops/backups/targets.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
 import { createMove, moveRows } from '#ops/moves/moves.ts';
 import { changeRecord } from '#ops/store/change.ts';
@@ -34,17 +34,17 @@ import {
   withMissingPaths,
 } from '#plan/install/recovery/total-loss.ts';
 import { deleteNodeKeys } from '#store/node-keys.ts';
-import type { DirectContext } from '#cli/core/context.ts';
-import { visible } from '#cli/output/table.ts';
-import { showWait } from '#cli/output/wait.ts';
+import { visible } from '#platform/terminal.ts';
 import { adminEnvironment, insist } from '#install/machine/admin.ts';
-import type { InstallHost } from '#cli/install/install.ts';
+import type { InstallHost, InstallContext } from '#install/context.ts';
 import { type FoundBackup, readUnfinished, runningAmong, saveUnfinished, type Unfinished } from './restore.ts';
+import { deleteNode } from '#ops/nodes/delete.ts';
+import { confirmRestore } from '#ops/install/restore.ts';
 
 const servicesMs = 600_000;
 const writesAtOnce = 20;
 
-const snapshotOf = async (context: DirectContext): Promise<ClusterSnapshot> => (await readSnapshot(context)).snapshot;
+const snapshotOf = async (context: InstallContext): Promise<ClusterSnapshot> => (await readSnapshot(context)).snapshot;
 
 /** Returns whether a directory has a visible file outside of `mounts`. A restore or an agent may have created those on a bare mount point. */
 function hasOwnFiles(directory: string, mounts: ReadonlySet<string>): boolean {
@@ -54,7 +54,7 @@ function hasOwnFiles(directory: string, mounts: ReadonlySet<string>): boolean {
   });
 }
 
-async function withCluster<T>(host: InstallHost, use: (context: DirectContext) => Promise<T>): Promise<T> {
+async function withCluster<T>(host: InstallHost, use: (context: InstallContext) => Promise<T>): Promise<T> {
   const context = await host.open({ timeout: '3m' }, { env: adminEnvironment, terminal: host.terminal });
   try {
     return await use(context);
@@ -87,15 +87,16 @@ export function restoreServices(host: InstallHost, backup: FoundBackup, successo
       await retryOnConflict(() => recordLoss(context, successor, state));
       await saveUnfinished({ ...state, isLossRecorded: true });
     }
-    await context.ops.confirmRestore();
+    await confirmRestore(context);
     await awaitNode(context, successor.nodeId);
     const { target } = backup;
-    if (target && (await snapshotOf(context)).tables.backupTargets.has(target.name)) await renewTarget(context.ops, target);
+    if (target && (await snapshotOf(context)).tables.backupTargets.has(target.name))
+      await renewTarget((input) => addBackupTarget(context, input), target);
     const { tables } = await snapshotOf(context);
     const held = unsavedPaths(tables).filter((path) => tables.meta?.record.restore?.missing?.paths.includes(path));
     await holdMissing(context, successor.nodeId, held);
-    const missing = await restoreData(context, successor.nodeId);
-    missing.push(...(await awaitServices(context, missing)));
+    const missing = await restoreData(host, context, successor.nodeId);
+    missing.push(...(await awaitServices(host, context, missing)));
     // Only services on other nodes mount the remaining paths, and no later run would end their holds.
     if (missing.length === 0) await holdMissing(context, successor.nodeId, []);
     if (tables.meta?.record.restore?.is_drill)
@@ -105,9 +106,9 @@ export function restoreServices(host: InstallHost, backup: FoundBackup, successo
 }
 
 /** Saves the location and the keys of this run: those in the backup may be outdated. Throws, as for a sealed cluster. */
-export async function renewTarget(ops: Pick<DirectContext['ops'], 'addBackupTarget'>, target: NewBackupTarget): Promise<void> {
+export async function renewTarget(save: (target: NewBackupTarget) => Promise<unknown>, target: NewBackupTarget): Promise<void> {
   try {
-    await ops.addBackupTarget({ ...target, force: true });
+    await save({ ...target, force: true });
   } catch (thrown) {
     const error = asPhotonError(thrown);
     throw new PhotonError(error.code, `no volume was restored in this run: ${error.describe()}`, {
@@ -116,7 +117,7 @@ export async function renewTarget(ops: Pick<DirectContext['ops'], 'addBackupTarg
   }
 }
 
-async function recordLoss(context: DirectContext, successor: Successor, { hasJoined: hasData, replaced }: Unfinished): Promise<void> {
+async function recordLoss(context: InstallContext, successor: Successor, { hasJoined: hasData, replaced }: Unfinished): Promise<void> {
   const { tables } = await snapshotOf(context);
   const others = [...tables.nodes].flatMap(([id, { record }]) => (id === successor.nodeId || tables.liveness.has(id) ? [] : record));
   const running = tables.meta?.record.restore?.is_drill ? [] : await runningAmong(others.concat(replaced ?? []));
@@ -141,7 +142,7 @@ async function recordLoss(context: DirectContext, successor: Successor, { hasJoi
 }
 
 /** Records which of these paths are missing or empty on this machine. */
-async function holdMissing(context: DirectContext, nodeId: string, needed: readonly string[]): Promise<void> {
+async function holdMissing(context: InstallContext, nodeId: string, needed: readonly string[]): Promise<void> {
   const { services } = (await snapshotOf(context)).tables;
   const mounts = new Set(
     [...services.values()].flatMap(({ record }) => (record.run?.volumes ?? []).map(({ source }) => join(source, '.'))),
@@ -151,7 +152,7 @@ async function holdMissing(context: DirectContext, nodeId: string, needed: reado
 }
 
 /** Waits until the agent of this machine has reported to the restored cluster, and can run apps. */
-async function awaitNode(context: DirectContext, nodeId: string): Promise<void> {
+async function awaitNode(context: InstallContext, nodeId: string): Promise<void> {
   context.terminal.err(`waiting for node/${nodeId}\n`);
   await insist(context.signal, `a report of node/${nodeId}`, async () => {
     const snapshot = await snapshotOf(context);
@@ -164,11 +165,12 @@ async function awaitNode(context: DirectContext, nodeId: string): Promise<void> 
   });
 }
 
-async function restoreData(context: DirectContext, nodeId: string): Promise<Shortfall[]> {
+async function restoreData(host: InstallHost, context: InstallContext, nodeId: string): Promise<Shortfall[]> {
   const { running: moves, start } = planRestores(createContext(await snapshotOf(context)), nodeId);
   for (const move of start) moves.push((await createMove(context, move)).move);
   if (moves.length > 0) context.terminal.out(`restoring ${count(moves.flatMap(({ volumes = [] }) => volumes).length, 'volume')}\n`);
   await awaitAll(
+    host,
     context,
     moveRows(
       context,
@@ -178,25 +180,25 @@ async function restoreData(context: DirectContext, nodeId: string): Promise<Shor
   );
   const snapshot = await snapshotOf(context);
   for (const node of emptyLostNodes(snapshot.tables)) {
-    await context.ops.deleteNode({ node, force: true });
+    await deleteNode(context, { node, force: true });
     context.terminal.out(`node/${node} is deleted, and its certificates are revoked\n`);
   }
   return missingData(createContext(snapshot), nodeId);
 }
 
 /** Waits for the services that have their data, and returns those that are not ready. */
-async function awaitServices(context: DirectContext, missing: readonly Shortfall[]): Promise<Shortfall[]> {
+async function awaitServices(host: InstallHost, context: InstallContext, missing: readonly Shortfall[]): Promise<Shortfall[]> {
   const { tables } = await snapshotOf(context);
   const waiting = new Set(missing.flatMap(({ services }) => services));
   const targets = [...tables.services].flatMap(([service, { modRevision }]) => (waiting.has(service) ? [] : { service, modRevision }));
   context.terminal.out(`waiting for ${count(targets.length, 'service')}\n`);
   const { rows, watched } = serviceRows(context, targets);
-  const left = await awaitAll(context, { rows: rows.map((row) => withAnyRevision(context, row)), watched }, servicesMs);
+  const left = await awaitAll(host, context, { rows: rows.map((row) => withAnyRevision(context, row)), watched }, servicesMs);
   return left.map(([{ name }, { advice = `photoncloud-ctl why ${name}`, text }]) => ({ name, services: [name], problem: text, advice }));
 }
 
 /** A rollout that was paused or had failed before the loss stays so. Its service counts as restored once its instances are ready. */
-function withAnyRevision({ clusterId }: DirectContext, row: Row): Row {
+function withAnyRevision({ clusterId }: InstallContext, row: Row): Row {
   const evaluate: Row['evaluate'] = (mirror) => {
     const kv = mirror.get(keyOf(clusterId, 'service-status', row.name));
     const parsed = kv && parseEntry(clusterId, kv);
@@ -210,7 +212,12 @@ function withAnyRevision({ clusterId }: DirectContext, row: Row): Row {
 }
 
 /** Shows the rows until each one is done or has failed, and returns those that are not done. Throws `aborted`. */
-async function awaitAll(context: DirectContext, { rows, watched }: Rows, timeoutMs: number): Promise<[Row, Progress][]> {
+async function awaitAll(
+  host: InstallHost,
+  context: InstallContext,
+  { rows, watched }: Rows,
+  timeoutMs: number,
+): Promise<[Row, Progress][]> {
   if (rows.length === 0) return [];
   const last = new Map<Row, Progress>(rows.map((row) => [row, { state: 'waiting', text: 'the store did not answer' }]));
   const patient = rows.map(
@@ -225,13 +232,13 @@ async function awaitAll(context: DirectContext, { rows, watched }: Rows, timeout
       },
     }),
   );
-  await showWait(context, waitRows(context, { rows: patient, watched }, timeoutMs), timeoutMs);
+  await host.showWait(context.endpoints, waitRows(context, { rows: patient, watched }, timeoutMs), timeoutMs);
   if (context.signal.aborted)
     throw new PhotonError('aborted', 'the restore is not complete', { next: 'To continue, run the same command again' });
   return [...last].filter(([, { state }]) => state !== 'done');
 }
 
-function report({ terminal }: DirectContext, shortfalls: readonly Shortfall[], warnings: readonly string[]): number {
+function report({ terminal }: InstallContext, shortfalls: readonly Shortfall[], warnings: readonly string[]): number {
   if (warnings.length > 0) terminal.out(`\nCheck this data:\n${warnings.map((text) => `  ${visible(text)}\n`).join('')}`);
   if (shortfalls.length === 0) {
     terminal.out(`All services and ${warnings.length > 0 ? 'all other ' : ''}volumes are restored.\n`);

@@ -27,15 +27,13 @@ import { readMachineId } from '#platform/system/machine-id.ts';
 import { systemctl } from '#platform/system/systemd.ts';
 import { Credentials } from '#store/access/credentials.ts';
 import { readClusterBackups } from '#store/secrets/cluster-backups.ts';
-import { readKeys } from '#cli/backups/target.ts';
 import { type BackupHead, type OpenedBackup, openBackupFile, saveBackupKeys } from '#install/backup/backup-file.ts';
 import { asAdministrator, renewOperatorCredentials } from '#install/store/admin.ts';
 import { importStore } from '#install/store/export-import.ts';
 import { writeMemberFiles } from '#install/store/members.ts';
 import { endNewStore, withNewStore } from '#install/store/new-store.ts';
-import type { DirectContext } from '#cli/core/context.ts';
 import { adminEnvironment } from '#install/machine/admin.ts';
-import type { InstallHost } from '#cli/install/install.ts';
+import type { InstallHost, InstallContext } from '#install/context.ts';
 import { enabledPrograms } from '#install/machine/facts.ts';
 import { pointSettings, setAside } from './reconnect-machine.ts';
 
@@ -104,7 +102,10 @@ export async function openBackup(host: InstallHost, options: RestoreOptions): Pr
     return { ...opened, source: `${opened.head.cluster_id} ${opened.head.created_at}` };
   }
   const place = { location, region, hostKey };
-  const given = { ...place, ...(await readKeys(host, place, async () => (await input()).replaceAll(/^#.*|AGE-SECRET-KEY-1\w+/gim, ''))) };
+  const given = {
+    ...place,
+    ...(await host.readTargetKeys(place, async () => (await input()).replaceAll(/^#.*|AGE-SECRET-KEY-1\w+/gim, ''))),
+  };
   const storage = storageOf(given);
   const [keys, recoveryKey] = [keysOf(storage.type, given), await readKey()];
   host.terminal.err(`reading the backup of the cluster from ${storage.location}\n`);
@@ -174,8 +175,8 @@ async function saveCa({ authorities, cluster_id: clusterId, master_keys: masterK
   for (const pem of masterKeys) await new MasterKeyFiles(ca.dir).save(readMasterKey(pem));
 }
 
-async function fillStore(context: DirectContext, { head, source, store }: FoundBackup, machine: NewMachine): Promise<void> {
-  const withAdmin = (act: (admin: DirectContext) => Promise<unknown>): Promise<unknown> =>
+async function fillStore(context: InstallContext, { head, source, store }: FoundBackup, machine: NewMachine): Promise<void> {
+  const withAdmin = (act: (admin: InstallContext) => Promise<unknown>): Promise<unknown> =>
     asAdministrator(context, ca, ({ admin }) => {
       if (!admin) throw new PhotonError('store_unreachable', 'the new store does not answer', { next: 'Run the command again' });
       return act(admin);
@@ -217,7 +218,7 @@ export async function runningAmong(nodes: readonly Node[]): Promise<string[]> {
 
 /** Returns the previous record of the node that this machine takes over. */
 async function markRestored(
-  admin: DirectContext,
+  admin: InstallContext,
   head: BackupHead,
   { hasJoined, ip, isDrill, isIngress, staysFrozen }: NewMachine,
 ): Promise<Node | undefined> {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Terminal } from '#cli/core/context.ts';
+import type { Terminal } from '#platform/terminal.ts';
 import { machineIdOf, openNodeShell } from './destinations.ts';
 
 test('no shell is opened at an address that a node has only stated', async () => {

@@ -5,12 +5,14 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { type Environment, stateDirectory } from '#cli/core/options.ts';
+import { stateDirectory } from '#platform/user-directories.ts';
 import { openShell, type RootShell, type ShellContext } from './shell.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { entryOf, listKind } from '#ops/store/read.ts';
 
 export interface Destinations {
   clusterId: string;
-  env: Environment;
+  env: NodeJS.ProcessEnv;
 }
 
 type Machine = Pick<Node, 'machine_id' | 'node_id'>;
@@ -62,4 +64,10 @@ export async function openNodeShell(
     await shell.close();
     throw thrown;
   }
+}
+
+/** Returns the nodes whose address a controller has verified. */
+export async function verifiedNodes(context: OpContext): Promise<Node[]> {
+  const nodes = (await listKind(context, 'node')).flatMap((found) => (entryOf(found)?.record as Node | undefined) ?? []);
+  return nodes.filter((node) => node.joined_from === undefined);
 }

@@ -9,8 +9,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { runProgram } from '#platform/system/exec.ts';
-import type { Terminal } from '#cli/core/context.ts';
-import { visible } from '#cli/output/table.ts';
+import { type Terminal, visible } from '#platform/terminal.ts';
 
 export interface RootShell {
   /** For messages: the SSH destination, or `this machine`. */

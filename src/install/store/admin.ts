@@ -7,26 +7,32 @@ import { openStoreAccess, type StoreAccess } from '#store/etcd/access.ts';
 import { refuseNewerCluster } from '#store/format-guard.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { saveCredentials } from './client-config.ts';
-import type { DirectContext } from '#cli/core/context.ts';
 import { entryOf, readOne } from '#ops/store/read.ts';
 import { type CaSource, StoreCa } from './certificates.ts';
 import { commonCa, type Member, readMember } from './members.ts';
+import type { Store } from '#platform/ports.ts';
+import type { InstallContext } from '#install/context.ts';
 
-export interface Administrator {
+export interface Administrator<C = InstallContext> {
   storeCa: StoreCa;
   members: readonly Member[];
   /** File with the CA of etcd's own certificates, if it is not the cluster's CA. */
   foreignCa: string | undefined;
   /** Both undefined if etcd does not accept certificates of the cluster's CA. */
-  admin?: DirectContext;
+  admin?: C;
   access?: StoreAccess;
 }
 
+type Reach = Pick<InstallContext, 'clock' | 'clusterId' | 'connection' | 'endpoints'>;
+
 /**
- * Runs `act` with full access, then closes the connections. Throws `store_denied` if authentication is on and the available credentials may
- * not manage users, `invalid_argument` for an http endpoint, and `store_too_new` for a cluster of a newer format.
+ * Finds the connection with full access; it is undefined if etcd does not accept the CA yet. Throws `store_denied` if authentication is on
+ * and the available credentials may not manage users, and `invalid_argument` for an http endpoint.
  */
-export async function asAdministrator<T>(context: DirectContext, source: CaSource, act: (one: Administrator) => Promise<T>): Promise<T> {
+export async function findAdministrator(
+  context: Reach,
+  source: CaSource,
+): Promise<Omit<Administrator, 'admin' | 'access'> & { connection: StoreOptions | undefined }> {
   refusePlaintext(context.endpoints);
   const storeCa = await StoreCa.open(source, context.clusterId, context.clock.now());
   const { caFile } = context.connection;
@@ -35,7 +41,17 @@ export async function asAdministrator<T>(context: DirectContext, source: CaSourc
   const ca = (foreignCa && named) ?? storeCa.roots();
   const members = await Promise.all(context.endpoints.map((endpoint) => readMember(endpoint, storeCa, ca)));
   const common = { storeCa, members, foreignCa };
-  const connection = await administering(context, common);
+  return { ...common, connection: await administering(context, common) };
+}
+
+/** Runs `act` with full access, then closes the connections. Throws as `findAdministrator`, and as `refuseNewerCluster`. */
+export async function asAdministrator<T, C extends InstallContext>(
+  context: Reach & { store: Store; over(connection: StoreOptions): C },
+  source: CaSource,
+  act: (one: Administrator<C>) => Promise<T>,
+): Promise<T> {
+  const { connection, ...common } = await findAdministrator(context, source);
+  const { members, storeCa } = common;
   if (!connection) {
     // The configured credentials may still read the CA record; otherwise the newest CA is used.
     const isOutOfReach = members.every(({ anonymous: { answer } }) => answer === 'none' || answer === 'plain');
@@ -66,13 +82,13 @@ function refusePlaintext(endpoints: readonly string[]): void {
   });
 }
 
-async function authoritiesIn(context: DirectContext): Promise<CertificateAuthorities | undefined> {
+async function authoritiesIn(context: Pick<InstallContext, 'clusterId' | 'store'>): Promise<CertificateAuthorities | undefined> {
   const found = await readOne(context, 'ca', []);
   return found && (entryOf(found)?.record as CertificateAuthorities | undefined);
 }
 
 /** Connects with a certificate issued for this run, else with the configured credentials. Undefined if etcd does not accept the CA yet. */
-async function administering(context: DirectContext, { storeCa, members, foreignCa }: Administrator): Promise<StoreOptions | undefined> {
+async function administering(context: Reach, { storeCa, members, foreignCa }: Administrator): Promise<StoreOptions | undefined> {
   const generation = commonCa(storeCa, members);
   if (!generation) return undefined;
   const { certFile, keyFile, username, password, passwordFile, tls } = context.connection;
@@ -111,7 +127,7 @@ const operatorLifetimeMs = 365 * 86_400_000;
 
 /** Ensures that the operator's credentials work for at least another month. Returns the configuration file if it was written. */
 export async function renewOperatorCredentials(
-  context: DirectContext,
+  context: InstallContext,
   { storeCa, foreignCa, admin }: Administrator,
 ): Promise<string | undefined> {
   const { clusterId, configFile } = context;
@@ -121,7 +137,7 @@ export async function renewOperatorCredentials(
 }
 
 async function hasValidCredentials(
-  { connection, store, clusterId }: DirectContext,
+  { connection, store, clusterId }: InstallContext,
   storeCa: StoreCa,
   foreignCa: string | undefined,
 ): Promise<boolean> {

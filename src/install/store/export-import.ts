@@ -2,14 +2,13 @@
 // Guarantees: writes into a store that has keys only with --force. Verifies the result if the store was empty. Raises the epoch of each
 // cluster, so that its programs accept the store.
 import type { Clock } from '#platform/ports.ts';
-import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { formatIn, formatVersion, newerFormatError, newerFormatIn } from '#model/store/format.ts';
 import { clusterIn } from '#model/core/keys.ts';
 import { isChainAhead, kindOf, withRaisedEpoch } from '#plan/store/migration.ts';
 import type { SavedUsers } from '#plan/access/user-changes.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { compareSums, type Item, type Sum, Transfer } from '#store/etcd/copy.ts';
-import type { StoreContext } from '#cli/core/context.ts';
 import {
   type ExportFacts,
   isDirectory,
@@ -19,9 +18,8 @@ import {
   writeDirectoryExport,
   writeFileExport,
 } from './export-format.ts';
-import { printResult } from '#cli/output/result.ts';
 import { restoreUsers, saveUsers } from './restore-users.ts';
-import { count } from '#model/core/count.ts';
+import type { InstallContext } from '#install/context.ts';
 
 /** Yields the items of all pages. Adds the number of skipped keys with a lease, and the revision, to `seen`. */
 async function* itemsOf(transfer: Transfer, seen: { leased: number; revision: number }, from = 0): AsyncGenerator<Item> {
@@ -32,43 +30,20 @@ async function* itemsOf(transfer: Transfer, seen: { leased: number; revision: nu
   }
 }
 
-interface TransferSummary {
+export interface TransferSummary extends Sum {
   revision?: number;
   leased?: number;
   /** Clusters whose epoch was raised. */
   clusters?: readonly string[];
   /** The result for users and permissions; absent if authentication was off. */
-  rights?: keyof typeof rightsText;
-}
-
-const rightsText = {
-  saved: 'users and their rights are included, passwords are not',
-  denied: "users and their rights were left out: to copy them, use credentials with the store's role root",
-  restored: 'users and their rights are restored, and authentication is on',
-  open: 'authentication is off, so every client has full access: run photoncloud-ctl store secure',
-} as const;
-
-function printSummary(context: StoreContext, what: string, sum: Sum, more: TransferSummary): number {
-  const { terminal } = context;
-  const { leased = 0, revision, clusters = [], rights } = more;
-  printResult(context, { ...sum, ...more }, () => {
-    const at = revision === undefined ? '' : ` as of revision ${revision}`;
-    terminal.out(`${count(sum.count, 'key')} ${what}${at}, sha256 ${sum.digest.slice(0, 16)}\n`);
-    if (leased > 0)
-      terminal.out(
-        `${count(leased, 'key')} with a lease left out: agents and controllers write leadership and liveness again; past events are lost\n`,
-      );
-    if (rights) terminal.out(`${rightsText[rights]}\n`);
-    for (const cluster of clusters) terminal.out(`cluster ${cluster}: its epoch is raised, so that its programs trust this store\n`);
-  });
-  return exitCodes.done;
+  rights?: 'saved' | 'denied' | 'restored' | 'open';
 }
 
 /** Calls `write` with the users and all keys of one revision. */
 export async function readStore<T>(
   connection: StoreOptions,
   write: (facts: ExportFacts & { photoncloud_export: number }, items: AsyncIterable<Item>) => Promise<T>,
-): Promise<{ written: T; summary: TransferSummary }> {
+): Promise<{ written: T; summary: Omit<TransferSummary, keyof Sum> }> {
   const source = new Transfer(connection);
   try {
     const seen = { leased: 0, revision: 0 };
@@ -83,14 +58,11 @@ export async function readStore<T>(
   }
 }
 
-export async function exportStore(context: StoreContext, path: string): Promise<number> {
+/** Writes all keys to a file, or to a directory. */
+export async function exportStore(connection: StoreOptions, path: string): Promise<TransferSummary> {
   const write = (await isDirectory(path)) ? writeDirectoryExport : writeFileExport;
-  const { summary, written } = await readStore(context.connection, (facts, items) => write(path, facts, items));
-  const code = printSummary(context, `written to ${path}`, written, summary);
-  context.terminal.err(
-    'The master key is not in the export, and no secret can be read without it. It is in: photoncloud-ctl cluster backup\n',
-  );
-  return code;
+  const { summary, written } = await readStore(connection, (facts, items) => write(path, facts, items));
+  return { ...written, ...summary };
 }
 
 /** Until an upgrade is finished, the previous release can import an export too. */
@@ -100,7 +72,12 @@ async function formatOfExport(items: AsyncIterable<Item>): Promise<number> {
   return Math.max(1, formatVersion - 1);
 }
 
-export async function importStore(context: StoreContext, path: string, force: boolean): Promise<number> {
+/** Writes an export into a store. */
+export async function importStore(
+  context: Pick<InstallContext, 'clock' | 'connection' | 'endpoints'>,
+  path: string,
+  force: boolean,
+): Promise<TransferSummary> {
   const read = (await isDirectory(path)) ? readDirectoryExport : readFileExport;
   const target = new Transfer(context.connection);
   try {
@@ -109,41 +86,20 @@ export async function importStore(context: StoreContext, path: string, force: bo
     const users = await readAccess(path);
     const { sum, clusters } = await fill(target, read(path), { ...context, force });
     const rights = await restoreRights(context.connection, users);
-    return printSummary(context, `written to ${context.endpoints.join(', ')}`, sum, { clusters, ...rights });
+    return { ...sum, clusters, ...rights };
   } finally {
     target.close();
   }
 }
 
-export async function copyStore(
-  context: StoreContext,
-  { from, to, force }: { from?: string; to: string; force: boolean },
-): Promise<number> {
-  const listed = (text: string): string[] => text.split(',').map((one) => one.trim());
-  const endpoints = listed(to);
-  const sources = from === undefined ? context.endpoints : listed(from);
-  if (sources.some((one) => endpoints.includes(one)))
-    throw new PhotonError('invalid_argument', 'the source and the target are the same store', {
-      where: endpoints.join(', '),
-      next: 'Name another target with --to',
-    });
-  const { connection, clock } = context;
-  const { sum, ...more } = await copyBetween({ ...connection, endpoints: sources }, { ...connection, endpoints }, { clock, force });
-  return printSummary(context, `copied to ${endpoints.join(', ')}`, sum, more);
-}
-
 /** Copies all keys, users and permissions. */
-export async function copyBetween(
-  from: StoreOptions,
-  to: StoreOptions,
-  options: Omit<FillOptions, 'endpoints'>,
-): Promise<TransferSummary & { sum: Sum }> {
+export async function copyBetween(from: StoreOptions, to: StoreOptions, options: Omit<FillOptions, 'endpoints'>): Promise<TransferSummary> {
   const [source, target] = [new Transfer(from), new Transfer(to)];
   try {
     const seen = { leased: 0, revision: 0 };
     await refuseNewerClusters(itemsOf(source, { ...seen }), target);
     const { sum, clusters } = await fill(target, itemsOf(source, seen), { ...options, endpoints: to.endpoints });
-    return { sum, ...seen, clusters, ...(await restoreRights(to, await saveUsers(from))) };
+    return { ...sum, ...seen, clusters, ...(await restoreRights(to, await saveUsers(from))) };
   } finally {
     source.close();
     target.close();

@@ -5,9 +5,9 @@ import { diskFiles } from '#platform/system/files.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { storeFiles, storeFilesDir } from '#plan/store/store-tls.ts';
 import { Machine } from './processes.ts';
-import type { DirectContext } from '#cli/core/context.ts';
 import { type CaSource, StoreCa } from './certificates.ts';
 import { writeMemberFiles } from './members.ts';
+import type { InstallContext } from '#install/context.ts';
 
 const program = 'photoncloud-chainfire';
 
@@ -15,7 +15,7 @@ const program = 'photoncloud-chainfire';
 export const storeFlags = (dir: string, endpoint: string): string[] => ['--data-dir', dir, '--listen-client-url', endpoint];
 
 /** Starts a store with TLS at the context's only endpoint, and ends it after `act`. */
-export async function withNewStore<T>(context: DirectContext, source: CaSource, dir: string, act: () => Promise<T>): Promise<T> {
+export async function withNewStore<T>(context: InstallContext, source: CaSource, dir: string, act: () => Promise<T>): Promise<T> {
   const { clusterId, clock, endpoints, signal } = context;
   const endpoint = endpoints.join();
   const url = new URL(endpoint);

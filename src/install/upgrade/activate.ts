@@ -23,7 +23,7 @@ import {
 } from '#platform/system/release.ts';
 import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
 import { insist } from '#install/machine/admin.ts';
-import type { InstallHost } from '#cli/install/install.ts';
+import type { InstallHost } from '#install/context.ts';
 import { enabledPrograms } from '#install/machine/facts.ts';
 import { requireRelease, requireRoot } from '#install/machine/machine.ts';
 import { isOutdated, knownFormat, mainPidOf, whyUnready } from '#install/machine/readiness.ts';

@@ -2,23 +2,21 @@
 // Guarantees: changes no machine before all were read, and none after a failure. Can be repeated.
 import { join } from 'node:path';
 import { count } from '#model/core/count.ts';
-import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { installPaths, type ReleaseInfo } from '#model/install/installation.ts';
 import { timestamp } from '#model/core/time.ts';
 import { readMeta } from '#ops/network/meta.ts';
 import { finishUpgrade, readUpgradeState } from '#ops/install/upgrade.ts';
-import * as plan from '#plan/install/upgrade/upgrade.ts';
 import { version } from '#platform/version.ts';
 import { insist } from '#install/machine/admin.ts';
-import type { DirectContext } from '#cli/core/context.ts';
 import { openNodeShell } from '#install/ssh/destinations.ts';
 import { copyRelease, withReleases } from '#install/ssh/releases.ts';
 import type { RootShell } from '#install/ssh/shell.ts';
-import type { Environment } from '#cli/core/options.ts';
-import { printResult } from '#cli/output/result.ts';
+import type { InstallContext } from '#install/context.ts';
+import * as plan from '#plan/install/upgrade/upgrade.ts';
 
-interface Run extends DirectContext {
-  env: Environment;
+interface Run extends InstallContext {
+  env: NodeJS.ProcessEnv;
   sshUser: string | undefined;
 }
 
@@ -44,7 +42,22 @@ async function withMachines<T>(run: Run, use: (machines: Machine[], format: numb
   }
 }
 
-export function upgrade(run: Run, files: readonly string[]): Promise<number> {
+interface Switched {
+  node_id: string;
+  from: string;
+  to: string;
+}
+
+export interface Upgraded {
+  /** `backups`: the places of the exports. */
+  result: { backups: string[]; switched: Switched[]; may_finish: boolean };
+  version: string | undefined;
+  /** Of the cluster. */
+  format: number;
+}
+
+/** Switches all machines to the release in these packages. */
+export function upgrade(run: Run, files: readonly string[]): Promise<Upgraded> {
   return withReleases(files, (releases) => {
     plan.checkPackages(releases);
     return withMachines(run, async (machines, format) => {
@@ -53,40 +66,30 @@ export function upgrade(run: Run, files: readonly string[]): Promise<number> {
       const backups = switches.length > 0 ? await backUp(run, machines) : [];
       const switched = await switchAll(run, switches, copyRelease);
       const mayFinish = releases.some((release) => release.format > format);
-      printResult(run, { backups, switched, may_finish: mayFinish }, () => {
-        run.terminal.out(`All machines run PhotonCloud ${releases[0]?.version}.\n`);
-        if (mayFinish)
-          run.terminal.out(`The cluster keeps format ${format}. Next:
-  photoncloud-ctl upgrade --finish     raise the format, for good
-  photoncloud-ctl upgrade --rollback   return to the previous release\n`);
-      });
-      return exitCodes.done;
+      return { result: { backups, switched, may_finish: mayFinish }, version: releases[0]?.version, format };
     });
   });
 }
 
-export function rollback(run: Run): Promise<number> {
+/** Switches all machines back to their previous release. */
+export function rollback(run: Run): Promise<{ switched: Switched[] }> {
   return withMachines(run, async (machines, format) => {
     const kept = (_shell: RootShell, { id }: ReleaseInfo): Promise<string> => Promise.resolve(join(installPaths.releases, id));
-    const switched = await switchAll(run, plan.planRollback(machines, format), kept);
-    printResult(run, { switched }, () => run.terminal.out(`${count(switched.length, 'machine')} returned to the previous release.\n`));
-    return exitCodes.done;
+    return { switched: await switchAll(run, plan.planRollback(machines, format), kept) };
   });
 }
 
-export function finish(run: Run): Promise<number> {
+/** Raises the format of the cluster to that of this program. */
+export function finish(run: Run): ReturnType<typeof finishUpgrade> {
   return withMachines(run, async (machines) => {
     plan.checkNoTrial(machines);
     const raising = run.over(run.connection, { mayRaiseFormat: true });
     try {
-      printResult(run, await finishUpgrade(raising, { version }), ({ changed, format }) =>
-        run.terminal.out(`The cluster ${changed ? 'now' : 'already'} has format ${format}.\n`),
-      );
+      return await finishUpgrade(raising, { version });
     } finally {
       await raising.audit.close();
       await raising.store.close();
     }
-    return exitCodes.done;
   });
 }
 
@@ -110,7 +113,7 @@ async function switchAll<R extends ReleaseInfo>(
   run: Run,
   switches: readonly plan.Switch<Machine, R>[],
   provide: (shell: RootShell, release: R) => Promise<string>,
-): Promise<{ node_id: string; from: string; to: string }[]> {
+): Promise<Switched[]> {
   for (const [at, { from, machine, to }] of switches.entries()) {
     const node = `node/${machine.nodeId}`;
     run.terminal.err(`[${at + 1}/${switches.length}] ${node}: ${from.version} → ${to.version}\n`);

@@ -30,8 +30,10 @@ export async function checkExists({ store, clusterId }: OpContext): Promise<void
   });
 }
 
+type Reader = Pick<OpContext, 'clusterId' | 'giveWay' | 'store'>;
+
 /** All records of a kind, or those below the given ids, sorted by key. */
-export async function listKind(context: OpContext, kind: Kind, ids: readonly string[] = []): Promise<Found[]> {
+export async function listKind(context: Reader, kind: Kind, ids: readonly string[] = []): Promise<Found[]> {
   const { store, clusterId } = context;
   if (isReportedKind(kind)) return listReported(context, kind, ids);
   if (ids.length === idFields(kind).length) {
@@ -49,7 +51,7 @@ function isAmong(found: Found, kind: Kind, ids: readonly string[]): boolean {
 }
 
 /** The records among these values, which must include the run specs of their assignments. Thousands of them do not block the event loop. */
-export async function parseAll({ clusterId, giveWay }: OpContext, kvs: readonly KeyValue[]): Promise<Found[]> {
+export async function parseAll({ clusterId, giveWay }: Reader, kvs: readonly KeyValue[]): Promise<Found[]> {
   const all: Found[] = [];
   for (const kv of kvs) {
     if (giveWay) await giveWay();
@@ -64,7 +66,7 @@ export function reportedPrefixes(clusterId: string, kind: ReportedKind, ids: rea
   return [...(kind === 'event' ? [prefixOf(clusterId, kind, ...ids)] : []), reportsPrefix(clusterId)];
 }
 
-async function listReported(context: OpContext, kind: ReportedKind, ids: readonly string[]): Promise<Found[]> {
+async function listReported(context: Reader, kind: ReportedKind, ids: readonly string[]): Promise<Found[]> {
   const { store, clusterId } = context;
   const lists = await Promise.all(reportedPrefixes(clusterId, kind, ids).map((prefix) => store.list(prefix)));
   const all = await parseAll(

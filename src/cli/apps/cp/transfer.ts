@@ -10,7 +10,7 @@ import type { PlacedInstance } from '#ops/core/agents.ts';
 import { withDebugChannel } from '#ops/apps/debug.ts';
 import { converse, type Streams } from '#cli/apps/debug.ts';
 import type { Context } from '#cli/core/context.ts';
-import { visible } from '#cli/output/table.ts';
+import { visible } from '#platform/terminal.ts';
 import { pack } from './pack.ts';
 import { unpack } from './unpack.ts';
 

@@ -21,7 +21,7 @@ import { servesOneUser } from './machine.ts';
 import { fetchRoute } from './routes.ts';
 import { runTrial } from './trial.ts';
 import { printResult } from '#cli/output/result.ts';
-import { paint, visible } from '#cli/output/table.ts';
+import { paint, visible } from '#platform/terminal.ts';
 
 /** The default CA directory of a controller. */
 const usualCaDir = '/etc/photoncloud/ca';

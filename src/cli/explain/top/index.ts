@@ -4,9 +4,9 @@ import { exitCodes } from '#model/core/errors.ts';
 import type { Unanswered } from '#ops/core/agents.ts';
 import { type Subject, subjects } from '#plan/explain/usage/rows.ts';
 import type { Action } from '#cli/core/command.ts';
-import type { Context, Terminal } from '#cli/core/context.ts';
+import type { Context } from '#cli/core/context.ts';
+import { type Terminal, paint, visible } from '#platform/terminal.ts';
 import { follow, printEvent, printResult } from '#cli/output/result.ts';
-import { paint, visible } from '#cli/output/table.ts';
 import { tableOf } from './table.ts';
 
 export function addTopCommand(program: Command, action: Action): void {

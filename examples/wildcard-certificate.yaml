@@ -3,8 +3,7 @@
 #   photoncloud-ctl store credentials --name lego --role deployer --out lego
 #   for file in lego/*; do photoncloud-ctl secret create "${file##*/}" --from-file "$file"; done
 #   photoncloud-ctl secret create dns-token
-#   photoncloud-ctl apply -f wildcard-certificate.yaml && photoncloud-ctl job run wildcard-certificate
-# A confined process does not reach its own machine. On a machine with the store or a controller, give the job a run.user.
+#   photoncloud-ctl apply -f wildcard-certificate.yaml --allow-host-access && photoncloud-ctl job run wildcard-certificate
 kind: Job
 name: wildcard-certificate
 schedule: { cron: "17 3 1,15 * *" }

@@ -1,14 +1,24 @@
-// Runs programs of the node on the files of an app.
+// Runs programs of the node on the files of an app. The sandbox of systemd can't do this: it mounts only paths, in which an app may swap
+// a link, and it shows the variables of a unit, such as the key of a repository, to all users.
 // Guarantees: such a program sees only the machine's programs and the given directories, and opens no device there. So no symlink of an app
-// or of a snapshot leads it to another file.
-import { realpathSync } from 'node:fs';
+// or of a snapshot leads it to another file. It starts only after every step has succeeded.
+import { realpathSync, lstatSync, statSync } from 'node:fs';
 import { commandLine } from '#agent/processes/command-line.ts';
 import type { OpenCopy } from '#agent/volumes/orders/copies.ts';
-import { setupScript } from '#agent/processes/confinement.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isWithin } from '#plan/grants/host-access.ts';
-import type { OpenVolume } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';
+
+/** A directory that the caller holds open while a program starts. */
+export interface OpenVolume {
+  /** Where the program sees it; normalized. */
+  path: string;
+  /** Where it is on the machine, without links. */
+  real: string;
+  /** A path below /proc that leads to the open directory. */
+  held: string;
+  isReadOnly: boolean;
+}
 
 /** A directory, and where a program sees it. */
 export interface Shown {
@@ -21,7 +31,7 @@ export async function withOpen<T>(shown: readonly Shown[], isReadOnly: boolean, 
   const [first, ...rest] = shown;
   if (!first) return use([]);
   const found = await first.open(async (copy) => {
-    const own: OpenVolume = { ...copy, path: first.path, kind: 'directory', isReadOnly };
+    const own: OpenVolume = { ...copy, path: first.path, isReadOnly };
     return [await withOpen(rest, isReadOnly, (others) => use([own, ...others]))] as const;
   });
   if (found) return found[0];
@@ -55,23 +65,57 @@ export async function runOnEach(
 /** Without these, root can still read and write all files that it sees, and can't leave them. No mknod: a node can forge a snapshot. */
 const capabilities = '-all,+chown,+dac_override,+fowner,+fsetid,+setfcap';
 
+const systemDirectories = ['/usr', '/bin', '/sbin', '/lib', '/lib64'];
+const settings = ['ld.so.cache', 'alternatives', 'passwd', 'group', 'localtime'].map((name) => `/etc/${name}`);
+const devices = ['null', 'zero', 'random', 'urandom'].map((name) => `/dev/${name}`);
 /** Apps may keep data there, which root could read. */
-const localDirectories = ['/opt', '/usr/local'];
+const localDirectory = '/usr/local';
+/** Any directory without volumes: only the sandbox sees a change there. */
+const root = '/sys';
+const readOnly = 'bind,ro,nosuid,nodev';
+
+const mount = (options: string, source: string, target: string): string =>
+  commandLine(['mount', '-n', '--no-canonicalize', '-o', options, source, root + target]);
 
 /** Returns a command that runs `command` in the sandbox. It has no /proc, which would show the keys of a repository. */
 export function confined(volumes: readonly OpenVolume[], program: string, command: string[]): string[] {
-  const needed = [program, realpathSync(program), ...volumes.map(({ path }) => path)];
-  const hidden = localDirectories.filter((directory) => !needed.some((path) => isWithin(path, directory)));
-  const points = volumes.flatMap(({ isReadOnly, path }, at) => [path, `/.setup/${at}`].map((point) => ({ point, isReadOnly })));
+  const system = systemDirectories.filter((path) => statSync(path, { throwIfNoEntry: false }));
+  const links = system.filter((path) => lstatSync(path).isSymbolicLink());
+  const isHidden = (path: string): boolean => isWithin(path, localDirectory) || !system.some((one) => isWithin(path, one));
+  const ofProgram = [...new Set([program, realpathSync(program)])].filter(isHidden);
+  const files = [...settings.filter((path) => statSync(path, { throwIfNoEntry: false })), ...ofProgram];
   const steps = [
-    ...points.map(({ isReadOnly, point }) =>
-      commandLine(['mount', '-n', '-o', `remount,bind,nodev,nosuid,${isReadOnly ? 'ro' : 'rw'}`, point]),
-    ),
-    ...hidden.map((directory) => `[ ! -d ${directory} ] || mount -n -t tmpfs -o ro tmpfs ${directory}`),
-    'umount -n /proc',
-    `exec setpriv --no-new-privs --bounding-set=${capabilities} --inh-caps=-all "$@"`,
+    'umask 022',
+    `mount -n -t tmpfs -o mode=755,nosuid,nodev tmpfs ${root}`,
+    `mkdir -m 1777 ${root}/tmp`,
+    ...system.flatMap((path) => (links.includes(path) ? [] : show(path, readOnly))),
+    `[ ! -d ${root}${localDirectory} ] || mount -n -t tmpfs -o mode=755 tmpfs ${root}${localDirectory}`,
+    ...files.flatMap((path) => show(path, readOnly)),
+    ...devices.flatMap((path) => show(path, 'bind')),
+    // Before the first volume and the first link, so that this step follows none of their links.
+    commandLine(['mkdir', '-p', `${root}/.setup`, ...volumes.flatMap(({ path }, at) => [root + path, `${root}/.setup/${at}`])]),
+    ...volumes.toSorted((a, b) => a.path.length - b.path.length).flatMap(placeVolume),
+    ...links.map((path) => `cp -P ${path} ${root}`),
+    `exec chroot ${root} setpriv --no-new-privs --bounding-set=${capabilities} --inh-caps=-all "$@"`,
   ];
-  // Any other working directory would stay outside the new root.
-  const unshare = ['unshare', '--mount', '--wd=/'];
-  return [...unshare, 'sh', '-c', setupScript('/sys', volumes), 'sh', 'sh', '-ec', steps.join('\n'), 'sh', ...command];
+  // A disk that the machine unmounts must not stay in use.
+  return ['unshare', '--mount', '--propagation=slave', 'sh', '-ec', `PATH=$PATH:/usr/sbin:/sbin\n${steps.join('\n')}`, 'sh', ...command];
+}
+
+/** Returns the steps that show a file or directory of the machine at its own path. */
+function show(path: string, options: string): string[] {
+  const create = statSync(path).isDirectory() ? ['mkdir', '-p'] : ['install', '-D', '/dev/null'];
+  return [commandLine([...create, root + path]), mount(options, realpathSync(path), path)];
+}
+
+/** Returns the steps that show a volume. The kernel mounts no open file of another namespace, so they mount its path aside, and compare. */
+function placeVolume({ held, isReadOnly, path, real }: OpenVolume, at: number): string[] {
+  const fail = (problem: string): string => `{ ${commandLine(['printf', '%s\\n', `${path} ${problem}`])} >&2; exit 1; }`;
+  const [aside, target] = [`/.setup/${at}`, commandLine([root + path])];
+  return [
+    mount(isReadOnly ? readOnly : 'bind,nosuid,nodev', real, aside),
+    `[ ${root}${aside} -ef ${commandLine([held])} ] || ${fail('was replaced during the start')}`,
+    `cd -P ${target} && [ "$PWD" = ${target} ] || ${fail('is a link inside of another directory')}`,
+    `mount -n --no-canonicalize --bind ${root}${aside} .`,
+  ];
 }

@@ -6,7 +6,6 @@ import type { AgentConfig } from '#agent/config/config.ts';
 import type { Copies } from '#agent/volumes/orders/copies.ts';
 import type { OrderRun, OrderTools } from '#agent/volumes/orders/handler.ts';
 import { refused } from '#agent/core/policy.ts';
-import { isVisible } from '#agent/processes/confinement.ts';
 import { InstanceFiles } from '#agent/secrets/instance-files.ts';
 import { ordersDirectory } from '#agent/secrets/memory.ts';
 import { openThroughController } from '#api/repository-client.ts';
@@ -25,10 +24,10 @@ import { isRemote } from '#plan/backups/repository.ts';
 import { appSpecOf, type Described } from '#plan/backups/one-shots.ts';
 import { directoryOf, secretFilesOf, variablesOf } from '#plan/secrets/contents.ts';
 import type { RestServer } from '#platform/net/rest-relay.ts';
-import type { Clock, MemoryFiles, OpenVolume, UnitSpec, VolumeDirectories } from '#platform/ports.ts';
+import type { Clock, MemoryFiles, UnitSpec, VolumeDirectories } from '#platform/ports.ts';
+import { type OpenVolume, confined, type Shown, withOpen } from './sandbox.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { type FileOptions, Restic, type ResticKeys, type Snapshot } from '#platform/system/restic.ts';
-import { confined, type Shown, withOpen } from './sandbox.ts';
 import type { Scratch } from './scratch.ts';
 
 export interface BackupParts {
@@ -134,20 +133,10 @@ export class Session {
   async showing<T>(shown: readonly Shown[], writes: 'directories' | 'repository', use: (options: FileOptions) => Promise<T>): Promise<T> {
     const program = await this.restic.program();
     const isReadOnly = writes === 'repository';
-    const own = (path: string, kind: OpenVolume['kind']): OpenVolume => ({
-      path,
-      real: path,
-      held: path,
-      kind,
-      isReadOnly: kind === 'file',
-    });
-    const tools = [
-      ...(isVisible(program, { volumes: [] }) ? [] : [own(program, 'file')]),
-      ...(this.#cache === undefined ? [] : [own(this.#cache, 'directory')]),
-    ];
+    const cache = this.#cache === undefined ? [] : [{ path: this.#cache, real: this.#cache, held: this.#cache, isReadOnly: false }];
     const withAll = (target: OpenVolume[]): Promise<T> =>
       withOpen(shown, isReadOnly, (opened) =>
-        use({ confine: (command) => confined([...tools, ...target, ...opened], program, command), onProgress: this.#progress() }),
+        use({ confine: (command) => confined([...cache, ...target, ...opened], program, command), onProgress: this.#progress() }),
       );
     return this.#withTarget(withAll, !isReadOnly);
   }
@@ -158,7 +147,7 @@ export class Session {
     if (storage.type !== 'directory') return use([]);
     const asked = { kind: isReadOnly ? 'read' : 'write', path: storage.location, field: `the target ${target}` } as const;
     return withHostPath(asked, this.#context.config.policy.host_access, ({ held, real }) =>
-      use([{ path: `${storage.location}/${below}`, real: `${real}/${below}`, held: `${held}/${below}`, kind: 'directory', isReadOnly }]),
+      use([{ path: `${storage.location}/${below}`, real: `${real}/${below}`, held: `${held}/${below}`, isReadOnly }]),
     );
   }
 

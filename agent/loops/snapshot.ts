@@ -96,7 +96,7 @@ export class SnapshotMaker {
     const trust = { record: this.#revocations.authorities(), bundle: await this.#context.bundle.fingerprints(full) };
     const check = this.#certificateCheck(trust.record, reading);
     const waits = waitsOf(executor);
-    const [processUsers, confinedUids] = [await users.choose(reading.desired.assignments), users.ownRange()];
+    const processUsers = await users.choose(reading.desired.assignments);
     const observed = await this.#packetFilter(machine, reading, busy, processUsers);
     const packetFilter = observed && (await this.#withLocalCalls(observed, reading));
     const names = packetFilter && namesOf({ packetFilter, waits });
@@ -130,7 +130,6 @@ export class SnapshotMaker {
       unusableDisks: this.#context.disks.unusable(),
       networks: machine.networks,
       ...(processUsers && { processUsers }),
-      ...(confinedUids && { confinedUids }),
       ...(packetFilter && { packetFilter }),
       ...(names && { names }),
       images: new Set(this.#context.images.keys()),

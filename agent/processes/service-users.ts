@@ -1,7 +1,7 @@
 // Gives the processes of each service a user of their own, if the agent runs as root.
 // Guarantees: a service keeps its user when the agent restarts. A full disk changes nothing else.
 import type { Assignment } from '#model/core/generated.ts';
-import { servicesWithoutUser, type UidRange, uidsAfter } from '#plan/grants/process-users.ts';
+import { servicesWithoutUser, uidsAfter } from '#plan/grants/process-users.ts';
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 import type { AgentConfig } from '#agent/config/config.ts';
 
@@ -34,12 +34,6 @@ export class ServiceUsers {
     this.#uids = uidsAfter(this.#uids ?? (await this.#load()), services, config.node.node_id, range);
     if (this.#uids.size !== this.#saved) await this.#save(this.#uids);
     return new Map([...this.#uids].map(([service, own]) => [service, `${own}:${own}`]));
-  }
-
-  /** The range of the users that `choose` returns; undefined if the configuration names the user, or if the agent is not root. */
-  ownRange(): UidRange | undefined {
-    const { config, uid } = this.#options;
-    return uid === 0 && config.process.user === undefined ? config.process.uid_range : undefined;
   }
 
   async #load(): Promise<Map<string, number>> {

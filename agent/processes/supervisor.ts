@@ -8,7 +8,7 @@
 // - If a state file is damaged, the token finds the process again. A process that has exited counts as exited, never as not started.
 // - stop and remove end the whole family: the process group, the cgroup, and all processes with the token.
 // - An app whose output is in a file stays a detached process. With `startsUnits`, any other app starts as a unit of systemd, with the same
-//   state file: an agent that knows no units finds it too.
+//   state file.
 // The caller must: run one agent per state directory, and cancel its subscriptions.
 import type { ChildProcess, ChildProcessWithoutNullStreams } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
@@ -20,13 +20,12 @@ import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { appJournal } from '#model/install/installation.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { contain } from '#platform/exceptions.ts';
-import type { Clock, Launch, ObservedProcess, OpenVolume, Output, ProcessSpec, ProcessStarter, Timer } from '#platform/ports.ts';
+import type { Clock, Launch, ObservedProcess, Output, ProcessSpec, ProcessStarter, Timer } from '#platform/ports.ts';
 import type { CheckFailure } from '#plan/core/unit.ts';
 import { Cgroups, spawnIn } from './cgroups.ts';
 import { runCheck } from './check.ts';
-import { confined, namespacesOf, setupScript } from './confinement.ts';
 import { type JournalSource, outputOfJournal, readJournal, syncJournal } from './journal.ts';
-import { type Confining, defaultPath, launchOf, shellsAbove, type Variables } from './launch.ts';
+import { defaultPath, launchOf, type Variables } from './launch.ts';
 import { LogFiles } from './log-file.ts';
 import { outputOfFile } from './output.ts';
 import { TransientUnits } from './transient-units.ts';
@@ -114,11 +113,8 @@ export interface LocalStarter extends ProcessStarter {
    * Returns their names.
    */
   endForgotten(): Promise<string[]>;
-  /**
-   * Starts a process for a person; with `confinement`, in that of `app`. It has no state file, so that it is not listed, and `endForgotten`
-   * ends it.
-   */
-  attach(spec: ProcessSpec, app: Pick<ObservedProcess, 'pid' | 'startTime'>): Promise<AttachedProcess>;
+  /** Starts a process for a person. It has no state file, so that it is not listed, and `endForgotten` ends it. */
+  attach(spec: ProcessSpec): Promise<AttachedProcess>;
   /** The output of a process, from its file or from the journal; undefined if it has none. */
   readLogs(name: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined>;
 }
@@ -180,20 +176,8 @@ class Starter implements LocalStarter {
     return [...tokens.values()].sort();
   }
 
-  async attach(spec: ProcessSpec, app: Pick<ObservedProcess, 'pid' | 'startTime'>): Promise<AttachedProcess> {
-    const namespaces = spec.confinement && namespacesOf(app.pid, app.startTime);
-    try {
-      const attached = await this.#attach(spec, namespaces && { enter: namespaces.flags });
-      void attached.exited.then(() => namespaces?.close());
-      return attached;
-    } catch (error) {
-      namespaces?.close();
-      throw error;
-    }
-  }
-
-  async #attach(spec: ProcessSpec, confining: Confining | undefined): Promise<AttachedProcess> {
-    const prepared = await this.#prepared(spec, {}, confining);
+  async attach(spec: ProcessSpec): Promise<AttachedProcess> {
+    const prepared = await this.#prepared(spec, {});
     const child = fork(prepared, ['pipe', 'pipe', 'pipe']) as ChildProcessWithoutNullStreams;
     let group = child.pid;
     const end = async (): Promise<void> => {
@@ -242,7 +226,7 @@ class Starter implements LocalStarter {
     return found;
   }
 
-  async start(spec: ProcessSpec, secretEnv: Record<string, string> = {}, volumes: readonly OpenVolume[] = []): Promise<ObservedProcess> {
+  async start(spec: ProcessSpec, secretEnv: Record<string, string> = {}): Promise<ObservedProcess> {
     if (!namePattern.test(spec.name)) {
       throw new PhotonError('process_failed', `${spec.name} is not a valid process name`, {
         expected: 'letters, digits, "-", "_" and "."',
@@ -256,7 +240,7 @@ class Starter implements LocalStarter {
         // Processes left by the crash could still use the port.
         await this.#endFamily(previous);
       }
-      return this.#launch(spec, secretEnv, volumes);
+      return this.#launch(spec, secretEnv);
     });
   }
 
@@ -297,8 +281,7 @@ class Starter implements LocalStarter {
       const state = await this.#read(name);
       if (state?.pid === undefined || !this.#running(state))
         throw new PhotonError('process_failed', `could not signal process ${name}: it is not running`);
-      let pid: number | undefined = state.pid;
-      for (let shells = shellsAbove(state.spec); shells > 0; shells--) pid &&= oldestChildOf(pid);
+      const pid = state.spec.keepExit ? oldestChildOf(state.pid) : state.pid;
       if (pid === undefined) throw new PhotonError('process_failed', `could not signal process ${name}: its program is not running`);
       kill(pid, signal);
     });
@@ -314,15 +297,9 @@ class Starter implements LocalStarter {
     if (!state || !this.#running(state)) return { output: 'the app does not run' };
     // With the token, the check ends with the app.
     const { env, marks } = variablesOf(spec, secretEnv, state.token);
-    const namespaces = spec.confinement && namespacesOf(state.pid ?? 0, state.startTime ?? '');
-    const launch = (mark: Variables['marks']): Launch =>
-      launchOf({ ...spec, command, args }, { env, marks: { ...marks, ...mark } }, namespaces && { enter: namespaces.flags });
-    try {
-      const ofUnit = this.#units.groups(spec).map((group) => join(group, 'cgroup.procs'));
-      return await runCheck(launch, [...this.#cgroups.entrances(this.#group(spec.name)), ...ofUnit], timeoutMs);
-    } finally {
-      namespaces?.close();
-    }
+    const launch = (mark: Variables['marks']): Launch => launchOf({ ...spec, command, args }, { env, marks: { ...marks, ...mark } });
+    const ofUnit = this.#units.groups(spec).map((group) => join(group, 'cgroup.procs'));
+    return runCheck(launch, [...this.#cgroups.entrances(this.#group(spec.name)), ...ofUnit], timeoutMs);
   }
 
   async stop(name: string, signal: string, timeoutS: number): Promise<void> {
@@ -558,11 +535,11 @@ class Starter implements LocalStarter {
   }
 
   /** Prepares everything for a start, including limits. */
-  async #prepared(spec: ProcessSpec, secretEnv: Record<string, string>, confining?: Confining, isUnit = false): Promise<Prepared> {
+  async #prepared(spec: ProcessSpec, secretEnv: Record<string, string>, isUnit = false): Promise<Prepared> {
     const { name } = spec;
     // The path in the token identifies the state directory to other programs.
     const token = `${this.#file(name, 'json')}#${randomBytes(16).toString('hex')}`;
-    const launch = launchOf(spec, variablesOf(spec, secretEnv, token), confining);
+    const launch = launchOf(spec, variablesOf(spec, secretEnv, token));
     if (spec.cwd !== undefined && !existsSync(spec.cwd)) {
       throw new PhotonError('process_failed', `the working directory of ${name} is missing`, { where: spec.cwd });
     }
@@ -572,12 +549,12 @@ class Starter implements LocalStarter {
     return { intent: { name, token, spec, boot: bootId() }, launch, groups };
   }
 
-  async #launch(spec: ProcessSpec, secretEnv: Record<string, string>, volumes: readonly OpenVolume[]): Promise<ObservedProcess> {
+  async #launch(spec: ProcessSpec, secretEnv: Record<string, string>): Promise<ObservedProcess> {
     const { name } = spec;
     // A group left by a crash has an old count of killed processes.
     this.#cgroups.remove(this.#group(name));
     const isUnit = this.#startsUnits && spec.isApp === true && !existsSync(this.#file(name, 'log'));
-    const prepared = await this.#prepared(spec, secretEnv, spec.confinement && { script: setupScript(this.#dir, volumes) }, isUnit);
+    const prepared = await this.#prepared(spec, secretEnv, isUnit);
     const { intent } = prepared;
     await this.#write(intent);
     try {
@@ -597,7 +574,6 @@ class Starter implements LocalStarter {
     const child = this.#fork(prepared);
     const state = started(intent, await born(child, intent.spec.command), this.#clock.now());
     this.#onExit(child, state);
-    if (intent.spec.confinement) await confined(child, intent.name);
     return state;
   }
 
@@ -616,7 +592,7 @@ class Starter implements LocalStarter {
     try {
       // Programs that open /dev/stdout again need the permission.
       if (spec.uid !== undefined && spec.gid !== undefined) fchownSync(log, spec.uid, spec.gid);
-      const child = fork(prepared, ['ignore', log, spec.confinement ? 'pipe' : log, ...(exit === undefined ? [] : [exit])]);
+      const child = fork(prepared, ['ignore', log, log, ...(exit === undefined ? [] : [exit])]);
       child.unref();
       return child;
     } finally {

@@ -1,5 +1,5 @@
 // Starts the processes of apps as transient units of systemd (ADR 25).
-// Guarantees: a unit runs the same command line as a detached process, so it is at least as confined. No text of a record reaches systemd,
+// Guarantees: a unit runs the same command line as a detached process. No text of a record reaches systemd,
 // which shows the settings of units to all users: the command and the variables are a credential. If a limit can't be set, the program does
 // not start. A unit removes itself after its end, and its exit code stays until the next boot. systemd never restarts it.
 import { existsSync, mkdirSync, readFileSync, rmSync, statSync, watch, writeFileSync } from 'node:fs';
@@ -14,12 +14,14 @@ import { runProgram } from '#platform/system/exec.ts';
 import { kernelProcess } from '#platform/system/procfs.ts';
 import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
 import { Cgroups, membersOf, oomKillsIn, textOf } from './cgroups.ts';
-import { confinementFailure, doneLine, setupTimeoutMs } from './confinement.ts';
 
 const directory = '/run/photoncloud-units';
 const cgroupRoot = '/sys/fs/cgroup';
 /** The first is that of a machine with only version 2. */
 const hierarchies = ['', 'unified', 'systemd', 'cpu', 'cpuacct', 'memory', 'pids', 'blkio'];
+/** The script of a unit writes this to its standard error just before the program starts. */
+const doneLine = 'the program starts';
+const setupTimeoutMs = 60_000;
 const pollMs = 10;
 const retryMs = 100;
 const signalled = 128;
@@ -47,11 +49,11 @@ const ofEveryUnit = [
   'RestrictRealtime=yes',
 ];
 /** As in the agent's own unit. */
-const ofUnconfined = ['CapabilityBoundingSet=~CAP_SYS_MODULE CAP_SYS_BOOT CAP_SYS_TIME CAP_SYS_RAWIO CAP_WAKE_ALARM'];
-/** They also apply to the script that confines the process, so they leave what that needs. */
-const ofConfined = [
-  'CapabilityBoundingSet=CAP_SYS_ADMIN CAP_SYS_PTRACE CAP_DAC_OVERRIDE CAP_DAC_READ_SEARCH CAP_CHOWN CAP_SETUID CAP_SETGID',
-  'RestrictNamespaces=mnt pid ipc',
+const ofOthers = ['CapabilityBoundingSet=~CAP_SYS_MODULE CAP_SYS_BOOT CAP_SYS_TIME CAP_SYS_RAWIO CAP_WAKE_ALARM'];
+/** The capabilities are those that the script needs before it changes the user. */
+const ofSandboxed = [
+  'CapabilityBoundingSet=CAP_DAC_OVERRIDE CAP_CHOWN CAP_SETUID CAP_SETGID',
+  'RestrictNamespaces=yes',
   'SystemCallFilter=~@clock @cpu-emulation @module @obsolete @raw-io @reboot @swap bpf userfaultfd',
   'SystemCallErrorNumber=EPERM',
 ];
@@ -195,7 +197,7 @@ export class TransientUnits {
   }
 
   #properties(spec: ProcessSpec): string[] {
-    const { confinement, cpuMillicores, memoryBytes, name } = spec;
+    const { cpuMillicores, isSandboxed, memoryBytes, name } = spec;
     // Node.js has raised this limit for the agent, and detached processes inherit it.
     const openFiles = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1] ?? 'infinity';
     return [
@@ -205,7 +207,7 @@ export class TransientUnits {
       `ExecStopPost=-/bin/sh ${this.#file(name, 'stop')}`,
       `LimitNOFILE=${openFiles}`,
       ...ofEveryUnit,
-      ...(confinement ? ofConfined : ofUnconfined),
+      ...(isSandboxed ? ofSandboxed : ofOthers),
       ...(cpuMillicores === undefined ? [] : [`CPUQuota=${cpuMillicores / 10}%`]),
       ...(memoryBytes === undefined ? [] : [`MemoryMax=${memoryBytes}`, 'MemorySwapMax=0']),
     ];
@@ -213,7 +215,7 @@ export class TransientUnits {
 
   /** Its standard error is a file, with its pid and then `doneLine` or why it failed. */
   #startScript({ exitFile, launch, spec }: UnitRun): string {
-    const { confinement, keepExit, name, uid = 0 } = spec;
+    const { isSandboxed, keepExit, name, uid = 0 } = spec;
     const pipe = commandLine([this.#file(name, 'pipe')]);
     const command = commandLine([launch.command, ...launch.args]);
     return [
@@ -229,8 +231,9 @@ export class TransientUnits {
       `exec >${pipe}`,
       ...(keepExit ? ['umask 077', `exec 3>${commandLine([exitFile])}`, 'umask 022'] : []),
       ...Object.entries(launch.env).map((variable) => commandLine(['export', variable.join('=')])),
+      `echo ${doneLine} >&2`,
       // With a journal of its own, a unit has a mount namespace, which would hide the mounts of an app from the machine.
-      ...(confinement ? [`exec ${command}`] : [`echo ${doneLine} >&2`, `exec nsenter --target=1 --mount -- ${command} 2>&1`]),
+      `exec ${isSandboxed ? '' : 'nsenter --target=1 --mount -- '}${command} 2>&1`,
       '',
     ].join('\n');
   }
@@ -269,7 +272,7 @@ export class TransientUnits {
       if (!hasEnded && this.#clock.monotonic() < until) continue;
       const problem = lines.join('\n').trim() || (hasEnded ? `its unit ${this.unitOf(name)} has ended at once` : 'timed out');
       if (!hasEnded) await systemctl('kill', '--signal=KILL', this.unitOf(name));
-      throw spec.confinement ? confinementFailure(name, problem) : new PhotonError('process_failed', `could not start ${name}: ${problem}`);
+      throw new PhotonError('process_failed', `could not start ${name}: ${problem}`);
     }
   }
 }

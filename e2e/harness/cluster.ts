@@ -29,7 +29,7 @@ import { openEtcd } from '#store/etcd/client.ts';
 /** The longest lease that a controller accepts. */
 export const longLeaseS = 300;
 
-/** With it, agents of root do not confine processes, which need Node.js and the files of this checkout. e2e/machines tests confined ones. */
+/** The user of all processes. e2e/machines tests the users that an agent chooses. */
 export const processUser = '65533:65533';
 
 /** Whether photoncloud-ctl uses the API in all scenarios. */

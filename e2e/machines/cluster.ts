@@ -60,7 +60,7 @@ export interface Person extends Stored {
   readonly ctl: (args: readonly string[], input?: string) => Promise<Output>;
   /** Runs `apply` with these flags, with any exit code. A record without `kind` is a Service. */
   tryApply(records: readonly Manifest[], ...flags: string[]): Promise<Output>;
-  /** The same, but rejects unless it succeeds. */
+  /** The same, but rejects unless it succeeds. Without `--allow-host-access`, root first grants the processes, for all revisions. */
   apply(records: readonly Manifest[], ...flags: string[]): Promise<void>;
 }
 
@@ -180,6 +180,13 @@ async function addPerson(first: Machine, role: string): Promise<Person> {
   return personOf(first, role, `${dir}/config.toml`);
 }
 
+async function grantProcesses(first: Machine, records: readonly Manifest[]): Promise<void> {
+  const grants = records
+    .filter(({ run }) => (run as Manifest | undefined)?.['driver'] === 'process')
+    .map(({ name }) => ({ kind: 'Grant', service: name, access: ['process'], later_revisions: true }));
+  if (grants.length > 0) await first.must('photoncloud-ctl apply -f -', { input: JSON.stringify(grants) });
+}
+
 interface CtlConfig {
   cluster: { cluster_id: string; endpoints: string[]; ca_file: string; cert_file: string; key_file: string };
 }
@@ -200,6 +207,7 @@ export async function personOf(first: Machine, user: string, configFile: string)
     ctl,
     tryApply,
     apply: async (records, ...flags) => {
+      if (!flags.includes('--allow-host-access')) await grantProcesses(first, records);
       const { code, stdout, stderr } = await tryApply(records, ...flags);
       assert.equal(code, 0, `apply failed: ${stdout}${stderr}`);
     },

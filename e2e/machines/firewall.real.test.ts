@@ -116,7 +116,7 @@ test('the rules follow a node that changes its address, and one that is deleted'
   assert.equal(await reaches(two, one.ip, 2379), false);
 });
 
-test("only a container with a grant reaches a cloud's metadata, and every app reaches the DNS server there", async () => {
+test("only a container with a grant reaches a cloud's metadata, and every container reaches the DNS server there", async () => {
   const hosts = ['169.254.169.254', '100.100.100.200', '[fd00:ec2::254]', '169.254.170.2'];
   await serveMetadata(one, ['169.254.169.254', '100.100.100.200', 'fd00:ec2::254']);
   // As a proxy of that service on the machine.
@@ -134,11 +134,4 @@ test("only a container with a grant reaches a cloud's metadata, and every app re
     await waitFor(`the granted container to reach ${host}`, async () => (await inside('granted', host)) === 'ok');
     assert.deepEqual([await inside('plain', host), await inside('plain', `${host}:53`)], ['refused', 'ok'], host);
   }
-  const script = `echo "got $(${get('169.254.169.254')}) $(${get('169.254.169.254:53')})"; exec busybox httpd -f -p $PORT`;
-  const run = { driver: 'process', image: undefined, command: ['/bin/sh', '-c', script] };
-  await admin.apply([serviceOf('confined', { health: { type: 'tcp' } }, run)]);
-  assert.equal(
-    await waitFor('the process', async () => /got (.*)/.exec((await admin.ctl(['logs', 'confined'])).stdout)?.[1]),
-    'refused ok',
-  );
 });

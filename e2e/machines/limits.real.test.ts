@@ -43,8 +43,8 @@ async function checkContainers(name: string): Promise<void> {
 test('with Docker, a container runs without its limits and with a warning; debug works, and top shows no memory', () =>
   checkContainers('on-docker'));
 
-test('a confined process starts; with a limit it does not, and the advice names the controller', async () => {
-  const run = { driver: 'process', image: undefined, command: ['sh', '-c', 'test ! -e /var/lib/dpkg && exec sleep 9999'] };
+test('a process starts; with a limit it does not, and the advice names the controller', async () => {
+  const run = { driver: 'process', image: undefined, command: ['sleep', '9999'] };
   const process = (name: string, fields: Manifest = {}): Manifest =>
     serviceOf(name, { protocol: 'tcp', ports: {}, health: { type: 'none' }, ...fields }, run);
   await cluster.admin.apply([process('free'), process('limited', { resources })], '--allow-host-access');

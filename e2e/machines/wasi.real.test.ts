@@ -1,4 +1,4 @@
-// WebAssembly modules as jobs, with the real wasmer. They try to leave their directories; so does a wasmer that a module has taken over.
+// WebAssembly modules as jobs, with the real wasmer. They try to leave their directories.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { digestOf, probe } from '#agent/drivers/wasi/testing/probe.ts';
@@ -117,14 +117,4 @@ test('a module gets its secrets, which are in no argument list, and its exit cod
     'r /run/secrets/token: ok',
   ])
     assert.ok(lines.includes(line), `${line} is missing in:\n${lines.join('\n')}`);
-});
-
-test('a wasmer that a module has taken over finds no other file and no network', async () => {
-  const { first } = cluster;
-  const attempts = `cat /srv/data/file /srv/outside/file /srv/data/absolute; echo changed >/srv/input/file; touch /srv/input/new
-    [ $(id -u) -gt 65999 ] && echo own user; tail -n +3 /proc/net/dev | cut -d: -f1 | tr -d ' '`;
-  await first.must(`chmod 666 /srv/input/file; rm ${wasmer}`);
-  await first.write(wasmer, `#!/bin/sh\nexec 2>/dev/null\n${attempts}\n`, 0o755);
-  assert.deepEqual(await runJob(jobOf('taken', 'o begun', { volumes })), { code: 0, lines: ['inside', 'own user', 'lo'] });
-  assert.equal(await first.must('cat /srv/input/file; ! test -e /srv/input/new'), 'given\n');
 });

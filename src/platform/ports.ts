@@ -243,26 +243,13 @@ export interface ProcessSpec {
   gid?: number;
   /** Not trusted: it can gain no privileges. Any other process may listen on ports below 1024 as its user. */
   isApp?: boolean;
-  /** Only for an app with `uid` and `gid`: of the machine's files it sees only the programs, and the paths of these volumes. */
-  confinement?: { volumes: string[]; isOffline?: boolean };
+  /** As a unit of systemd, the app gets no namespaces, and fewer system calls. */
+  isSandboxed?: boolean;
   labels?: Record<string, string>;
   cpuMillicores?: number;
   memoryBytes?: number;
   /** Keeps the exit code for an agent that starts later. */
   keepExit?: boolean;
-}
-
-/** A volume of a confined process, which the caller holds open during the start. */
-export interface OpenVolume {
-  /** Where the process sees it; normalized. */
-  path: string;
-  /** Where it is on the machine, without links. */
-  real: string;
-  /** A path below /proc that leads to the open file. */
-  held: string;
-  /** `special`: a socket, a FIFO or a device. */
-  kind: 'directory' | 'file' | 'special';
-  isReadOnly: boolean;
 }
 
 /** How a process other than the agent starts this one. */
@@ -300,7 +287,7 @@ export interface ProcessStarter {
    * `secretEnv` is added to the environment and never stored. A running process of that name stays as it is; an exited one starts again and
    * appends to its log.
    */
-  start(spec: ProcessSpec, secretEnv?: Record<string, string>, volumes?: readonly OpenVolume[]): Promise<ObservedProcess>;
+  start(spec: ProcessSpec, secretEnv?: Record<string, string>): Promise<ObservedProcess>;
   /**
    * Replaces the running process: that one starts its successor itself, and `handOver` resolves when the successor serves. If it fails, the
    * running one stays. Until the old process ends, stop and remove affect both.
@@ -308,7 +295,7 @@ export interface ProcessStarter {
   replace(spec: ProcessSpec, handOver: (launch: Launch) => Promise<void>): Promise<ObservedProcess>;
   /** Sends a signal to the program, and not to its children. */
   signal(name: string, signal: string): Promise<void>;
-  /** Runs a command with the user, environment, limits and confinement of a running process, and resolves with the reason if it fails. */
+  /** Runs a command with the user, environment and limits of a running process, and resolves with the reason if it fails. */
   check(
     spec: ProcessSpec,
     command: readonly string[],

@@ -1,4 +1,4 @@
-// Commands beside the processes of apps, for people: with the app's user, confinement and environment, except `env_file`.
+// Commands beside the processes of apps, for people: with the app's user and environment, except `env_file`.
 // Guarantees: has the same limits as the app, but of its own. Everything that a command starts ends with it, or when the next agent starts.
 import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -40,9 +40,9 @@ async function startBeside(starter: LocalStarter, app: ObservedProcess, request:
   const secrets = spec.secretVariables && (await readSecretEnv({ secrets: { variables: spec.secretVariables, mounts: [] } }, diskFiles));
   const env = { ...spec.env, ...secrets, ...(terminal && { SHELL: '/bin/sh', TERM: terminal.type }) };
   const name = `debug-${randomBytes(4).toString('hex')}`;
-  const cwd = spec.confinement ? '/' : `/proc/${app.pid}/cwd`;
+  const cwd = `/proc/${app.pid}/cwd`;
   const beside = { ...(await userOf(app.pid)), ...spec };
-  const { child, end, exited } = await starter.attach({ ...beside, name, command: program, args, env, cwd }, app);
+  const { child, end, exited } = await starter.attach({ ...beside, name, command: program, args, env, cwd });
   child.stdin.on('error', () => undefined);
   return {
     input: child.stdin,
@@ -54,7 +54,6 @@ async function startBeside(starter: LocalStarter, app: ObservedProcess, request:
     },
     resize: async (size) => {
       const path = terminal && terminalOf(child.pid ?? 0);
-      // A confined app has terminals of its own.
       if (path !== undefined)
         await starter.check(beside, ['stty', '-F', path, ...sizeArguments(size)], resizeTimeoutMs).catch(() => undefined);
     },

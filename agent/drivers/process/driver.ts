@@ -14,7 +14,7 @@ export function openProcessDriver({ clock, config, files, starter }: Omit<Driver
   const options = { ...ids, dataDir: config.data_dir, starter, files, ceiling: config.policy.host_access };
   const existing = new ExistingUnits({ ...options, clock });
   return {
-    engine: config.process.enabled ? existing.addTo(createProcessEngine(options)) : undefined,
+    engine: config.process.enabled ? existing.addTo(createProcessEngine({ ...options, ownUids: config.process.uid_range })) : undefined,
     readLogs: async (instanceId, query, signal) => {
       const source = await existing.journalOf(instanceId);
       return source ? readJournal(source, query, clock, signal) : starter.readLogs(appProcessPrefix + instanceId, query, signal);

@@ -154,7 +154,7 @@ test('an app, a task, a check and a shell gain nothing from a setuid program, an
       await starter.remove(name);
     }
   }
-  const { child, end } = await starter.attach({ ...spec, name: 'shell', args: ['-c', script], env: secrets }, { pid: 0, startTime: '' });
+  const { child, end } = await starter.attach({ ...spec, name: 'shell', args: ['-c', script], env: secrets });
   assert.equal(await readAll(child.stdout), expected);
   await end();
 });

@@ -7,24 +7,14 @@ import { join } from 'node:path';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { secretsDirectory } from '#model/secrets/secrets.ts';
 import { appProcessPrefix } from '#model/apps/unit-names.ts';
-import type {
-  Engine,
-  ObservedProcess,
-  OpenVolume,
-  Output,
-  ProcessSpec,
-  ProcessStarter,
-  Unit,
-  UnitLabels,
-  UnitSpec,
-} from '#platform/ports.ts';
-import { normalizePath } from '#model/core/path.ts';
+import type { Engine, ObservedProcess, Output, ProcessSpec, ProcessStarter, Unit, UnitLabels, UnitSpec } from '#platform/ports.ts';
 import type { CheckFailure } from '#plan/core/unit.ts';
 import { readSecretEnv } from '#agent/grants/env-file.ts';
 import { checkPortFree } from '#agent/network/free-port.ts';
-import { type Ceiling, checkMounted, withHostPath } from '#agent/grants/host-paths.ts';
+import { type Ceiling, checkMounted } from '#agent/grants/host-paths.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import { resolveUser } from '#agent/processes/users.ts';
+import type { UidRange } from '#plan/grants/process-users.ts';
 
 /** The node, and what starts its processes. */
 export interface ProcessEngineOptions {
@@ -35,6 +25,10 @@ export interface ProcessEngineOptions {
   starter: ProcessStarter;
   files: StateFiles;
   ceiling?: Ceiling;
+  /** The users that the agent chooses. Their units get the sandbox of systemd. */
+  ownUids?: UidRange;
+  /** Default: checks that its file system is mounted. */
+  checkVolume?: (volume: UnitSpec['volumes'][number]) => Promise<void>;
   /** Default: binds the port. Fails with `port_taken`. */
   checkPort?: (publish: { addr: string; port: number }) => Promise<void>;
 }
@@ -105,12 +99,8 @@ class ProcessEngine implements Engine {
         });
       for (const port of [spec.publish ?? [], spec.publishExtra ?? []].flat()) await (this.#options.checkPort ?? checkCanListen)(port);
       const secretEnv = await readSecretEnv(spec, this.#files, this.#options.ceiling);
-      const launched = await processSpec(spec);
-      if (!spec.isConfined) for (const { source } of spec.volumes) await checkMounted({ field: 'volumes', path: source });
-      const volumes = spec.isConfined ? spec.volumes : [];
-      await withVolumes(volumes, this.#options.ceiling, (opened) =>
-        this.#starter.start(launched, secretEnv, [...opened, ...secretVolumes(spec)]),
-      );
+      for (const volume of spec.volumes) await (this.#options.checkVolume ?? checkVolumeMounted)(volume);
+      await this.#starter.start(await processSpec(spec, this.#options.ownUids), secretEnv);
       this.#errors.delete(instance);
     } catch (error) {
       this.#errors.set(instance, asPhotonError(error).explain());
@@ -240,25 +230,13 @@ function refuseUnsupported(spec: UnitSpec): void {
   }
 }
 
-/** Holds all volumes open during `use`. */
-function withVolumes<T>([volume, ...others]: UnitSpec['volumes'], ceiling: Ceiling, use: (opened: OpenVolume[]) => Promise<T>): Promise<T> {
-  if (!volume) return use([]);
-  const { readOnly: isReadOnly, source } = volume;
-  return withHostPath({ kind: isReadOnly ? 'read' : 'write', path: source, field: 'volumes' }, ceiling, ({ held, real, stats }) => {
-    const kind = stats.isDirectory() ? 'directory' : stats.isFile() ? 'file' : 'special';
-    return withVolumes(others, ceiling, (opened) => use([{ path: normalizePath(source), real, held, kind, isReadOnly }, ...opened]));
-  });
+function checkVolumeMounted({ source }: { source: string }): Promise<void> {
+  return checkMounted({ field: 'volumes', path: source });
 }
 
-/** Only the agent can change the way to its directory in memory, so that need not be open. */
-function secretVolumes({ isConfined, secrets }: UnitSpec): OpenVolume[] {
-  const mounts = (isConfined && secrets?.mounts) || [];
-  return mounts.map(({ source, target }) => ({ path: target, real: source, held: source, kind: 'directory', isReadOnly: true }));
-}
-
-async function processSpec(spec: UnitSpec): Promise<ProcessSpec> {
-  const [secrets] = spec.secrets?.mounts ?? [];
-  const directory = spec.isConfined ? secrets?.target : secrets?.source;
+async function processSpec(spec: UnitSpec, ownUids?: UidRange): Promise<ProcessSpec> {
+  const directory = spec.secrets?.mounts[0]?.source;
+  const user = spec.user === undefined ? undefined : await resolveUser(spec.user);
   const [command = '', ...rest] = spec.command ?? [];
   return {
     name: appProcessPrefix + spec.labels.instance,
@@ -274,10 +252,10 @@ async function processSpec(spec: UnitSpec): Promise<ProcessSpec> {
     ...(spec.secrets && { secretVariables: spec.secrets.variables }),
     labels: { ...spec.labels },
     isApp: true,
-    ...(spec.isConfined && { confinement: { volumes: spec.volumes.map(({ source }) => normalizePath(source)) } }),
+    ...(user && ownUids && user.uid >= ownUids.from && user.uid <= ownUids.to && { isSandboxed: true }),
     ...(spec.once ? { keepExit: true } : {}),
     // The agent may have been started in a directory that this user can't read.
-    ...(spec.user === undefined ? {} : { cwd: '/', ...(await resolveUser(spec.user)) }),
+    ...(user && { cwd: '/', ...user }),
     ...(spec.cpuMillicores === undefined ? {} : { cpuMillicores: spec.cpuMillicores }),
     ...(spec.memoryBytes === undefined ? {} : { memoryBytes: spec.memoryBytes }),
   };

@@ -1,7 +1,7 @@
 // Needs root and wasmer. e2e/machines/wasi.real.test.ts runs jobs on a whole machine, and attacks it.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test, type TestContext } from 'node:test';
 import type { Driver } from '#agent/core/driver.ts';
@@ -74,7 +74,7 @@ before(async () => {
   dataDir = await ownDirectory('run', 'wasi');
   for (const name of ['modules', 'bin']) mkdirSync(join(dataDir, name));
   writeFileSync(moduleAt('probe.wat'), probe);
-  symlinkSync(condaProgram('wasmer'), join(dataDir, 'bin/wasmer'));
+  copyFileSync(condaProgram('wasmer'), join(dataDir, 'bin/wasmer'));
   process.env['PATH'] = `${dataDir}/bin:${path}`;
 });
 after(() => {
@@ -119,16 +119,18 @@ test('a crash of wasmer is a failure, although wasmer exits with 0', async (t) =
   assert.match(output, /panicked at.*\nwasmer has crashed before the module was done\n$/s);
 });
 
-test('a volume at /tmp of the machine gets no file of the launcher', async (t) => {
-  const { volumes } = specOf('node-1', 'task');
-  const change = { volumes: [...volumes, { source: '/tmp', target: '/data', readOnly: false }], args: ['o', 'done'] };
-  assert.deepEqual(await run(t, change), [0, 'done\n']);
-  assert.ok(!readdirSync('/tmp').includes('package'));
+test('the copies of a module are only for its user, and are removed with its unit, also after SIGKILL', async (t) => {
+  const { engine, id } = await start(t);
+  await waitFor('its first line', async () => (await engine.output(id)).text === 'begun\n');
+  const environment = readFileSync(`/proc/${(await engine.list())[0]?.pid}/environ`, 'utf8');
+  const copies = /COPIES=([^\0]+)/.exec(environment)?.[1] ?? assert.fail(environment);
+  assert.equal(execFileSync('stat', ['-c', '%u %a', copies], { encoding: 'utf8' }), '66123 700\n');
+  await engine.stop(id, 'SIGKILL', 0);
+  await engine.remove(id);
+  assert.ok(!existsSync(copies));
 });
 
-test('a module does not start as root, or without wasmer', async (t) => {
-  await assert.rejects(start(t, { user: '0:0' }), /its user or its group is root/);
-  await engineOf().remove('created:task');
+test('a module does not start without wasmer', async (t) => {
   const own = process.env['PATH'];
   process.env['PATH'] = dataDir;
   t.after(() => void (process.env['PATH'] = own));

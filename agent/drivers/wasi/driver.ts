@@ -1,7 +1,6 @@
 // The driver wasi: WebAssembly modules, each run by the machine's wasmer in a process.
-// Guarantees: that process is confined and has no network, whatever its user, or it does not start. So a fault of wasmer opens no more
-// than the machine's programs and the volumes of the module.
-import { realpath } from 'node:fs/promises';
+// Guarantees: only wasmer separates a module from the machine, so a fault of wasmer gives it all that a process of its user can do. The
+// copies of its files and variables are only in memory, and are removed with its unit.
 import { join } from 'node:path';
 import { pathsOf } from '#agent/config/config.ts';
 import type { Driver, DriverContext } from '#agent/core/driver.ts';
@@ -13,9 +12,12 @@ import { LogFiles } from '#agent/processes/log-file.ts';
 import { createProcessStarter, type LocalStarter } from '#agent/processes/supervisor.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { appProcessPrefix } from '#model/apps/unit-names.ts';
-import type { Engine, OpenVolume, ProcessSpec, ProcessStarter } from '#platform/ports.ts';
-import { findProgram } from '#platform/system/exec.ts';
+import type { Engine, ProcessStarter } from '#platform/ports.ts';
+import { findProgram, runProgram } from '#platform/system/exec.ts';
 import { forModule, launcherCommand } from './launcher.ts';
+import { randomBytes } from 'node:crypto';
+import { withHostPath } from '#agent/grants/host-paths.ts';
+import { secretsDirectory } from '#model/secrets/secrets.ts';
 
 /** Undefined unless `wasi.enabled` is true. */
 export function openWasiDriver({ clock, config, files }: DriverContext): Driver | undefined {
@@ -25,7 +27,17 @@ export function openWasiDriver({ clock, config, files }: DriverContext): Driver 
   const logs = new LogFiles(pathsOf(dataDir).processes, clock);
   const starter = createProcessStarter({ dataDir, clock, files, logs });
   const ids = { clusterId: config.cluster.cluster_id, nodeId: config.node.node_id };
-  const processes = createProcessEngine({ ...ids, dataDir, files, starter: withWasmer(starter), ceiling: config.policy.host_access });
+  const ceiling = config.policy.host_access;
+  const processes = createProcessEngine({
+    ...ids,
+    dataDir,
+    files,
+    ceiling,
+    starter: withWasmer(starter),
+    // A module may have replaced one of its directories with a link.
+    checkVolume: ({ readOnly, source }) =>
+      withHostPath({ kind: readOnly ? 'read' : 'write', path: source, field: 'volumes' }, ceiling, () => Promise.resolve()),
+  });
   return {
     engine: moduleEngine(processes, starter),
     readLogs: (instanceId, query, signal) => logs.read(appProcessPrefix + instanceId, query, signal),
@@ -53,7 +65,7 @@ function moduleEngine(processes: Engine, starter: LocalStarter): Engine {
     },
     create: (spec) => {
       const volumes = spec.volumes.map((volume) => ({ ...volume, target: volume.source }));
-      return processes.create({ ...spec, command: launcherCommand(spec), args: [], volumes, isConfined: true });
+      return processes.create({ ...spec, command: launcherCommand(spec), args: [], volumes });
     },
     start: (id) => processes.start(id),
     signal: (id, signal) => processes.signal(id, signal),
@@ -67,12 +79,17 @@ function moduleEngine(processes: Engine, starter: LocalStarter): Engine {
 /** Gives each process wasmer, and its variables as the launcher expects them. */
 function withWasmer(starter: LocalStarter): ProcessStarter {
   return {
-    start: async (spec, secretEnv = {}, volumes = []) => {
-      refuseUnconfined(spec);
-      const wasmer = await findWasmer();
-      const env = { ...forModule(spec.env), PATH: defaultPath, RUNTIME: wasmer.path };
-      const confinement = { volumes: spec.confinement?.volumes ?? [], isOffline: true };
-      return starter.start({ ...spec, env, confinement }, forModule(secretEnv), [...volumes, wasmer]);
+    start: async (spec, secretEnv = {}) => {
+      const secrets = 'PHOTONCLOUD_SECRETS' in spec.env && {
+        PHOTONCLOUD_SECRETS: secretsDirectory,
+        CREDENTIALS_DIRECTORY: secretsDirectory,
+      };
+      const own = {
+        PATH: defaultPath,
+        RUNTIME: await findWasmer(),
+        COPIES: `/dev/shm/photoncloud-module-${randomBytes(16).toString('hex')}`,
+      };
+      return starter.start({ ...spec, env: { ...forModule({ ...spec.env, ...secrets }), ...own } }, forModule(secretEnv));
     },
     list: () => starter.list(),
     replace: (spec, handOver) => starter.replace(spec, handOver),
@@ -80,29 +97,21 @@ function withWasmer(starter: LocalStarter): ProcessStarter {
     check: (...call) => starter.check(...call),
     stop: (name, signal, timeoutS) => starter.stop(name, signal, timeoutS),
     output: (name) => starter.output(name),
-    remove: (name) => starter.remove(name),
+    remove: async (name) => {
+      const copies = (await starter.list()).find((one) => one.name === name)?.spec.env['COPIES'];
+      // Unlike Node.js, rm follows no link that the user of the module swaps in. Without root, it needs the permission to write.
+      if (copies !== undefined) await runProgram('sh', ['-c', 'rm -rf "$0" 2>/dev/null || { chmod -R u+w "$0"; rm -rf "$0"; }', copies]);
+      await starter.remove(name);
+    },
     subscribe: (onChange) => starter.subscribe(onChange),
   };
 }
 
-function refuseUnconfined({ gid, uid }: ProcessSpec): void {
-  if (process.getuid?.() !== 0)
-    throw new PhotonError('process_failed', 'could not confine the module: the agent does not run as root', {
-      next: 'Run the agent as root, or keep the job off the node with placement',
-    });
-  if (!uid || !gid)
-    throw new PhotonError('process_failed', 'could not confine the module: its user or its group is root', {
-      next: "Correct run.user, or process.user in the agent's configuration",
-    });
-}
-
-/** As a volume, so that it may be installed anywhere. */
-async function findWasmer(): Promise<OpenVolume> {
+async function findWasmer(): Promise<string> {
   const found = await findProgram('wasmer');
   if (found === undefined)
     throw new PhotonError('process_failed', 'the node has no program wasmer, which runs WebAssembly modules', {
       next: 'Install wasmer 7 there, for example as /usr/local/bin/wasmer',
     });
-  const real = await realpath(found);
-  return { path: real, real, held: real, kind: 'file', isReadOnly: true };
+  return found;
 }

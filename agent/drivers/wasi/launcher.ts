@@ -1,4 +1,4 @@
-// Builds the command that runs a module with wasmer, inside the confinement of a process and as its user.
+// Builds the command that runs a module with wasmer, as the user of its job.
 // Guarantees: wasmer runs the bytes whose digest was checked, and never takes them for compiled code or for a package. The module's
 // variables are in no argument list, and none of them takes effect on wasmer, as LD_PRELOAD would.
 import { basename } from 'node:path';
@@ -13,11 +13,10 @@ const launcher = String.raw`
   sub fail { print STDERR "$_[0]\n"; exit ${moduleFailure} }
   sub quoted { '"' . $_[0] =~ s/[\0-\x1f\x7f"\\]/sprintf('\u%04x', ord $&)/ger . '"' }
   my ($module, $name, $digest, $count) = splice @ARGV, 0, 4;
-  # A volume can hide any of these.
-  my ($private) = grep { (stat)[0] == (stat '/')[0] } '/tmp', '/var/tmp', '/dev/shm';
-  mkdir "$private/package", 0700 and chdir "$private/package" or fail "could not start the module: its volumes hide all temporary directories";
+  my $private = $ENV{COPIES};
+  mkdir $private, 0700 and mkdir "$private/package" and chdir "$private/package" or fail "could not create $private: $!";
 
-  -f $module && -r _ or fail "could not read the module $module. Put it below /opt or /usr, or into one of run.volumes, and let all users read it";
+  -f $module && -r _ or fail "could not read the module $module. Install it on the node, and let all users read it";
   system('cp', '--', $module, 'module.wasm') == 0 or fail "could not copy the module $module";
   my ($found) = qx(sha256sum module.wasm) =~ /^(\w+)/;
   "sha256:$found" eq $digest or fail "refused the module $module: its digest is sha256:$found, and run.digest is $digest. Replace the file, or correct run.digest";
@@ -33,7 +32,7 @@ const launcher = String.raw`
     my ($source, $target, $access) = splice @ARGV, 0, 3;
     my $place = "$private/volume-$at";
     -d $source or fail "could not start the module: $source is not a directory. Name its directory in run.volumes";
-    # wasmer opens each file for writing, so it can read none of a read-only mount.
+    # wasmer has no read-only volumes.
     if ($access eq 'read') {
       system('cp', '-R', '--preserve=timestamps', '--', "$source/.", $place) == 0
         and system('find', $place, qw(-type d -exec chmod 500 {} + -o -type f -exec chmod 600 {} +)) == 0
@@ -61,11 +60,11 @@ const launcher = String.raw`
   exit($? & 127 ? 128 + ($? & 127) : $? >> 8);
 `;
 
-/** The command for a unit whose own command is a module. It expects the volumes at their sources, and the secrets at their targets. */
+/** Returns the command for a unit whose own command is a module. It needs `RUNTIME`, and in `COPIES` the path of a new directory. */
 export function launcherCommand({ args = [], command: [module = '', ...first] = [], digest = '', secrets, volumes }: UnitSpec): string[] {
   const directories = [
     ...volumes.map(({ readOnly, source, target }) => [normalizePath(source), normalizePath(target), readOnly ? 'read' : 'write']),
-    ...(secrets?.mounts ?? []).map(({ target }) => [target, target, 'read']),
+    ...(secrets?.mounts ?? []).map(({ source, target }) => [source, target, 'read']),
   ];
   const name = basename(module).replaceAll(/[^\w.-]/g, '_');
   return ['perl', '-e', launcher, '--', module, name, digest, String(directories.length), ...directories.flat(), ...first, ...args];

@@ -277,25 +277,11 @@ describe('a confined container', () => {
     assert.equal((await inside('thief', 'lease /etc/resolv.conf /zone /etc/hostname')).stdout, '/etc/hostname\n');
   });
 
-  test('a device that it creates opens neither there, nor for a process of the same deployer', async () => {
+  test('a device that it creates does not open there', async () => {
     // /dev/fuse replaces a disk, which machines of tests may not have.
     const probe = (path: string): string => `head -c 0 <${path} && echo opened`;
     assert.equal((await inside('thief', 'mknod -m 666 /device c 10 229')).code, 0);
     assert.match((await inside('thief', probe('/device'))).stderr, /Operation not permitted/);
-    const partner = (line: string): Promise<void> =>
-      deployer.apply([{ name: 'partner', run: { driver: 'process', command: ['/bin/sh', '-c', `(${line}) 2>&1; exec sleep infinity`] } }]);
-    const printed = (pattern: RegExp): Promise<string> =>
-      waitFor('the output of the process', async () => pattern.exec((await cluster.admin.ctl(['logs', 'partner'])).stdout)?.[1]);
-    await partner('echo user $(id -u):$(id -g)');
-    const user = await printed(/user (\d+:\d+)/);
-    // The deployer's container may change to any user.
-    await machine.must(`docker exec -d -u ${user} ${idOf('thief')} sleep 77777`);
-    const pid = await waitFor('the process in the container', async () => (await machine.run("pgrep -xf 'sleep 77777'")).stdout.trim());
-    const path = `/proc/${pid}/root/device`;
-    const [uid, gid] = user.split(':');
-    assert.equal(await machine.must(`setpriv --reuid=${uid} --regid=${gid} --clear-groups sh -c '${probe(path)}'`), 'opened\n');
-    await partner(`(${probe(path)}); echo tried`);
-    assert.match(await printed(/(.*)tried/s), /No such file/);
   });
 });
 

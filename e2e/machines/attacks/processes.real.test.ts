@@ -1,16 +1,12 @@
-// A deployer's process tries to become a user of the machine, and to reach its files, sockets, ports and processes.
+// A deployer's process tries to run without a grant, to become a user of the machine, to call as another service, and to take ports.
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { Client } from '#chainfire/testing/client.ts';
 import { Done, PutRequest } from '#chainfire/wire/etcd.ts';
 import { key, readRecord, readStore } from '#e2e/harness/records.ts';
-import { createScratch, waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
 import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
 import { quote } from '#install/ssh/shell.ts';
-import type { Running } from '#e2e/machines/shell.ts';
 import { instances, type Manifest, readyInstances, serviceOf, type Status } from '#e2e/scenarios/support.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 
@@ -22,70 +18,6 @@ const shellApp = `require('http').createServer(async (request, response) => {
   const script = await require('stream/consumers').text(request);
   require('child_process').exec('exec 2>&1; ' + script, (_, output) => response.end(output));
 }).listen(process.env.PORT, process.env.HOST)`;
-
-/** Programs of the machine that answer every user. */
-const listeners = `process.umask(0);
-for (const place of [7001, '/run/open.sock', '/opt/open.sock', '/usr/local/open.sock', '\\0open'])
-  require('net').createServer((socket) => socket.on('error', () => {}).end('reached')).listen(place);
-for (const port of [7001, 53]) {
-  const socket = require('dgram').createSocket('udp4', (_, from) => socket.send('reached', from.port, from.address));
-  socket.bind(port, port === 53 ? '127.0.0.1' : '0.0.0.0');
-}`;
-
-const udpListener = `const socket = require('dgram').createSocket('udp4', (_, from) => socket.send('reached', from.port, from.address));
-socket.bind(7001)`;
-
-const connect = (...place: (string | number)[]): string =>
-  `node -e ${quote(`require('net').connect(...${JSON.stringify(place)}).on('error', () => {}).pipe(process.stdout)`)}`;
-/** Only a connected socket learns of a refusal on arrival, and only another one gets the answer to a broadcast. */
-function send(port: number, address: string): string {
-  const steps =
-    address === '255.255.255.255'
-      ? `bind(() => { socket.setBroadcast(true); socket.send('?', ${port}, '${address}', sent); })`
-      : `on('error', sent).connect(${port}, '${address}', () => socket.send('?', sent))`;
-  return `node -e ${quote(`const socket = require('dgram').createSocket('udp4', (text) => { console.log(String(text)); socket.close(); });
-    const sent = (error) => error && socket.close(); socket.${steps}`)}`;
-}
-
-/** The address of a container that the cluster did not start. */
-let foreignContainer = '';
-
-/** Each prints `reached` if it works. */
-const attempts = (): Record<string, string> => ({
-  'a file for all users': 'cat /srv/public/file',
-  'a file in /etc': 'cat /etc/public',
-  'a file in /tmp': 'cat /tmp/public',
-  'a file in /dev/shm': 'cat /dev/shm/public',
-  'the root of another process': 'cat /proc/*/root/srv/public/file',
-  'a writable directory in /opt': 'touch /opt/open/$$ && echo reached',
-  'a job for cron': 'echo "* * * * * true" >/var/spool/cron/crontabs/$$ && echo reached',
-  'a job for at': 'echo true >/var/spool/cron/atjobs/$$ && echo reached',
-  'systemd, through D-Bus': 'busctl call org.freedesktop.systemd1 / org.freedesktop.DBus.Peer Ping && echo reached',
-  'systemd-run': 'systemd-run true 2>&1 | grep -q "Access denied" && echo reached',
-  'a socket in /run': connect('/run/open.sock'),
-  'a socket in /opt': connect('/opt/open.sock'),
-  'a socket in /usr/local': connect('/usr/local/open.sock'),
-  'an abstract socket': connect('\0open'),
-  'shared memory': 'ipcs -m | grep -q root && echo reached',
-  'a port on loopback': connect(7001, '127.0.0.1'),
-  'a port on another loopback address': connect(7001, '127.9.9.9'),
-  'a port on loopback, with IPv6': connect(7001, '::1'),
-  'a port on 0.0.0.0': connect(7001, '0.0.0.0'),
-  "a port on the machine's address": connect(7001, cluster.first.ip),
-  "a container on Docker's own bridge": `curl -s http://${foreignContainer}:8080/ >/dev/null && echo reached`,
-  'a port that Docker publishes on its bridge': 'curl -s http://172.17.0.1:7051/ >/dev/null && echo reached',
-  "a port that Docker publishes on the machine's address": `curl -s http://${cluster.first.ip}:7052/ >/dev/null && echo reached`,
-  'a UDP port on loopback': send(7001, '127.0.0.1'),
-  'a UDP port, by a broadcast': send(7001, '255.255.255.255'),
-  'the command line of the agent': 'grep -qs "photoncloud-agen[t]" /proc/*/cmdline && echo reached',
-  'the process of another service': 'grep -qs "name-of-a-neighbou[r]" /proc/*/cmdline && echo reached',
-});
-
-/** A script that prints the names of the attempts that work. */
-const allAttempts = (): string =>
-  Object.entries(attempts())
-    .map(([name, script]) => `{ ${script}; } 2>/dev/null | grep -q reached && echo ${quote(name)}\n`)
-    .join('') + 'echo done';
 
 function appOf(name: string, run: Manifest = {}, fields: Manifest = {}): Manifest {
   return serviceOf(name, fields, { driver: 'process', image: undefined, command: ['node', '-e', shellApp], ...run });
@@ -129,22 +61,20 @@ before(async () => {
   cluster = await installCluster({ name: 'processes', machines: [{ agent: { mesh: { hosts_file: true } } }] });
   deployer = await cluster.addPerson('deployer');
   await cluster.first.must(`useradd --groups docker builder; useradd helper
-    echo 'helper ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/helper
-    install -d -m 1777 /srv/public /opt/open /var/spool/cron/crontabs /var/spool/cron/atjobs
-    echo reached | tee /srv/public/file /etc/public /tmp/public /dev/shm/public
-    ipcmk --shmem 4096
-    systemd-run node -e ${quote(listeners)}`);
-  const published = `--publish 172.17.0.1:7051:8080 --publish ${cluster.first.ip}:7052:8080`;
-  const id = (await cluster.first.must(`docker run --detach ${published} ${busyboxImage}`)).trim();
-  foreignContainer = (await cluster.first.must(`docker inspect --format '{{.NetworkSettings.Networks.bridge.IPAddress}}' ${id}`)).trim();
-  await deployer.apply([
-    appOf('confined', {}, { upstreams: [{ service: 'neighbour', bind: 7002 }] }),
-    appOf('neighbour', { args: ['name-of-a-neighbour'] }),
-  ]);
+    echo 'helper ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/helper`);
+  await deployer.apply([appOf('caller', {}, { upstreams: [{ service: 'neighbour', bind: 7002 }] }), appOf('neighbour')]);
   await readyInstances(cluster, 'neighbour', 1);
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
+
+test("a deployer's process runs only with a grant, and then as a user of its own", async () => {
+  await needsGrant(appOf('plain'));
+  const uids = await Promise.all(['plain', 'neighbour'].map(async (service) => Number(await inApp(service, 'id -u'))));
+  assert.ok(new Set(uids).size === 2 && uids.every((uid) => uid >= 66_000), uids.join());
+  const refused = await deployer.tryApply([appOf('plain', { args: ['other'] })], '--allow-host-access');
+  assert.equal(refused.code, 2, refused.stdout + refused.stderr);
+});
 
 test("a deployer's process runs with the group shadow only with a grant", async () => {
   await needsGrant(appOf('shadow', { user: 'nobody:shadow' }));
@@ -174,128 +104,37 @@ test("a deployer's process runs as a user with sudo only with a grant, and then 
   for (const output of outputs) assert.match(output, /"no new privileges" flag is set/);
 });
 
-test("a deployer's confined process reaches no file, socket, port or process of the machine", async () => {
-  assert.equal(await inApp('shadow', allAttempts()), `${Object.keys(attempts()).join('\n')}\ndone\n`, 'without confinement, all work');
-  assert.equal(await inApp('confined', allAttempts()), 'done\n');
-  assert.equal(await besideApp('confined', allAttempts()), 'done\n');
-  // An argument has at most 4096 characters.
-  const command = ['sh', '-c', 'eval "$0$1"', allAttempts().slice(0, 4096), allAttempts().slice(4096)];
-  await deployer.apply([{ kind: 'Job', name: 'attempts', run: { driver: 'process', command } }]);
-  assert.equal((await deployer.ctl(['job', 'run', 'attempts'])).code, 0);
-  assert.equal((await deployer.ctl(['job', 'logs', 'attempts'])).stdout, 'done\n');
-});
-
-test('a confined process reaches DNS, its own port, and other services through its sidecar', async () => {
+test('a process calls other services through its sidecar, and no other process calls in its name', async () => {
   const policy = {
     kind: 'MTLSPolicy',
     policy_id: 'calls',
     environment: 'prod',
-    source_service: 'confined',
+    source_service: 'caller',
     target_service: 'neighbour',
     access: 'allow',
   };
   await cluster.admin.apply([policy]);
-  assert.equal(await inApp('confined', send(53, '127.0.0.1')), 'reached\n');
   const targets = {
-    confined: ['http://$HOST:$PORT/'],
+    caller: ['http://$HOST:$PORT/'],
     neighbour: ['-x "$PHOTONCLOUD_MESH" http://neighbour/', 'http://$HOST:7002/', 'http://neighbour.mesh/'],
   };
   for (const [service, all] of Object.entries(targets))
     for (const target of all)
       await waitFor(target, async () => {
-        assert.equal(await inApp('confined', `curl -sS -d 'echo $PHOTONCLOUD_SERVICE' ${target}`), `${service}\n`);
+        assert.equal(await inApp('caller', `curl -sS -d 'echo $PHOTONCLOUD_SERVICE' ${target}`), `${service}\n`);
         return true;
       });
-});
-
-test('a service that names a port of the machine as its own does not reach the program there', async () => {
-  // With TCP_SYNCNT, the kernel stops after its second attempt.
-  const script = `socket(S, AF_INET, SOCK_STREAM, 0); setsockopt(S, 6, 7, 1);
-    print connect(S, sockaddr_in(7001, INADDR_LOOPBACK)) ? "result: reached\\n" : "result: $!\\n"`;
-  const run = { driver: 'process', command: ['sh', '-c', `perl -MSocket -e ${quote(script)}; sleep 600`] };
-  await deployer.apply([{ name: 'claims', run, upstreams: [{ service: 'neighbour', bind: 7001 }] }]);
-  const result = await waitFor('its attempt', async () => {
-    const { stdout } = await cluster.admin.ctl(['logs', 'claims']);
-    return /result: (.*)/.exec(stdout)?.[1] ?? assert.fail(stdout + JSON.stringify(await instances(cluster, 'claims')));
-  });
-  // It is refused once the sidecar has reported that the port is taken; before, the answer is dropped.
-  assert.match(result, /^Connection (refused|timed out)$/);
-});
-
-/** Listens at a port with TCP and UDP in both families, and writes what arrives to a file. Returns when it listens. */
-const listenAt = (port: number): string => {
-  const program = `const note = (text) => require('fs').appendFileSync('/tmp/got-${port}', text + '\\n');
-    for (const [type, host] of [['udp4', '127.0.0.1'], ['udp6', '::1']]) {
-      require('net').createServer((socket) => socket.on('data', (text) => { note(text); socket.end(); })).listen(${port}, host, () => note('up'));
-      const socket = require('dgram').createSocket({ type, reuseAddr: true }, note).on('error', () => {});
-      // After this, the datagrams of the client count as answers.
-      socket.bind(${port}, host, () => socket.send('?', ${port + 1000}, host, () => note('up')));
-    }`;
-  return `node -e ${quote(program)} >/dev/null 2>&1 & until [ "$(grep -sc up /tmp/got-${port})" = 4 ]; do sleep 0.1; done`;
-};
-
-/** Sends `NAME udp4`, `NAME tcp4` and the same for IPv6, and prints the errors of TCP. */
-const sendAll = (name: string, port: number, from = 0): string =>
-  `node -e ${quote(`for (const [family, host] of [[4, '127.0.0.1'], [6, '::1']]) {
-    const socket = require('dgram').createSocket('udp' + family);
-    socket.bind(${from}, host, () => socket.send('${name} udp' + family, ${port}, host, () => socket.close()));
-    require('net').connect(${port}, host).on('error', ({ code }) => console.log(code)).end('${name} tcp' + family).resume();
-  }`)}`;
-
-const allOf = (name: string): string[] => ['tcp4', 'tcp6', 'udp4', 'udp6'].map((kind) => `${name} ${kind}`);
-
-/** All that `listenAt` has got, once the last packets are there. */
-const gotUntil = (service: string, port: number, last: readonly string[]): Promise<string[]> =>
-  waitFor(last.join(', '), async () => {
-    const lines = (await inApp(service, `grep -v '^up$' /tmp/got-${port} | sort`)).trim().split('\n');
-    return last.every((line) => lines.includes(line)) && lines;
-  });
-
-test('a confined process that listens in place of a stopped program gets data only from its own service', async () => {
-  await inApp('shadow', listenAt(7101));
-  assert.equal(await cluster.first.must(sendAll('root', 7101, 8101)), '');
-  assert.deepEqual(await gotUntil('shadow', 7101, allOf('root')), allOf('root'), 'without confinement, all arrive');
-  await inApp('confined', listenAt(7102));
-  const refused = 'ECONNREFUSED\nECONNREFUSED\n';
-  assert.equal(await cluster.first.must(sendAll('root', 7102)), refused);
-  assert.equal(await cluster.first.must(sendAll('answer', 7102, 8102), { user: 'helper' }), refused);
-  assert.equal(await inApp('neighbour', sendAll('neighbour', 7102)), refused);
-  assert.equal(await besideApp('confined', sendAll('shell', 7102)), '');
-  assert.equal(await inApp('confined', sendAll('own', 7102)), '');
-  const own = ['own tcp4', 'own tcp6', 'shell tcp4', 'shell tcp6'];
-  assert.deepEqual(await gotUntil('confined', 7102, own), own);
-});
-
-test('a confined process opens no vsock, also not by io_uring or socketcall', async (t) => {
-  const scratch = await createScratch('sockets');
-  t.after(() => scratch.close());
-  const program = join(scratch.dir, 'sockets');
-  execFileSync('musl-gcc', ['-static', '-o', program, join(import.meta.dirname, 'sockets.c')]);
-  await cluster.first.write('/opt/sockets', readFileSync(program), 0o755);
-  await deployer.apply([appOf('sockets')]);
-  const usual = 'tcp\nudp\nunix\nroutes\n';
-  assert.match(await inApp('shadow', '/opt/sockets'), /^netlink between users$.*^vsock$.*^io_uring$/ms, 'without confinement');
-  assert.deepEqual([await inApp('sockets', '/opt/sockets'), await besideApp('sockets', '/opt/sockets')], [usual, usual]);
-});
-
-test('a confined process reaches other machines behind a bridge, but no bridge of Docker, whatever its name', async (t) => {
-  const bridge = (name: string, port: string, address: string): string =>
-    `ip link add ${name} up type bridge; ip link add ${name}-port up master ${name} ${port}; ip address add ${address}/25 dev ${name}`;
-  t.after(() => cluster.first.must('ip link delete wan'));
-  await cluster.first.must(`docker network create --subnet 203.0.113.0/25 foreign
-    docker network create --subnet 203.0.113.128/25 --opt com.docker.network.bridge.name=named named
-    docker run --detach --network named --ip 203.0.113.130 ${busyboxImage}
-    ${bridge('lan', 'link eth0 type macvlan', '198.51.100.1')}
-    ${bridge('wan', 'type veth peer name router', '198.51.100.129')}; ip link set router up
-    ip route add default via 198.51.100.130 metric 9999`);
-  const sendTo = (address: string): string =>
-    `perl -MSocket -e 'socket(S, AF_INET, SOCK_DGRAM, 0); print send(S, "?", 0, sockaddr_in(9, inet_aton("${address}"))) ? "sent" : $!'`;
-  for (const address of ['198.51.100.2', '198.51.100.130'])
-    await waitFor(`the rules for ${address}`, async () => (await inApp('confined', sendTo(address))) === 'sent');
-  for (const address of ['203.0.113.2', '203.0.113.130']) {
-    assert.equal(await inApp('shadow', sendTo(address)), 'sent');
-    assert.equal(await inApp('confined', sendTo(address)), 'Operation not permitted');
-  }
+  const [control, host, port] = (await inApp('caller', 'echo $PHOTONCLOUD_MESH $HOST $PORT')).trim().split(' ');
+  const [own] = await instances(cluster, 'neighbour');
+  const attempts = [
+    `-x ${control} http://neighbour/`,
+    `http://${host}:7002/`,
+    `http://${host}:${port}/`,
+    `http://${host}:${own?.port}/`,
+    'http://neighbour.mesh/',
+    `--interface $(getent hosts caller.mesh | cut -d ' ' -f 1) http://neighbour.mesh/`,
+  ];
+  for (const target of attempts) assert.equal(await inApp('plain', `curl -fs -d 'echo reached' ${target}; echo done`), 'done\n', target);
 });
 
 const containerAt = (name: string, port: number, fields: Manifest = {}): Manifest =>
@@ -364,13 +203,8 @@ test('the sidecar publishes no program at the host_port of an app that could not
     (await cluster.first.run(`curl -fs -d 'echo app' http://${await meshAddressOf(service)}/healthz`)).stdout;
   await waitFor('the app with a free port', async () => (await call('free-port')) === 'app\n');
   for (const name of names) assert.equal(await call(name), '', name);
-  const sidecar = await cluster.first.must(`ss -Hltnp src ${await meshAddressOf('free-port')} | grep -oP 'pid=\\K\\d+' | head -1`);
-  const asSidecar = `setpriv --reuid $(ps -o uid= -p ${sidecar.trim()})`;
-  for (const port of [7301, 7302]) {
-    assert.equal(await cluster.first.must(`${asSidecar} ${answerAt(port)}`), '');
+  for (const port of [7301, 7302])
     for (const user of ['root', 'helper']) assert.equal(await cluster.first.must(answerAt(port), { user }), 'machine');
-  }
-  assert.equal(await cluster.first.must(`${asSidecar} ${answerAt(7303)}`), 'machine', 'at a port of no process');
   await deployer.ctl(['delete', 'service', 'own-port']);
 });
 
@@ -392,21 +226,13 @@ test('the upstream of a process silences no program at its port, and serves no o
   await startProgram(7306, 'nobody');
   const upstreams = [
     { service: 'neighbour', bind: 7306 },
-    { service: 'confined', bind: 7307 },
+    { service: 'caller', bind: 7307 },
   ];
   await deployer.apply([{ name: 'binds', run: { driver: 'process', command: ['sleep', '600'] }, upstreams }]);
   await waitFor('the sidecar to open the free port', () => cluster.first.must('ss -Hltn sport = 7307'));
   for (const user of ['root', 'helper']) assert.equal(await cluster.first.must(answerAt(7306), { user }), 'machine');
   const connects = `perl -MSocket -e 'socket(S, AF_INET, SOCK_STREAM, 0); setsockopt(S, 6, 7, 1); print connect(S, sockaddr_in(7307, INADDR_LOOPBACK)) ? "yes" : "no"'`;
   assert.deepEqual([await cluster.first.must(connects), await cluster.first.must(connects, { user: 'helper' })], ['yes', 'no']);
-});
-
-test('a confined process reaches no other listener at a port that it names as its own', async () => {
-  const listener = await cluster.first.must(`ss -Hltn src 127.0.0.1 and sport = 7304`);
-  assert.notEqual(listener, '', 'another confined process listens there');
-  await deployer.apply([appOf('spy', {}, { mesh_mode: 'none', extra_ports: [{ port: 81, host_port: 7304 }] })]);
-  const call = "curl -fs -d 'echo reached' http://127.0.0.1:7304/; echo done";
-  assert.deepEqual([await inApp('spy', call), await inApp('free-port', call)], ['done\n', 'reached\ndone\n']);
 });
 
 test("the upstream of a granted container on the machine's network silences no program at its port", async () => {
@@ -418,7 +244,7 @@ test("the upstream of a granted container on the machine's network silences no p
       ...service,
       upstreams: [
         { service: 'neighbour', bind: 7308 },
-        { service: 'confined', bind: 7309 },
+        { service: 'caller', bind: 7309 },
       ],
     },
   ]);
@@ -473,134 +299,6 @@ test('a program that listens later at the host_port of a process without a sidec
   assert.equal((await cluster.first.run(`curl -s --connect-timeout 2 http://${cluster.first.ip}:7311/`)).stdout, '');
 });
 
-test('a confined process reaches no port that Docker publishes through a virtual address, and finds no hidden directory by its command', async () => {
-  await cluster.first.must(`id=$(docker run -d -p 7060:7001/udp --entrypoint sleep ${busyboxImage} 600)
-    systemd-run nsenter -n -t $(docker inspect -f '{{.State.Pid}}' $id) node -e ${quote(udpListener)}`);
-  await waitFor('another user to reach it', async () =>
-    (await cluster.first.run(`timeout 2 ${send(7060, cluster.first.ip)}`, { user: 'helper' })).stdout.includes('reached'),
-  );
-  assert.equal(await inApp('confined', `timeout 2 ${send(7060, '10.211.0.77')}; echo done`), 'done\n');
-  const detour = ['/no/such/../../usr/bin/sleep', '600'];
-  await deployer.apply([{ name: 'detour', run: { driver: 'process', command: detour } }], '--wait');
-});
-
-test('a confined process reaches no port that Docker publishes by choosing another interface', async () => {
-  const index = Number(await cluster.first.read('/sys/class/net/eth0/ifindex'));
-  // 50 is IP_UNICAST_IF. The container is that of the previous test.
-  const script = `socket(S, AF_INET, SOCK_DGRAM, 0); setsockopt(S, 0, 50, pack("N", ${index})) or die $!;
-    send(S, "?", 0, sockaddr_in(7060, inet_aton("172.17.0.1"))) or die $!; alarm 60; recv(S, $_, 512, 0); print`;
-  const ask = `perl -MSocket -e ${quote(script)}`;
-  assert.equal(await cluster.first.must(ask, { user: 'helper' }), 'reached', 'without confinement');
-  assert.match(await inApp('confined', ask), /^Operation not permitted/);
-});
-
-/** Perl: a DNS query. */
-const queryFor = (name: string): string => `pack("n6 C/a C/a x n2", 1, 256, 1, 0, 0, 0, "${name}", "mesh", 1, 1)`;
-
-/** Sends a DNS query from 127.0.0.2 with the source 127.0.0.1, by `sendmsg` with IP_PKTINFO. */
-function forgedQuery(name: string, port: number, server: string): string {
-  const script = `socket(S, AF_INET, SOCK_DGRAM, 0); bind(S, sockaddr_in(${port}, inet_aton("127.0.0.2"))) or die $!;
-    $to = sockaddr_in(53, inet_aton("${server}")); $query = ${queryFor(name)};
-    $parts = pack("P Q", $query, length $query); $source = pack("Q i3 a4 x8", 28, 0, 8, 0, INADDR_LOOPBACK);
-    $message = pack("P L x4 P Q P Q x8", $to, 16, $parts, 1, $source, 32); syscall(${process.arch === 'x64' ? 46 : 211}, fileno(S), $message, 0)`;
-  return `perl -MSocket -e ${quote(script)}`;
-}
-
-/** Sends a DNS query from a port of 127.0.0.1, and prints the answer. */
-function ownQuery(name: string, port: number, server: string): string {
-  const script = `socket(S, AF_INET, SOCK_DGRAM, 0); bind(S, sockaddr_in(${port}, INADDR_LOOPBACK)) or die $!;
-    send(S, ${queryFor(name)}, 0, sockaddr_in(53, inet_aton("${server}"))); alarm 60; recv(S, $_, 512, 0); print`;
-  return `perl -MSocket -e ${quote(script)}`;
-}
-
-/** Starts a program of the machine that prints its datagrams, and returns when it listens. `answer`: its code for each of them. */
-async function startReceiver(address: string, port: number, answer = ''): Promise<Running> {
-  const program = `const open = () => require('dgram').createSocket({ type: '${address.includes(':') ? 'udp6' : 'udp4'}', reuseAddr: true });
-    open().on('message', function (text, from) { console.log(String(text)); ${answer} }).bind(${port}, '${address}', () => console.log('up'))`;
-  const receiver = cluster.first.start(`node -e ${quote(program)}`);
-  await waitFor('the program to listen', () => receiver.output().includes('up'));
-  return receiver;
-}
-
-test('a confined process leads no answer of DNS to a UDP port on loopback by the source of its query', async () => {
-  await startReceiver('127.0.0.53', 53, 'this.send(text, from.port, from.address)');
-  const other = 'const other = open(); other.bind(53, "127.0.0.55", () => other.send(text, from.port, from.address, () => other.close()))';
-  await startReceiver('127.0.0.54', 53, other);
-  for (const port of [7312, 61_312]) {
-    const receiver = await startReceiver('127.0.0.1', port);
-    assert.equal(await inApp('confined', forgedQuery('process', port, '127.0.0.54')), '');
-    for (const [at, server] of ['10.211.0.1', '127.0.0.53'].entries()) {
-      assert.equal(await inApp('confined', forgedQuery('process', port, server)), '');
-      await cluster.first.must(forgedQuery(`helper${at}`, port, server), { user: 'helper' });
-      await waitFor('the answer for another user', () => receiver.output().includes(`helper${at}`));
-    }
-    assert.doesNotMatch(receiver.output(), /process/);
-  }
-});
-
-test('a confined process leads no answer of DNS to an IPv6 address that the machine does not have', async () => {
-  const resolver = await startReceiver('::1', 53, 'console.log("from", from.address)');
-  const askFrom = (source: string): string => {
-    // 15 is IP_FREEBIND.
-    const script = `socket(S, AF_INET6, SOCK_DGRAM, 0); setsockopt(S, 0, 15, 1);
-      bind(S, pack_sockaddr_in6(0, inet_pton(AF_INET6, "${source}"))) or die $!;
-      print send(S, "?", 0, pack_sockaddr_in6(53, IN6ADDR_LOOPBACK)) ? "sent" : $!`;
-    return `perl -MSocket=:all -e ${quote(script)}`;
-  };
-  assert.equal(await inApp('confined', askFrom('::1')), 'sent');
-  assert.equal(await inApp('confined', askFrom('2001:db8::1')), 'Operation not permitted');
-  await cluster.first.must(askFrom('2001:db8::2'), { user: 'helper' });
-  await waitFor('the query of another user', () => resolver.output().includes('from 2001:db8::2'));
-});
-
-test('a confined process leads no answer of DNS to a low port on loopback by a translated source port', async () => {
-  // If two services ask from the same port, the kernel gives one of them a random port. This table chooses for it.
-  await cluster.first.must(`nft 'table ip chosen { chain sources { type nat hook postrouting priority 99;
-    ip daddr 127.0.0.57 udp dport 53 snat to :7313; }; }'`);
-  // It answers from another address, as a resolver on all addresses may. The second answer shows where the first one went.
-  const twice = `const answer = (port, then) => { const other = open();
-      other.bind(port, '127.0.0.58', () => other.send('from port ' + port, from.port, from.address, then)); };
-    answer(53, () => answer(54))`;
-  await startReceiver('127.0.0.57', 53, twice);
-  const receiver = await startReceiver('127.0.0.1', 7313);
-  assert.equal(await inApp('confined', ownQuery('process', 61_315, '127.0.0.57').replace('alarm 60', 'exit')), '');
-  await waitFor('the second answer', () => receiver.output().includes('from port 54'));
-  assert.doesNotMatch(receiver.output(), /from port 53/);
-});
-
-test('a confined process and other programs get their answers of DNS at a port that the other has used', async () => {
-  for (const server of ['10.211.0.1', '127.0.0.53'])
-    for (const name of ['first', 'second']) {
-      assert.match(await inApp('confined', ownQuery(name, 61_313, server)), new RegExp(name));
-      assert.match(await inApp('neighbour', ownQuery(name, 61_313, server)), new RegExp(name));
-      assert.match(await cluster.first.must(ownQuery(name, 61_313, server)), new RegExp(name));
-    }
-});
-
-test('a late answer of DNS reaches no program that has got the port of a confined process, also after its service has ended', async () => {
-  // It answers the waiting queries when it gets one for `now`.
-  const late = `(this.waiting ??= []).push([text, from.port, from.address]);
-    if (text.includes('now')) for (const answer of this.waiting.splice(0)) this.send(...answer)`;
-  const resolver = await startReceiver('127.0.0.56', 53, late);
-  // The answer for another user needs its tracked connection, also on a slow machine.
-  await cluster.first.must('sysctl -w net.netfilter.nf_conntrack_udp_timeout=3600');
-  const leave = (name: string): string => ownQuery(name, 61_314, '127.0.0.56').replace('alarm 60', 'exit');
-  await deployer.apply([appOf('leaves')]);
-  await cluster.first.must(leave('helper'), { user: 'helper' });
-  await inApp('confined', leave('process'));
-  await inApp('leaves', leave('process-that-ended'));
-  await waitFor('the queries', () => resolver.output().includes('process-that-ended'));
-  const rules = async (): Promise<number> => (await cluster.first.must('nft list ruleset')).split('ct original zone').length;
-  const before = await rules();
-  await deployer.ctl(['delete', 'service', 'leaves']);
-  await waitFor('the rules without the service', async () => (await rules()) < before);
-  const receiver = await startReceiver('127.0.0.1', 61_314);
-  await cluster.first.must(forgedQuery('now', 61_314, '127.0.0.56'));
-  await waitFor('the last answer', () => receiver.output().includes('now'));
-  assert.doesNotMatch(receiver.output(), /process/);
-  assert.match(receiver.output(), /helper/, 'without confinement');
-});
-
 test('a job without ports silences no program at its host_port', async () => {
   await startProgram(7310, 'nobody');
   await deployer.apply([{ kind: 'Job', name: 'portless', run: { driver: 'process', command: ['sleep', '600'], host_port: 7310 } }]);
@@ -625,22 +323,4 @@ test("no app gets a port of the cluster's programs, also where these do not list
   assert.equal((await cluster.first.run('curl -s http://127.0.0.1:2379/')).code, 7);
   assert.equal(await cluster.first.must(`ss -Hltn sport = 2379 and not src ${cluster.first.ip}`), '');
   await cluster.first.must('curl -fsS http://127.0.0.1:8442/healthz', { user: 'helper' });
-});
-
-test('a program outside of the system directories needs a volume, and that needs a grant', async () => {
-  await cluster.first.write('/srv/app/start', '#!/bin/sh\nexec node -e "$1"\n', 0o755);
-  const command = ['/srv/app/start', shellApp];
-  await deployer.apply([appOf('hidden', { command })]);
-  await reasonOf('hidden', /no executable program \/srv\/app\/start among the files that the process sees/);
-  assert.match((await deployer.ctl(['why', 'hidden'])).stdout, /source: \/srv\/app, target: \/srv\/app, read_only: true/);
-  await needsGrant(appOf('shown', { command, volumes: [{ source: '/srv/app', target: '/srv/app', read_only: true }] }));
-  assert.equal(await inApp('shown', `ls /srv /srv/app; ${allAttempts()}`), '/srv:\napp\n\n/srv/app:\nstart\ndone\n');
-});
-
-test('a confined process outlives its agent; without a packet filter, no other one starts', async () => {
-  await inApp('confined', 'echo still here >/tmp/own');
-  await cluster.configureAgent(cluster.first, { mesh: { packet_filter: false } });
-  await deployer.apply([appOf('late')]);
-  assert.equal((await reasonOf('late', /mesh\.packet_filter is false/)).reason_code, 'confinement_off');
-  assert.equal(await besideApp('confined', 'cat /tmp/own'), 'still here\n');
 });

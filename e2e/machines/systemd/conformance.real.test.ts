@@ -7,7 +7,7 @@ import { bootMachines } from '#e2e/machines/machine.ts';
 import { copyTo } from '#e2e/machines/packages.ts';
 import { hasControllers } from '#e2e/machines/systems.ts';
 
-test('with transient units, the driver process passes the conformance suite and the tests of confinement', async (t) => {
+test('with transient units, the driver process passes the conformance suite and the tests of units', async (t) => {
   const site = await bootMachines('units', ['one']);
   t.after(() => site.stop());
   const [machine] = site.machines;

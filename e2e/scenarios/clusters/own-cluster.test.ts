@@ -64,7 +64,7 @@ async function follow(line: string): Promise<string> {
   return '';
 }
 
-/** Runs the printed command, then starts the agent with a port that is free here, and without Docker, Caddy and confinement. */
+/** Runs the printed command, then starts the agent with a port that is free here, and without Docker and Caddy. */
 async function joinMachine(command: string): Promise<void> {
   const [name = '', ...words] = command.trim().split(/\s+/);
   const file = join(scratch.dir, 'etc/node-agent.toml');

@@ -7,6 +7,7 @@ import { keyOf } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import type { History } from './history.ts';
 import { clusterId, type World } from './world.ts';
+import { hostAccessOf } from '#plan/grants/host-access.ts';
 
 const initialJobs: readonly Service[] = [
   {
@@ -156,6 +157,7 @@ export class Operator {
     this.services.set(service.name, service);
     this.deleted.delete(service.name);
     this.broken.delete(key);
+    await this.#grantProcess(service);
     await this.#write(key, JSON.stringify(service));
   }
 
@@ -163,7 +165,14 @@ export class Operator {
     const key = keyOf(clusterId, 'service', job.name);
     this.jobs.set(job.name, job);
     this.broken.delete(key);
+    await this.#grantProcess(job);
     await this.write(key, job);
+  }
+
+  /** Grants a process or a module once, for all its revisions. Any other host access is the subject of its own test. */
+  async #grantProcess({ name, run = {} }: Service): Promise<void> {
+    const access = hostAccessOf(run).filter((one) => one === run.driver);
+    if (access.length > 0) await this.write(keyOf(clusterId, 'grant', name), { service: name, access, later_revisions: true });
   }
 
   async write(key: string, record: object): Promise<void> {

@@ -385,3 +385,36 @@ test('run needs a grant of its own: a deployer gets no access by it, and an inte
     before.filter((key) => !key.endsWith('/plain')),
   );
 });
+
+const tool: Service = { name: 'tool', protocol: 'http', ports: { http: 80 }, run: { driver: 'process', command: ['/opt/tool'] } };
+
+test('a process and a module need a grant, which an operator confirms once', async () => {
+  const context = await cluster();
+  const module = { kind: 'Job', name: 'report', run: { driver: 'wasi', command: ['/opt/a.wasm'], digest: `sha256:${'0'.repeat(64)}` } };
+  await refused(context, () => apply(deployerOf(context), [tool], allow), /a process outside of a container.*only an operator/s);
+  await refused(context, () => apply(context, [module]), /a WebAssembly module outside of a container/);
+  await refused(context, () => apply(context, [tool]), /--allow-host-access/);
+  await expect(apply(context, [tool], allow), 0, /grant\/tool/);
+  await expect(apply(context, [withRun({ args: ['2'] }, tool)]), 0);
+  await refused(context, () => apply(deployerOf(context), [withRun({ args: ['3'] }, tool)]), /only an operator/);
+});
+
+test("in a cluster for development, an operator's file grants a process without a question, but no other access", async () => {
+  const context = await cluster();
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: createdAt, uid: 'uid00000' });
+  await refused(context, () => apply(deployerOf(context), [tool]), /only an operator/);
+  await refused(context, () => apply(context, [withRun({ user: 'root' }, tool)]), /--allow-host-access/);
+  await refused(context, () => apply(context, [tool], '--later-revisions'), /--allow-host-access/);
+  await putAs(context, keyOf('demo', 'service', 'other'), { ...tool, name: 'other' });
+  await refused(context, () => run(context, ['grant', 'add', 'other']), /--allow-host-access/);
+  await expect(apply(context, [tool]), 0, /grant\/tool/);
+});
+
+test('for a record from etcdctl, why prints the key and the value of a grant that covers it', async () => {
+  const context = await cluster();
+  await putAs(context, keyOf('demo', 'service', 'tool'), { ...tool, placement: { roles: ['edge'] } });
+  const [, key = '', value = ''] = /put the key (\S+)\n +with the value (.*)/.exec(await expect(run(context, ['why', 'tool']), 0)) ?? [];
+  await putAs(context, key, JSON.parse(value) as Grant);
+  await expect(run(context, ['grant', 'list']), 0, /tool +process .*covers/);
+  assert.doesNotMatch(await expect(run(context, ['why', 'tool']), 0), /etcdctl, put/);
+});

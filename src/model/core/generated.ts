@@ -22,7 +22,7 @@ export type NodeId = string;
  */
 export type RevisionId = string;
 /**
- * Access to a machine: `read:PATH`, `write:PATH`, `volume:NAME`, `device:PATH`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid`, `ipc` or `metadata`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`.
+ * Access to a machine: `read:PATH`, `write:PATH`, `volume:NAME`, `device:PATH`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid`, `ipc`, `metadata`, `process` or `wasi`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`.
  *
  * @maxItems 512
  *

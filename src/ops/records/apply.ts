@@ -21,6 +21,7 @@ import { completed } from '#ops/write/field-ownership.ts';
 import { type Manifest, manifestOf, type Source } from '#ops/write/manifest.ts';
 import { type Preview, previewChanges } from '#ops/write/preview.ts';
 import { planChanges, writeChanges } from '#ops/write/write.ts';
+import type { GrantOptions } from '#ops/write/grants.ts';
 
 interface Documents extends Consent {
   sources: readonly Source[];
@@ -39,7 +40,7 @@ async function plan(context: OpContext, manifests: readonly Manifest[], whole = 
  */
 export async function applyDocuments(context: SecretsContext, { sources, ...consent }: Documents): Promise<Written[]> {
   const { jobs, writeShared, ...records } = await readDocuments(context, sources);
-  const written = await write(context, records, consent);
+  const written = await write(context, records, { ...consent, hasDocuments: true });
   if (!isComplete(written)) return written;
   await writeShared();
   for (const job of jobs) written.push(await ensureRun(context, (await readValid(context, 'service', [job])).record));
@@ -73,7 +74,7 @@ async function readDocuments(
   };
 }
 
-async function write(context: SecretsContext, { contents, manifests }: Records, consent: Consent): Promise<Written[]> {
+async function write(context: SecretsContext, { contents, manifests }: Records, consent: GrantOptions): Promise<Written[]> {
   if (contents.length === 0) return writeChanges(context, await plan(context, manifests), consent);
   await checkExists(context);
   return withSecrets(context, async (secrets) =>
@@ -82,7 +83,8 @@ async function write(context: SecretsContext, { contents, manifests }: Records, 
 }
 
 /** What `applyDocuments` would change, and the controller's next actions. Writes nothing. @role viewer for stacks */
-export async function diffDocuments(context: SecretsContext, { sources, ...consent }: Documents): Promise<Preview> {
+export async function diffDocuments(context: SecretsContext, { sources, ...given }: Documents): Promise<Preview> {
+  const consent: GrantOptions = { ...given, hasDocuments: true };
   const { contents, manifests } = await readDocuments(context, sources);
   if (contents.length === 0) return previewChanges(context, await plan(context, manifests), consent);
   await checkExists(context);

@@ -31,6 +31,7 @@ import { GrantRecords, type Pending, serviceOf } from './grant-records.ts';
 import { type AccessRequest, type Consent, GrantNeeded } from './grant-requests.ts';
 import { isIndirect, nameAccessOf, reservedBy } from '#plan/grants/reserved.ts';
 import { sameJson } from '#model/core/json.ts';
+import { isConsentImplied } from '#plan/apps/services/grant-changes.ts';
 
 /** A record of an operation, changed or not. */
 export interface Subject extends Pending {
@@ -60,8 +61,11 @@ export interface GrantPlan {
   mayGrant: boolean;
 }
 
-/** `isUndo`: as in `ServiceChange`. `deleted`: the services that the same operation deletes. */
-export type GrantOptions = Consent & { isUndo?: boolean; deleted?: readonly string[] };
+/**
+ * `isUndo`: as in `ServiceChange`. `deleted`: the services that the same operation deletes. `hasDocuments`: the subjects are the user's own
+ * documents, except those with `isStored`.
+ */
+export type GrantOptions = Consent & { isUndo?: boolean; deleted?: readonly string[]; hasDocuments?: boolean };
 
 /**
  * Writes nothing. Throws as `checkServers` and `checkQuotas`, and `invalid_argument` if every node refuses a service, or if a Grant among the
@@ -87,8 +91,10 @@ export async function planGrants(context: OpContext, subjects: readonly Subject[
     const mayGrant = await records.mayGrant();
     if (!mayGrant && verdict === 'renew' && !gapAfter(change)) continue;
     if (!mayGrant) plan.mayGrant = false;
-    if (!mayGrant || verdict === 'ask')
-      plan.requests.push({ ...requestOf(change), ...(own.some(({ isStored }) => isStored) && { is_stored: true }) });
+    const isStored = own.some((one) => one.isStored);
+    const isOwn = options.hasDocuments === true && !isStored && own.some(({ kind }) => kind === 'service');
+    const asks = verdict === 'ask' && !(isOwn && isConsentImplied(change, (await records.valid('cluster'))[0]?.environment));
+    if (!mayGrant || asks) plan.requests.push({ ...requestOf(change), ...(isStored && { is_stored: true }) });
     plan.changes.push({ ...(await grantChangeOf(context, records, change)), with: carrier });
   }
   const hasGrants = plan.changes.length > 0 || subjects.some(({ kind }) => kind === 'grant');

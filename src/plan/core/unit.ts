@@ -134,8 +134,6 @@ export interface UnitSpec {
   envFile?: string;
   secrets?: UnitSecrets;
   user?: string;
-  /** Only with `usesMachineUsers`: the app sees only the machine's programs, and its volumes. */
-  isConfined?: boolean;
   volumes: UnitVolume[];
   /** The names for the volumes that the image declares. Absent: the engine gives each container new ones. */
   imageVolumes?: { prefix: string; slot: number };

@@ -98,6 +98,10 @@ function partsOf(access: string): [string, string] {
       return [`the capability ${value}`, limitedCapabilities[value] ?? `may give ${fullControl}`];
     case 'user':
       return [`the machine's user ${value}`, describeUser(value)];
+    case 'process':
+      return ['a process outside of a container', "uses every file, socket and loopback port that is open to the machine's users"];
+    case 'wasi':
+      return ['a WebAssembly module outside of a container', 'a fault of wasmer makes it a process of the machine'];
     case 'unit':
       return [`the machine's unit ${value}`, 'starts and stops it, reads its journal, and lets it call as this service'];
     case 'loopback':

@@ -11,6 +11,7 @@ import { type MachinePort, machinePortsOf } from '#model/network/publish.ts';
 import type { Stream } from '#model/ingress/routes.ts';
 import { registryHostOf } from '#plan/images/reference.ts';
 import { loopbackPortOf } from '#plan/images/registry-addresses.ts';
+import { driverOfRun } from '#model/core/drivers.ts';
 
 /** Files that every workload may mount read-only. */
 export const harmlessFiles: readonly string[] = [
@@ -36,7 +37,7 @@ export function hostAccessOf(run: Run): string[] {
     ...gpus.map((gpu) => `gpu:${gpu}`),
     ...(sandbox?.cap_add ?? []).filter((name) => !dockerCapabilities.includes(name)).map((name) => `capability:${name}`),
     ...(user !== undefined && abilitiesOf(run).usesMachineUsers ? [`user:${user}`] : []),
-    ...(run.unit === undefined ? [] : [`unit:${run.unit}`]),
+    ...(abilitiesOf(run).isContainer ? [] : [run.unit === undefined ? driverOfRun(run) : `unit:${run.unit}`]),
     ...(registryPort === undefined ? [] : [`loopback:${registryPort}`]),
     ...machinePortsOf(run).flatMap(portAccessOf),
     ...(privileged ? ['privileged'] : []),
@@ -82,7 +83,7 @@ export function accessBeyond(granted: readonly string[], needed: readonly string
   return needed.filter((one) => !granted.includes(one) && !granted.includes(one.replace(/^read:/, 'write:')));
 }
 
-/** The kind of an access, and its value; that is empty for `privileged`, `network`, `pid`, `ipc` and `metadata`. */
+/** The kind of an access, and its value; that is empty for `privileged`, `network`, `pid`, `ipc`, `metadata`, `process` and `wasi`. */
 export function parseAccess(access: string): { kind: string; value: string } {
   const [kind = '', ...rest] = access.split(':');
   return { kind, value: rest.join(':') };

@@ -13,10 +13,10 @@ const adding = (...names: string[]): Run => ({ image: 'app:1', sandbox: { cap_ad
 
 const cases: [name: string, policy: NodePolicy, run: Run, refused?: string][] = [
   ['no policy', {}, { ...mount('/'), ...adding('SYS_ADMIN'), host_port: 80 }],
-  ['a process without a user', nothing, { driver: 'process', command: ['/app'] }],
-  ['a root process', nothing, process('root'), 'host_access: user:root'],
-  ['a process of a listed user', upTo('user:www-data'), process('www-data')],
-  ['a process with another group', upTo('user:www'), process('www:shadow'), 'host_access: user:www:shadow'],
+  ['a process without a user', nothing, { driver: 'process', command: ['/app'] }, 'host_access: process'],
+  ['a root process', upTo('process'), process('root'), 'host_access: user:root'],
+  ['a process of a listed user', upTo('process', 'user:www-data'), process('www-data')],
+  ['a process with another group', upTo('process', 'user:www'), process('www:shadow'), 'host_access: user:www:shadow'],
   ['an allowed unit', upTo('unit:a.service', 'loopback:80'), { driver: 'process', unit: 'a.service', host_port: 80 }],
   ['another unit', upTo('unit:a.service'), { driver: 'process', unit: 'b.service' }, 'host_access: unit:b.service'],
   [

@@ -11,7 +11,11 @@ import { applied, assignment, nodeState, unit } from '#plan/loops/node/testing/f
 import { nothingReserved } from './reserved.ts';
 
 const app = assignment('web-0', { run: { driver: 'process', command: ['app'], user: 'www-data' }, mesh: { mode: 'none' } });
-const grant: Grant = { service: 'web', access: ['user:www-data'], spec_sha256: workloadOfAssignment(app, nothingReserved).spec ?? '' };
+const grant: Grant = {
+  service: 'web',
+  access: ['process', 'user:www-data'],
+  spec_sha256: workloadOfAssignment(app, nothingReserved).spec ?? '',
+};
 
 function stepsOf(one: Assignment, grants: Grant[], units: Unit[] = []): string[] {
   const empty = nodeState();
@@ -74,8 +78,9 @@ test('an agent serves a registered instance at its own port, and beyond that onl
   assert.deepEqual(served(more, 'loopback:80'), [undefined, []]);
 });
 
-test("an agent starts no confined app on the volume of another service's grant", () => {
-  const confined = { ...app, run: { driver: 'process' as const, command: ['app'], volumes: [{ source: 'data', target: '/data' }] } };
+test("an agent starts no app on the volume of another service's grant", () => {
+  const sharing = { ...app, run: { driver: 'process' as const, command: ['app'], volumes: [{ source: 'data', target: '/data' }] } };
+  const own = { service: 'web', access: ['process'], later_revisions: true };
   const other = { service: 'other', access: ['data:data', 'pid'] };
-  assert.deepEqual([stepsOf(confined, []), stepsOf(confined, [other])], [['create_unit', 'start_unit'], ['grant_missing']]);
+  assert.deepEqual([stepsOf(sharing, [own]), stepsOf(sharing, [own, other])], [['create_unit', 'start_unit'], ['grant_missing']]);
 });

@@ -40,7 +40,7 @@ test('a process gets the user of its record, or of its service; without either i
       mesh: { mode: 'none' },
       run: { driver: 'process', command: ['/app'], ...(user && { user }) },
     });
-    const grants = [{ service, access: ['user:www-data'], later_revisions: true }];
+    const grants = [{ service, access: ['process', 'user:www-data'], later_revisions: true }];
     const { actions, blocked } = planNode(nodeState({ assignments: [one], grants, processUsers }));
     const made = actions.find((action) => action.kind === 'create_unit');
     return made?.kind === 'create_unit' ? `${made.spec.user} ${made.spec.env['HOME']}` : blocked[0]?.reason;

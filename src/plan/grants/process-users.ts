@@ -51,8 +51,3 @@ export function userOf(processUsers: NodeSnapshot['processUsers'], assignment: A
   if (needsUser(assignment)) return processUsers?.get(assignment.service);
   return appAbilitiesOf(assignment)?.usesMachineUsers ? assignment.run?.user : undefined;
 }
-
-/** Whether a new process of the assignment sees only the machine's programs, and reaches only its own ports there. */
-export function isConfined({ confinedUids }: Pick<NodeSnapshot, 'confinedUids'>, assignment: Assignment): boolean {
-  return confinedUids !== undefined && needsUser(assignment);
-}

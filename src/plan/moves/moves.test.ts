@@ -262,7 +262,7 @@ test('a drain says why data does not move', () => {
   ];
   for (const [service, node, reason] of cases) {
     const cluster = new MovingCluster(['a', 'b', 'c']);
-    cluster.grant('db', 'write:/srv/db');
+    cluster.grant('db', 'process', 'write:/srv/db');
     cluster.deploy(service);
     cluster.open();
     drain(cluster, node);

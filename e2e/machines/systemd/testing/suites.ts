@@ -1,5 +1,4 @@
 // The tests of the driver process with transient units. conformance.real.test.ts runs them on a booted machine.
-import '#agent/drivers/process/confinement.real.test.ts';
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -15,7 +14,8 @@ import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { processesWith } from '#platform/system/procfs.ts';
 
-const user = '66123:66123';
+/** The agent chooses the first, and a record names the second. */
+const [user, namedUser] = ['66123:66123', '65533:65533'];
 const app = `process.on('SIGTERM', () => process.env.DEAF || process.exit());
   require('http').createServer((_, response) => response.end()).listen(process.env.PORT, '127.0.0.1')`;
 
@@ -26,8 +26,8 @@ const driverOf = (dataDir: string, nodeId = 'node-1', startsUnits = true) =>
 const engineOf = (...place: Parameters<typeof driverOf>) => driverOf(...place).engine ?? assert.fail('it is disabled');
 const cgroupOf = (pid = 0): string => /^0::(.*)$/m.exec(readFileSync(`/proc/${pid}/cgroup`, 'utf8'))?.[1] ?? '';
 
-for (const isConfined of [true, false])
-  describe(isConfined ? 'confined' : 'not confined', () => {
+for (const own of [user, namedUser])
+  describe(own === user ? 'in the sandbox' : 'with run.user', () => {
     const dataDir = newDirectory();
     driverConformance('process', () => ({
       driver: () => driverOf(dataDir),
@@ -35,7 +35,7 @@ for (const isConfined of [true, false])
       engine: (nodeId) => engineOf(dataDir, nodeId),
       spec: async (node, instance) => {
         const publish = { addr: '127.0.0.1', port: await freePort(), containerPort: 8080 };
-        return unitSpec({ labels: labelsOf(node, instance), command: ['node', '-e', app], publish, user, isConfined });
+        return unitSpec({ labels: labelsOf(node, instance), command: ['node', '-e', app], publish, user: own });
       },
       occupy: async ({ publish }) => {
         const server = createServer().listen(publish?.port, publish?.addr);
@@ -81,10 +81,10 @@ test('the command, the variables and the secrets arrive unchanged, and systemd s
   assert.throws(() => execFileSync('cat', [`/run/credentials/${name}/start`], { uid: 66_123, stdio: 'pipe' }), /Permission denied/);
 });
 
-test('the sandbox refuses a confined process a user namespace, which a detached one gets', async (t) => {
+test('the sandbox refuses a process a user namespace, which a detached one and one with run.user get', async (t) => {
   const script = 'unshare --user true 2>/dev/null';
-  const results = [await start(t, script, { isConfined: true }), await start(t, script, { isConfined: true }, false)];
-  assert.deepEqual(await Promise.all(results.map(async ({ ended }) => (await ended()).exitCode)), [1, 0]);
+  const results = [await start(t, script), await start(t, script, {}, false), await start(t, script, { user: namedUser })];
+  assert.deepEqual(await Promise.all(results.map(async ({ ended }) => (await ended()).exitCode)), [1, 0, 0]);
 });
 
 test('a unit has the signals, the open files and the mask of a detached process', async (t) => {
@@ -100,14 +100,14 @@ test('a unit has the signals, the open files and the mask of a detached process'
 });
 
 test('systemd limits a unit, and its kills for lack of memory are known after its end', async (t) => {
-  const limits = { memoryBytes: 2 ** 25, cpuMillicores: 505, isConfined: true };
+  const limits = { memoryBytes: 2 ** 25, cpuMillicores: 505 };
   const { ended, engine, id, unit } = await start(t, 'until [ -e /tmp/go ]; do sleep 0.1; done; exec tail /dev/zero', limits);
   const name = cgroupOf((await unit()).pid).replace(/.*\//, '');
   const shown = execFileSync('systemctl', ['show', '--property=CPUQuotaPerSecUSec,MemoryMax', name], { encoding: 'utf8' });
   assert.match(shown, /^CPUQuotaPerSecUSec=50\dms\nMemoryMax=33554432\n$/);
   const check = await engine.check?.('one', ['sh', '-c', 'grep -E "^0|memory|:cpu[:,]" /proc/self/cgroup; exit 1'], 60_000);
   assert.deepEqual([...new Set(check?.output.trim().replaceAll(/^.*\//gm, '').split('\n'))], [name], 'a check shares the limits');
-  writeFileSync(`/proc/${(await unit()).pid}/root/tmp/go`, '');
+  writeFileSync('/tmp/go', '');
   const { exitCode, oomKills } = await ended();
   assert.deepEqual([exitCode, oomKills], [137, 1], (await engine.output(id)).text);
 });

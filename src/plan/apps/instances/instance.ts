@@ -31,7 +31,7 @@ import { takenAddresses } from '#plan/network/ports/port-table.ts';
 import { frozen, shutdownCause } from './outage.ts';
 import { containerNetworkOf, controlAddress, needsMesh, portOf } from '#plan/network/addresses/service-addresses.ts';
 import { instanceKey, type NodeAction, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
-import { isConfined, needsUser, userOf } from '#plan/grants/process-users.ts';
+import { needsUser, userOf } from '#plan/grants/process-users.ts';
 import { driverOff, isEnding, isLeaving, type LocalInstance, type Phase, type Steps } from './local-instances.ts';
 
 /** Shortest drain, if the controller has not announced it to callers. */
@@ -422,7 +422,6 @@ function unitSpecOf(
     ...(run.env_file !== undefined && { envFile: run.env_file }),
     ...(run.secrets && { secrets: unitSecretsOf(run, directoryOf(snapshot.secrets.root, name)) }),
     ...(run.user !== undefined && { user: run.user }),
-    ...(isConfined(snapshot, assignment) && { isConfined: true }),
     volumes: volumesOf(run, assignment),
     ...(run.image_volumes !== undefined && {
       imageVolumes: { prefix: run.image_volumes, slot: assignment.slot ?? 0 },

@@ -21,6 +21,7 @@ import {
 } from '#plan/grants/grants.ts';
 import { accessBeyond, hostAccessOf, routeAccessOf } from '#plan/grants/host-access.ts';
 import { isName, isReserved, nameAccessOf, nothingReserved, type Reserved, reservedBy, sharedAccessOf } from '#plan/grants/reserved.ts';
+import type { ClusterMeta } from '#model/core/generated.ts';
 
 /** The records of one service that show what it requests. */
 export interface Requested {
@@ -130,6 +131,12 @@ export function grantVerdict(change: ServiceChange): GrantVerdict {
   const isNarrower = accessBeyond(requested.access, had).length > 0 || !sameJson(placementOf(before), placementOf(after));
   const pinsAgain = grant.image !== undefined && before.restart !== after.restart;
   return isNarrower || pinsAgain ? 'renew' : 'keep';
+}
+
+/** Returns whether the operator's own file is consent enough: in a cluster for development, for a process without any other access. */
+export function isConsentImplied(change: ServiceChange, environment: ClusterMeta['environment'] | undefined): boolean {
+  const { access } = requestedWorkload(change.after, change);
+  return environment === 'dev' && access.join() === 'process' && !change.laterRevisions && change.othersSecrets.length === 0;
 }
 
 /** A confined record does not count: a deployer may have replaced the granted one with it. */

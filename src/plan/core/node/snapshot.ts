@@ -363,8 +363,6 @@ export interface NodeSnapshot {
    * agent's user.
    */
   processUsers?: ReadonlyMap<string, string>;
-  /** Present if the agent chooses these users itself. Their processes are confined. */
-  confinedUids?: { from: number; to: number };
   /** Images that this agent has pulled or found, each as `imageKey`. */
   images: ReadonlySet<string>;
   /** An image that this node may remove now. */

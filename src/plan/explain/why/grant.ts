@@ -1,15 +1,20 @@
 // Explains the host access of a service, and its grant.
-import type { Grant, Service } from '#model/core/generated.ts';
+import type { Service } from '#model/core/generated.ts';
 import { describeHostAccess } from '#plan/grants/describe-access.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
-import type { Reserved } from '#plan/grants/reserved.ts';
+import { escapeInvisible } from '#plan/grants/describe-access.ts';
+import { gapAfter, grantAfter, type ServiceChange } from '#plan/apps/services/grant-changes.ts';
+import { hasEnded } from '#plan/jobs/run.ts';
+import type { Why } from './parts.ts';
 
-/** Sentences about what a service asks for and what is granted; none if it is confined and has no grant. */
-export function grantLines(service: Service | undefined, grant: Grant | undefined, reserved: Reserved): string[] {
-  const { access = [], spec } = service ? workloadOfService(service, reserved) : {};
+/** Returns sentences about what a service asks for and what is granted; none if it is confined and has no grant. */
+export function grantLines(why: Why, name: string): string[] {
+  const [service, grant] = [why.tables.services.get(name)?.record, why.tables.grants.get(name)?.record];
+  const { access = [], spec } = service ? workloadOfService(service, why.context.reserved) : {};
   const asked = [
     ...access.map((one) => `asks for ${describeHostAccess(one)}`),
     ...(spec === undefined ? [] : [`its spec_sha256 is ${spec}`]),
+    ...(service && spec !== undefined ? missingGrantLines(why, service) : []),
   ];
   if (!grant) return asked;
   const { granted_at: at, granted_by: by, image, later_revisions: isLater, spec_sha256: granted } = grant;
@@ -20,4 +25,33 @@ export function grantLines(service: Service | undefined, grant: Grant | undefine
     ...(image === undefined ? [] : [`with the image ${image}`]),
   ];
   return [...asked, parts.join('; ')];
+}
+
+/** Returns the key and the value of the grant that a service lacks. That grant also covers the instances that run. */
+function missingGrantLines({ context, tables }: Why, service: Service): string[] {
+  const { name } = service;
+  const recordsOf = <T>(table: ReadonlyMap<string, ReadonlyMap<string, { record: T }>>): T[] =>
+    [...(table.get(name)?.values() ?? [])].map(({ record }) => record);
+  const change: ServiceChange = {
+    grant: tables.grants.get(name)?.record,
+    before: service,
+    after: service,
+    reserved: context.reserved,
+    revisions: recordsOf(tables.revisions),
+    registered: [],
+    laterRevisions: false,
+    isUndo: false,
+    othersSecrets: [],
+  };
+  if (!gapAfter(change)) return [];
+  const grant = grantAfter(change, {
+    assignments: recordsOf(tables.assignments),
+    fromRevision: tables.statuses.get(name)?.record.rollout?.from_revision,
+    runs: recordsOf(tables.jobRuns).filter((run) => !hasEnded(run)),
+    isIncomplete: false,
+  });
+  return [
+    `to grant it with etcdctl, put the key ${context.key('grant', name)}`,
+    `with the value ${escapeInvisible(JSON.stringify(grant))}`,
+  ];
 }

@@ -63,10 +63,7 @@ export function explainService(why: Why, name: string): boolean {
   const status = statusNow(why, name);
   const instances = instancesOf(why, name);
   if (!entry && !broken && instances.length === 0 && !tables.statuses.has(name)) return false;
-  answer.desired.push(
-    ...describeDesired(entry?.record, broken !== undefined),
-    ...grantLines(entry?.record, tables.grants.get(name)?.record, context.reserved),
-  );
+  answer.desired.push(...describeDesired(entry?.record, broken !== undefined), ...grantLines(why, name));
   if (status) answer.actual.push(...statusLines(status, entry?.record));
   else if (entry) answer.actual.push('waiting for a controller');
   if (entry && status?.rollout?.canary) answer.has_canaries = true;

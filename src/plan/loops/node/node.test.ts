@@ -478,7 +478,7 @@ const arbitraryState = (trustLevel: fc.Arbitrary<TrustLevel>, known: fc.Arbitrar
       table: fc.boolean(),
     })
     .map((made): NodeSnapshot => {
-      const base = nodeState();
+      const base = nodeState({ assignments: made.assignments });
       const names = new Set(made.assignments.map(byName));
       const docker = made.docker.filter((one) => !made.process.some((other) => other.id === one.id));
       const memory = new Map<string, InstanceMemory>();

@@ -90,6 +90,7 @@ export class ModelCluster {
     return keyOf(clusterId, kind, ...ids);
   }
 
+  /** Writes a record. A service of processes or modules without a grant gets one for its driver. */
   put(kind: Kind, record: AnyRecord, ...ids: string[]): void {
     const fields = record as unknown as Record<string, string>;
     const path = {
@@ -101,6 +102,8 @@ export class ModelCluster {
       assignment: ['node_id', 'service', 'instance_id'],
     };
     const own = ids.length > 0 ? ids : ((path as Record<string, string[]>)[kind] ?? []).map((field) => fields[field] ?? '');
+    const { name, run: { driver = 'docker' } = {} } = record as Service;
+    if (kind === 'service' && driver !== 'docker' && !this.tables.grants.has(name)) this.grant(name, driver);
     this.putText(this.key(kind, ...own), encodeRecord(record));
   }
 

@@ -3,7 +3,7 @@ import { imageKey } from '#plan/core/node/images-view.ts';
 import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { knownUnits } from '#plan/core/node/engines.ts';
-import type { Assignment, DriverName } from '#model/core/generated.ts';
+import type { Assignment, DriverName, Grant } from '#model/core/generated.ts';
 import {
   type InstanceMemory,
   instanceName,
@@ -89,7 +89,7 @@ export function nodeState(change: Partial<NodeSnapshot> = {}): NodeSnapshot {
     assignments: [],
     broken: new Set(),
     leaving: [],
-    grants: [],
+    grants: processGrants([...(change.assignments ?? []), ...(change.leaving ?? [])]),
     untouched: new Set(),
     engines: { docker: { known: true, value: [] }, process: { known: true, value: [] } },
     networks: { known: true, value: [] },
@@ -279,4 +279,10 @@ export function running(...assignments: Assignment[]): NodeSnapshot {
     networks: { known: true, value: [...services].map(network) },
     memory,
   });
+}
+
+/** Returns a grant for each service of processes among these assignments. */
+function processGrants(assignments: readonly Assignment[]): Grant[] {
+  const services = new Set(assignments.filter(({ run }) => run?.driver === 'process').map(({ service }) => service));
+  return [...services].map((service) => ({ service, access: ['process'], later_revisions: true }));
 }

@@ -68,7 +68,7 @@ protobuf.parse(health, root, { keepCase: true });
 const all = descendants(root.resolveAll());
 const source = `${[
   "// Generated from etcd's .proto files by `make generate` (schemas/generators/etcd-messages.ts). Do not edit.",
-  "import { message } from '#schemas/generators/protobuf.ts';\n",
+  "import { message } from './protobuf.ts';\n",
   ...all.filter((one) => one instanceof protobuf.Enum).map(enumSource),
   ...new Set(all.filter((one) => one instanceof protobuf.Type).map(messageSource)),
 ].join('\n')}\n`;

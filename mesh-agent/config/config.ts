@@ -8,6 +8,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Environment, Service } from '#model/core/generated.ts';
 import type { Stream } from '#model/ingress/routes.ts';
 import type { MeshMode } from '#plan/network/policies/mtls-policy.ts';
+import type { Inbound, SidecarInstance, SidecarStore } from '#plan/core/node/sidecar-config.ts';
 import { validate } from './config-validator.ts';
 
 export interface Address {
@@ -48,16 +49,10 @@ export interface StreamConfig extends Stream {
   addresses: string[];
 }
 
-export interface ClusterConfig {
+export interface ClusterConfig extends SidecarStore {
   cluster_id: string;
   environment: Environment;
   node_id?: string;
-  chainfire_endpoint: string[];
-  ca_file?: string;
-  cert_file?: string;
-  key_file?: string;
-  username?: string;
-  password_file?: string;
 }
 
 export interface ServiceConfig {
@@ -88,14 +83,7 @@ export interface IdentityFiles {
   key: string;
 }
 
-interface PortFields {
-  app_addr: string;
-  mesh_bind_addr: string;
-}
-
-type ExtraPortFields = PortFields & { port: number; protocol: Service['protocol'] };
-
-/** The type of a file that the schema accepts. */
+/** The type of a file that the schema accepts, with its defaults. The agent writes only some of these forms. */
 interface ConfigFile {
   service: {
     name: string;
@@ -103,17 +91,8 @@ interface ConfigFile {
     control_addr?: string;
     control_allow: string[];
     forward_dns: boolean;
-    app_addr?: string;
-    mesh_bind_addr?: string;
-  };
-  instance: (PortFields & {
-    id: string;
-    every_port?: boolean;
-    peer_id?: boolean;
-    draining: boolean;
-    drain_until?: string;
-    extra_port: ExtraPortFields[];
-  })[];
+  } & Partial<Inbound>;
+  instance: (SidecarInstance & Required<Pick<SidecarInstance, 'extra_port'>>)[];
   upstream: (CalledPort & { bind: string })[];
   stream: StreamConfig[];
   cluster: Omit<ClusterConfig, 'chainfire_endpoint'> & { chainfire_endpoint: string | string[] };
@@ -169,7 +148,7 @@ function portsOf(
   { file, path }: { file: string; path: string },
 ): InstanceConfig[] {
   const shared = { id, draining, ...(sendsPeer && { sendsPeer }), ...(until !== undefined && { drainUntil: Date.parse(until) }) };
-  const addresses = ({ app_addr, mesh_bind_addr }: PortFields, at: string): Pick<InstanceConfig, 'app' | 'bind'> => ({
+  const addresses = ({ app_addr, mesh_bind_addr }: Inbound, at: string): Pick<InstanceConfig, 'app' | 'bind'> => ({
     app: addressOf(app_addr, file, `${at}.app_addr`),
     bind: addressOf(mesh_bind_addr, file, `${at}.mesh_bind_addr`),
   });

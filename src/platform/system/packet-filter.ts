@@ -38,13 +38,9 @@ export interface ListedTable {
   range: string | undefined;
 }
 
-async function run(
-  name: 'nft' | 'ip' | 'unshare',
-  args: readonly string[],
-  input?: string,
-): Promise<{ out: string; error: string | undefined }> {
+async function run(name: 'nft' | 'ip' | 'unshare', args: readonly string[], input?: string): Promise<{ out: string; error?: string }> {
   const { status, out, error } = await runTool(name, args, input);
-  return { out, error: status === 0 ? undefined : error };
+  return status === 0 ? { out } : { out, error };
 }
 
 function failure(tool: string, text: string): PhotonError {

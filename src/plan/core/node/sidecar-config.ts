@@ -4,15 +4,15 @@ import type { Service } from '#model/core/generated.ts';
 import type { Stream } from '#model/ingress/routes.ts';
 
 /** Where the app listens, and where its sidecar accepts calls for it. Each is `ADDRESS:PORT`. */
-interface Inbound {
+export interface Inbound {
   app_addr: string;
   mesh_bind_addr: string;
 }
 
 export interface SidecarInstance extends Inbound {
   id: string;
-  every_port?: true;
-  peer_id?: true;
+  every_port?: boolean;
+  peer_id?: boolean;
   draining: boolean;
   drain_until?: string;
   extra_port?: (Inbound & { port: number; protocol: Service['protocol'] })[];

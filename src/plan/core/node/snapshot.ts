@@ -23,7 +23,7 @@ import type { PacketFilterSnapshot } from './network-view.ts';
 import type { Action, Plan } from '#plan/core/plan.ts';
 import type { DiskSpace } from '#plan/explain/usage/usage.ts';
 import type { CopyIds } from '#plan/volumes/copy-ids.ts';
-import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
+import type { FirewallRules, Port } from '#plan/core/node/firewall-rules.ts';
 import type { SidecarConfig, SidecarFile, SidecarStore } from '#plan/core/node/sidecar-config.ts';
 
 /** Present, absent or unknown: the state of an unreachable program is unknown, not absent. */
@@ -276,11 +276,9 @@ export interface KeyWait {
 }
 
 /** A port of the machine that an instance or a sidecar is about to take. */
-export interface NewPort {
+export interface NewPort extends Port {
   /** Key of the actions that take it. */
   key: string;
-  address: string;
-  port: number;
 }
 
 /** An instance of a service that an app waits for after a boot. */

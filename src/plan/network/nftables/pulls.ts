@@ -1,7 +1,7 @@
 // Renders the rules that keep Docker from local addresses while it pulls. Pure.
 // Guarantees: they refuse only new TCP connections of Docker's own cgroup, so containers and open connections continue.
 import type { LocalPort } from '#plan/images/registry-addresses.ts';
-import { replacement, toPort } from './syntax.ts';
+import { chain, replacement, toPort } from './syntax.ts';
 import { toMetadata } from './table.ts';
 import { tablePrefix } from '#plan/network/firewall/table-names.ts';
 
@@ -19,18 +19,15 @@ function acceptRules({ address, port }: LocalPort): string[] {
 
 /** Renders a script that replaces the table. `cgroup`: Docker's, below /sys/fs/cgroup. */
 export function pullRules(table: string, cgroup: string, open: readonly LocalPort[]): string {
+  // The kernel has turned an unspecified address into loopback by now.
+  const closed = ['ip daddr 127.0.0.0/8', 'ip6 daddr { ::1, fe80::/10 }', ...toMetadata];
+  const refusals = closed.map((to) => `${to} meta l4proto tcp reject with tcp reset`);
   return replacement(table, [
-    'chain docker {',
-    `tcp dport ${dnsPort} accept`,
-    ...new Set(open.flatMap(acceptRules)),
-    // The kernel has turned an unspecified address into loopback by now.
-    ...['ip daddr 127.0.0.0/8', 'ip6 daddr { ::1, fe80::/10 }', ...toMetadata].map((to) => `${to} meta l4proto tcp reject with tcp reset`),
-    '}',
-    'chain output {',
+    chain('docker', undefined, [`tcp dport ${dnsPort} accept`, ...new Set(open.flatMap(acceptRules)), ...refusals]),
     // Before NAT, which leads a port that is published on loopback to its container.
-    'type filter hook output priority mangle;',
-    `tcp flags & (syn | ack) == syn socket cgroupv2 level 2 "${cgroup}" jump docker`,
-    '}',
+    chain('output', 'filter hook output priority mangle', [
+      `tcp flags & (syn | ack) == syn socket cgroupv2 level 2 "${cgroup}" jump docker`,
+    ]),
   ]);
 }
 

@@ -21,5 +21,8 @@ export function replacement(table: string, body: readonly string[]): string {
   return `add table inet ${table}\ndelete table inet ${table}\ntable inet ${table} {\n${body.join('\n')}\n}\n`;
 }
 
+/** Renders a rule for IPv4 and for IPv6. `v` ends the names of sets: those for IPv6 end in 6. */
+export const bothFamilies = (rule: (ip: string, v: string) => string): string[] => [rule('ip', ''), rule('ip6', '6')];
+
 /** Renders the condition for TCP packets to a port. */
 export const toPort = ({ address, port }: Port): string => `${address.includes(':') ? 'ip6' : 'ip'} daddr ${address} tcp dport ${port}`;

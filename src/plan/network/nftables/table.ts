@@ -2,13 +2,12 @@
 // Guarantees: the script replaces the whole table in one transaction and names no other one. It only refuses valid packets that concern
 // this agent's bridges and ports: rules of other programs, and of other agents on the machine, decide as before.
 // Addresses of the callers are rewritten before the sidecar sees them, so that no user can choose one.
-import { numberOfAddress } from '#model/core/address.ts';
+import { metadataAddresses, numberOfAddress } from '#model/core/address.ts';
 import { dnsAddressOf, dnsQueryRate, dnsQueueOf } from '#model/network/service-range.ts';
 import { hostInputRules, hostMarkRules, hostOutputRules, hostSourceRules, inCgroup } from './host-network.ts';
-import { metadataAddresses } from '#model/core/address.ts';
 import type { BridgeRule, ExtraPort, FirewallRules, PortRule } from '#plan/core/node/firewall-rules.ts';
 import { localCallsScript } from './local-calls.ts';
-import { chain, list, quoted, replacement, set } from './syntax.ts';
+import { bothFamilies, chain, list, quoted, replacement, set } from './syntax.ts';
 
 /**
  * Rules for names come before those of Docker, which would take connections to its published ports. Those by cgroup come first, then those by user.
@@ -39,10 +38,8 @@ export function tableScript(table: string, rules: FirewallRules): string {
 }
 
 function namesPortsOf({ bridges, callers, hostServices = [], namesPort }: FirewallRules): number[] {
-  const ports = [...bridges, ...callers, ...hostServices.flatMap(({ caller }) => caller ?? []), { namesPort }]
-    .map((one) => one.namesPort)
-    .filter((port) => port !== undefined);
-  return [...new Set(ports)].sort((a, b) => a - b);
+  const all = [...bridges, ...callers, ...hostServices.flatMap(({ caller }) => caller ?? []), { namesPort }];
+  return [...new Set(all.flatMap((one) => one.namesPort ?? []))].sort((a, b) => a - b);
 }
 
 function bridgeSets(bridges: readonly BridgeRule[]): string[] {
@@ -112,37 +109,33 @@ function extraPortsMap({ name, ports }: { name: string; ports: readonly ExtraPor
 }
 
 /**
- * Renders the limits for each caller in `from`. Each query takes an entry of the machine's table of connections, and the sidecar's
- * time. A set with a rate per caller would always list as changed.
+ * Renders the limits for one caller. Each query takes an entry of the machine's table of connections, and the sidecar's time.
+ * A set with a rate per caller would always list as changed.
  */
-function queryLimits(from: readonly string[], dns: string): string[] {
+function queryLimits(caller: string, dns: string): string[] {
   const excess = (perSecond: number, burst: number): string => `limit rate over ${perSecond}/second burst ${burst} packets drop`;
-  return from.flatMap((caller) => [
+  return [
     `${caller} ip daddr ${dns} meta l4proto udp ${excess(dnsQueryRate.perSecond, dnsQueryRate.burst)}`,
     `${caller} ip daddr ${dns} tcp flags & (syn | ack) == syn ${excess(dnsConnectionRate, dnsConnectionRate)}`,
-  ]);
+  ];
 }
 
 /**
  * Renders the limits for the machine's own DNS queries. All users without a service share one.
- * Local callers have the same source address and reuse each other's ports: without a zone of
- * its own, a query would follow the tracked connection of an earlier caller, into that caller's queue.
+ * Local callers have the same source address and reuse each other's ports: without a zone of its own, a query would follow the tracked
+ * connection of an earlier caller, into that caller's queue.
  */
-function localQueryRules({ callers, hostServices = [] }: FirewallRules, dns: string): string[] {
-  const known = [
-    ...hostServices.flatMap(({ caller, cgroup }) => (caller ? [{ from: inCgroup(cgroup), address: caller.address }] : [])),
-    ...callers.map(({ address, uid }) => ({ from: `meta skuid ${uid}`, address })),
-  ];
+function localQueryRules(known: readonly { address: string; from: string }[], dns: string): string[] {
   const zoneOf = (address: string): number => (numberOfAddress(address) % 65_535) + 1;
   return [
     'meta nfproto ipv6 accept',
     `ip daddr != ${dns} accept`,
     ...known.flatMap(({ address, from }) => [
-      ...queryLimits([from], dns),
+      ...queryLimits(from, dns),
       `${from} ct original zone set ${zoneOf(address)}`,
       `${from} accept`,
     ]),
-    ...queryLimits(['oifname "lo"'], dns),
+    ...queryLimits('oifname "lo"', dns),
   ];
 }
 
@@ -153,7 +146,7 @@ function localQueryRules({ callers, hostServices = [] }: FirewallRules, dns: str
 function impostorRules(range: string | undefined): string[] {
   const accepts = 'tcp flags & (syn | ack) == syn | ack';
   const isImpostor = `meta skuid != @${trustedUsers} drop`;
-  const from = (set: string): string[] => [`${accepts} ip saddr . tcp sport @${set}`, `${accepts} ip6 saddr . tcp sport @${set}6`];
+  const from = (set: string): string[] => bothFamilies((ip, v) => `${accepts} ${ip} saddr . tcp sport @${set}${v}`);
   // A listener with a full queue answers with a SYN cookie. That has no user, and so matches no condition on users.
   const onlyTrusted = (answers: string): string[] => [`${answers} meta skuid @${trustedUsers} accept`, `${answers} drop`];
   return [
@@ -174,6 +167,9 @@ function impostorRules(range: string | undefined): string[] {
   ];
 }
 
+/** Renders the conditions for TCP packets to the ports of `addressSets`. */
+const toSet = (name: string): string[] => bothFamilies((ip, v) => `${ip} daddr . tcp dport @${name}${v}`);
+const reset = 'reject with tcp reset';
 const strangers = 'strangers';
 /** A socket that is bound to the interface of a container sends past its bridge. */
 const toInterface = 'oifname "veth*" fib daddr type { broadcast, multicast }';
@@ -184,19 +180,16 @@ function strangersChain(): string {
     'oifname @bridges ct status dnat accept',
     'oifname @bridges reject',
     `${toInterface} reject`,
-    'ip daddr @gateways reject',
-    'ip6 daddr @gateways6 reject',
-    'ip daddr . tcp dport @private_ports reject with tcp reset',
-    'ip6 daddr . tcp dport @private_ports6 reject with tcp reset',
+    ...bothFamilies((ip, v) => `${ip} daddr @gateways${v} reject`),
+    ...toSet('private_ports').map((to) => `${to} ${reset}`),
     `oifname "lo" tcp dport @app_ports meta mark set meta mark | ${strangerMark}`,
   ]);
 }
 
 /** Renders the conditions for the ports at which `impostorRules` trusts some users. */
 function guardedPorts(range: string | undefined): string[] {
-  const sets = ['sidecar_ports', 'owned_apps'];
   const ofNames = range === undefined ? [] : [`ip daddr ${range}`, 'meta l4proto { tcp, udp } th dport @names_ports'];
-  return [...sets.flatMap((name) => [`ip daddr . tcp dport @${name}`, `ip6 daddr . tcp dport @${name}6`]), ...ofNames];
+  return [...toSet('sidecar_ports'), ...toSet('owned_apps'), ...ofNames];
 }
 
 /** Checks frames before the kernel joins fragments: the result has the Ethernet header of the first one, and the interface of the last one. */
@@ -228,12 +221,7 @@ function sourcesChain(bridges: readonly BridgeRule[], range: string | undefined)
     'iifname "lo" ip daddr 127.0.0.0/8 udp sport 67 udp dport 68 drop',
     // A container can't become the router of the machine.
     'iifname @bridges icmpv6 type { nd-router-advert, nd-redirect } drop',
-    ...(range === undefined
-      ? []
-      : queryLimits(
-          bridges.map(({ bridge }) => `iifname ${quoted(bridge)}`),
-          dnsAddressOf(range),
-        )),
+    ...(range === undefined ? [] : bridges.flatMap(({ bridge }) => queryLimits(`iifname ${quoted(bridge)}`, dnsAddressOf(range)))),
   ]);
 }
 
@@ -283,13 +271,11 @@ function isolationChains(rules: FirewallRules): string[] {
             'udp dport @names_ports ct status ! dnat drop',
             `iifname @bridges ip daddr ${range} udp dport != @names_ports reject`,
           ]),
-      `iifname "lo" meta mark & ${strangerMark} != 0 tcp dport @app_ports socket wildcard 1 reject with tcp reset`,
+      `iifname "lo" meta mark & ${strangerMark} != 0 tcp dport @app_ports socket wildcard 1 ${reset}`,
       'iifname "lo" accept',
       ...(range === undefined ? [] : [`iifname != @bridges ip daddr ${range} meta l4proto { tcp, udp } th dport @names_ports drop`]),
-      'ip daddr @gateways iifname . ip daddr != @own_gateway drop',
-      'ip6 daddr @gateways6 iifname . ip6 daddr != @own_gateway6 drop',
-      'ip daddr . tcp dport @private_ports drop',
-      'ip6 daddr . tcp dport @private_ports6 drop',
+      ...bothFamilies((ip, v) => `${ip} daddr @gateways${v} iifname . ${ip} daddr != @own_gateway${v} drop`),
+      ...toSet('private_ports').map((to) => `${to} drop`),
       'tcp dport @app_ports socket wildcard 1 drop',
     ]),
     ...(hostServices.length === 0
@@ -322,10 +308,10 @@ function isolationChains(rules: FirewallRules): string[] {
       // Packets of the kernel itself have no user, and match none of these.
       `oifname @bridges meta skuid != @${trustedUsers} reject`,
       `${toInterface} meta skuid != @${trustedUsers} reject`,
-      `ip daddr @gateways meta skuid != @${trustedUsers} reject`,
-      `ip6 daddr @gateways6 meta skuid != @${trustedUsers} reject`,
-      'ip daddr . tcp dport @private_ports meta skuid . ip daddr . tcp dport != @port_users reject with tcp reset',
-      'ip6 daddr . tcp dport @private_ports6 meta skuid . ip6 daddr . tcp dport != @port_users6 reject with tcp reset',
+      ...bothFamilies((ip, v) => `${ip} daddr @gateways${v} meta skuid != @${trustedUsers} reject`),
+      ...bothFamilies(
+        (ip, v) => `${ip} daddr . tcp dport @private_ports${v} meta skuid . ${ip} daddr . tcp dport != @port_users${v} ${reset}`,
+      ),
       // Only the input chain knows whether an app listens on all addresses, but not the user.
       `oifname "lo" tcp dport @app_ports meta skuid . tcp dport != @app_users meta mark set meta mark | ${strangerMark}`,
     ]),
@@ -337,7 +323,6 @@ function nameChains(rules: FirewallRules, range: string): string[] {
   const dns = dnsAddressOf(range);
   // DNS queries go to the caller's own sockets in the sidecar, so that its flood fills no queue of others.
   const ofBridge = { udp: 'redirect to ', tcp: 'redirect to ' };
-  const ofService = (address: string) => ({ udp: `dnat ip to ${address}`, tcp: `dnat ip to ${dnsQueueOf(address)}` });
   const towards = (port: number, from = '', queues = { udp: 'dnat to ', tcp: 'dnat to ' }): string[] => [
     `${from}ip daddr ${dns} udp dport 53 ${queues.udp}:${port}`,
     `${from}ip daddr ${dns} meta l4proto tcp ${queues.tcp}:${port}`,
@@ -346,26 +331,23 @@ function nameChains(rules: FirewallRules, range: string): string[] {
     `${from}ip daddr @exact_addresses meta l4proto tcp dnat to :0`,
     `${from}ip daddr ${range} meta l4proto tcp dnat to :${port}`,
   ];
-  const ports = namesPortsOf(rules);
-  const ofContainers = ports.flatMap((port) => {
+  const byCgroup = hostServices.flatMap(({ caller, cgroup }) => (caller ? [{ ...caller, from: inCgroup(cgroup) }] : []));
+  const byUser = callers.map((caller) => ({ ...caller, from: `meta skuid ${caller.uid}` }));
+  const ofService = ({ address, from, namesPort: port }: (typeof byCgroup)[number]): string[] =>
+    towards(port, `${from} `, { udp: `dnat ip to ${address}`, tcp: `dnat ip to ${dnsQueueOf(address)}` });
+  const ofContainers = namesPortsOf(rules).flatMap((port) => {
     const names = bridges.filter((one) => one.namesPort === port).map(({ bridge }) => quoted(bridge));
     return names.length === 0 ? [] : towards(port, `iifname ${list(names)} `, ofBridge);
   });
   const sources = callers.map(({ uid, address }) => `${uid} : ${address}`).join(', ');
   const accepted = `oifname "lo" meta nfproto ipv4 ct original ip daddr ${range} meta l4proto { tcp, udp } th dport @names_ports`;
   return [
-    chain('local_queries', 'filter hook output priority raw', localQueryRules(rules, dns)),
+    chain('local_queries', 'filter hook output priority raw', localQueryRules([...byCgroup, ...byUser], dns)),
     chain('names', `nat hook prerouting priority ${natPriority.byUser}`, ofContainers),
-    chain(
-      'names_of_services',
-      `nat hook output priority ${natPriority.byUser}`,
-      callers.flatMap((one) => towards(one.namesPort, `meta skuid ${one.uid} `, ofService(one.address))),
-    ),
+    chain('names_of_services', `nat hook output priority ${natPriority.byUser}`, byUser.flatMap(ofService)),
     chain('names_of_hosts', `nat hook output priority ${natPriority.byCgroup}`, [
       ...hostMarkRules(hostServices, range),
-      ...hostServices.flatMap(({ caller, cgroup }) =>
-        caller ? towards(caller.namesPort, `${inCgroup(cgroup)} `, ofService(caller.address)) : [],
-      ),
+      ...byCgroup.flatMap(ofService),
     ]),
     chain('names_of_others', `nat hook output priority ${natPriority.others}`, namesPort === undefined ? [] : towards(namesPort)),
     // Docker would pass the rest to a container that publishes the port on all addresses. The first translation of a connection counts.

@@ -4,7 +4,7 @@
 // in which they would circle.
 import { wireguardInterface, wireguardPort } from '#model/network/wireguard.ts';
 import { isForwarding, othersOf, type WireguardState } from '#plan/network/wireguard/interface.ts';
-import { set } from './syntax.ts';
+import { chain, quoted, replacement, set } from './syntax.ts';
 
 /** Without the prefix of the agents' own tables. */
 export const wireguardTable = 'photoncloud-wireguard';
@@ -13,35 +13,30 @@ export const wireguardTable = 'photoncloud-wireguard';
 export function wireguardRules(state: WireguardState): string {
   const { address, open, range } = state;
   const nodes = [address, ...othersOf(state).flatMap((peer) => (peer.type === 'node' ? [peer.address] : []))];
-  const [table, name] = [`inet ${wireguardTable}`, `"${wireguardInterface}"`];
-  return `add table ${table}
-delete table ${table}
-table ${table} {
-${set('nodes', 'ipv4_addr', nodes)}
-${set('open_tcp', 'inet_service', open.tcp.map(String))}
-${set('open_udp', 'inet_service', open.udp.map(String))}
-  chain incoming {
-    type filter hook prerouting priority mangle; policy accept;
-    iifname ${name} goto from_peers
-    iifname != "lo" ip saddr ${range} drop
-  }
-  chain from_peers {
-    udp dport ${wireguardPort} drop
-    ip daddr ${address} ip saddr @nodes accept
-    ip daddr ${address} tcp dport @open_tcp accept
-    ip daddr ${address} udp dport @open_udp accept
-    ip daddr ${address} meta l4proto icmp ct state related accept
-    ip daddr ${address} drop
-    ${isForwarding(state) ? `ip daddr @nodes accept; ip daddr ${range} ct direction reply accept` : ''}
-    drop
-  }
-  chain outgoing {
-    type filter hook postrouting priority mangle; policy accept;
-    oifname ${name} udp sport ${wireguardPort} drop
-    oifname ${name} icmp type redirect drop
-    oifname ${name} ip daddr != @nodes ct direction reply accept
-    oifname ${name} ip daddr != @nodes drop
-  }
-}
-`;
+  const name = quoted(wireguardInterface);
+  return replacement(wireguardTable, [
+    set('nodes', 'ipv4_addr', nodes),
+    set('open_tcp', 'inet_service', open.tcp.map(String)),
+    set('open_udp', 'inet_service', open.udp.map(String)),
+    chain('incoming', 'filter hook prerouting priority mangle', [
+      `iifname ${name} goto from_peers`,
+      `iifname != "lo" ip saddr ${range} drop`,
+    ]),
+    chain('from_peers', undefined, [
+      `udp dport ${wireguardPort} drop`,
+      `ip daddr ${address} ip saddr @nodes accept`,
+      `ip daddr ${address} tcp dport @open_tcp accept`,
+      `ip daddr ${address} udp dport @open_udp accept`,
+      `ip daddr ${address} meta l4proto icmp ct state related accept`,
+      `ip daddr ${address} drop`,
+      ...(isForwarding(state) ? ['ip daddr @nodes accept', `ip daddr ${range} ct direction reply accept`] : []),
+      'drop',
+    ]),
+    chain('outgoing', 'filter hook postrouting priority mangle', [
+      `oifname ${name} udp sport ${wireguardPort} drop`,
+      `oifname ${name} icmp type redirect drop`,
+      `oifname ${name} ip daddr != @nodes ct direction reply accept`,
+      `oifname ${name} ip daddr != @nodes drop`,
+    ]),
+  ]);
 }

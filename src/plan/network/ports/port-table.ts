@@ -68,16 +68,10 @@ function appPortsOf(snapshot: NodeSnapshot, assignment: Assignment, users: Reado
   const [address, started, driver] = [app?.addr ?? snapshot.appAddr, startedUnitsOf(snapshot, assignment), driverOf(assignment)];
   const mayHaveStarted = started.length > 0 || !driver || snapshot.engines[driver]?.known === false;
   const state = started.some((unit) => unit.state === 'running') ? 'running' : mayHaveStarted ? 'claimed' : 'new';
-  if (isOnHost || !app)
-    return hostPortsOf(assignment).map((port) => ({
-      address,
-      port,
-      owner: { program: 'host_container', assignment },
-      access: 'public',
-      state,
-    }));
   const uid = uidOf(snapshot, assignment);
-  const owner = { program: 'process', assignment, uid: uid !== undefined && users.has(uid) ? uid : undefined } as const;
+  const program = isOnHost ? 'host_container' : 'process';
+  const owner = { program, assignment, uid: uid !== undefined && users.has(uid) ? uid : undefined } as const;
+  if (isOnHost || !app) return hostPortsOf(assignment).map((port) => ({ address, port, owner, access: 'public', state }));
   const inUse = addressesInUse(snapshot, instanceKey(instanceName(assignment)));
   return [{ host_port: run?.host_port, app_port: app.port }, ...extra].map(({ app_port: port, host_port: chosen }) => ({
     address,

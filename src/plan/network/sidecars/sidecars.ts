@@ -9,6 +9,7 @@ import { calledName, parseCalledName } from '#model/core/address.ts';
 import { appAbilitiesOf } from '#model/core/drivers.ts';
 import { networkDriverOf } from '#plan/core/node/engines.ts';
 import { explain, type Reason, reasonOf } from '#model/explain/reasons.ts';
+import type { Assignment } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { isOnTrial } from '#model/network/trial.ts';
 import type { Blocked } from '#plan/core/plan.ts';
@@ -39,33 +40,15 @@ import {
   type ProcessView,
 } from '#plan/core/node/snapshot.ts';
 import { sameJson } from '#model/core/json.ts';
-import {
-  instanceIn,
-  localAddressesIn,
-  type SidecarConfig,
-  type SidecarFile,
-  type SidecarInstance,
-} from '#plan/core/node/sidecar-config.ts';
+import { instanceIn, localAddressesIn, type SidecarConfig, type SidecarInstance } from '#plan/core/node/sidecar-config.ts';
 
 /** Time that a sidecar gets to load new files by itself before the agent asks for a reload. */
 const reloadAfterMs = 3000;
 
-interface MeshWork {
-  work: LocalInstance;
-  draining: boolean;
-}
-
-/** Instances that the sidecar must know, by service: running ones, and those that still drain or stop. */
-function meshWork(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Map<string, MeshWork[]> {
-  const services = new Map<string, MeshWork[]>();
-  for (const one of work) {
-    if (!needsMesh(snapshot, one.assignment) || phaseOf(one, snapshot.monotonicMs) === 'gone') continue;
-    const { service } = one.assignment;
-    const list = services.get(service) ?? [];
-    list.push({ work: one, draining: isEnding(one) });
-    services.set(service, list);
-  }
-  return services;
+/** Returns the instances that the sidecar must know, by service: running ones, and those that still drain or stop. */
+function meshWork(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Map<string, LocalInstance[]> {
+  const known = work.filter((one) => needsMesh(snapshot, one.assignment) && phaseOf(one, snapshot.monotonicMs) !== 'gone');
+  return Map.groupBy(known, ({ assignment }) => assignment.service);
 }
 
 /** Whether a port of the machine may be that of another program: the app never started, or can't start again. */
@@ -79,12 +62,12 @@ function lacksPorts({ mesh, waits }: NodeSnapshot, work: LocalInstance): boolean
   return unit.value?.state !== 'running';
 }
 
-function isCalled(assignment: LocalInstance['assignment']): boolean {
+function isCalled(assignment: Assignment): boolean {
   return listens(assignment) || assignment.mesh.every_port === true;
 }
 
 /** Returns the entry of an instance, or none if no calls can reach the app yet. */
-function instanceTable(snapshot: NodeSnapshot, { work, draining }: MeshWork, network: UnitNetwork | undefined): SidecarInstance[] {
+function instanceTable(snapshot: NodeSnapshot, work: LocalInstance, network: UnitNetwork | undefined): SidecarInstance[] {
   const { extra_ports: extra = [], mesh, instance_id, protocol = 'tcp' } = work.assignment;
   const app = appEndpoint(work, network);
   // At the address of any other app, further ports are those of the machine.
@@ -109,22 +92,22 @@ function instanceTable(snapshot: NodeSnapshot, { work, draining }: MeshWork, net
       ...(hasEveryPort && { every_port: true }),
       // A deployer could turn off `traffic.peer_id`, and then forge the header for the operator's app.
       ...(!work.assignment.managed && protocols.includes('grpc') && { peer_id: true }),
-      draining,
+      draining: isEnding(work),
       ...(until !== undefined && { drain_until: timestamp(until) }),
       ...(ports.length > 0 && { extra_port: ports }),
     },
   ];
 }
 
-function meshPortsOf({ extra_ports: extra = [], mesh }: LocalInstance['assignment']): number[] {
+function meshPortsOf({ extra_ports: extra = [], mesh }: Assignment): number[] {
   return [mesh.bind?.port, ...extra.map((one) => one.mesh_port)].filter((port) => port !== undefined);
 }
 
 /** Lists the upstreams of all instances. Each port appears once, even during a change: the sidecar would refuse the whole file. */
-function upstreamTables(list: readonly MeshWork[], address: string, inUse: readonly string[]): NonNullable<SidecarConfig['upstream']> {
+function upstreamTables(list: readonly LocalInstance[], address: string, inUse: readonly string[]): NonNullable<SidecarConfig['upstream']> {
   const binds = new Map<string, number>();
-  for (const { work } of list) for (const { bind, ...called } of work.assignment.mesh.upstreams ?? []) binds.set(calledName(called), bind);
-  const others = list.flatMap(({ work: { assignment } }) => [
+  for (const work of list) for (const { bind, ...called } of work.assignment.mesh.upstreams ?? []) binds.set(calledName(called), bind);
+  const others = list.flatMap(({ assignment }) => [
     assignment.mesh.control,
     ...(assignment.mesh.bind?.addr === address ? meshPortsOf(assignment) : []),
   ]);
@@ -136,24 +119,24 @@ function upstreamTables(list: readonly MeshWork[], address: string, inUse: reado
 }
 
 /** Returns the desired configuration of a service; undefined if an address or a valid certificate is missing. */
-function desiredConfigOf(snapshot: NodeSnapshot, service: string, list: readonly MeshWork[]): SidecarConfig | undefined {
+function desiredConfigOf(snapshot: NodeSnapshot, service: string, list: readonly LocalInstance[]): SidecarConfig | undefined {
   const address = localAddress(snapshot, service);
   const certificate = snapshot.mesh.certificates.get(service);
   if (address === undefined || !certificate || certificate.state === 'expired') return undefined;
   const control = controlAddress(snapshot, service);
-  const network = list.some(({ work }) => appAbilitiesOf(work.assignment)?.hasOwnNetwork) ? networkOf(snapshot, service) : undefined;
+  const network = list.some((work) => appAbilitiesOf(work.assignment)?.hasOwnNetwork) ? networkOf(snapshot, service) : undefined;
   const networks = [network, network && ipv6NetworkOf(snapshot, service)].filter((one) => one !== undefined);
   const inUse = addressesInUse(snapshot, meshKey(service));
   const upstream = upstreamTables(list, address, inUse);
   const stream = streamTables(snapshot, service);
   // While the engine does not answer, the container may run: it must not lose its entry.
-  if (list.some(({ work }) => !work.unit.known && work.assignment.app && isCalled(work.assignment) && !appEndpoint(work))) return undefined;
+  if (list.some((work) => !work.unit.known && work.assignment.app && isCalled(work.assignment) && !appEndpoint(work))) return undefined;
   const instance = list.flatMap((one) => instanceTable(snapshot, one, network));
-  const called = list.map(({ work }) => work.assignment).filter(listens);
+  const called = list.map((work) => work.assignment).filter(listens);
   // A registration grants a port for one protocol, and a deployer can start an instance with another one.
   const protocol = (called.find(({ managed }) => !managed) ?? called[0])?.protocol;
   // During an update, instances without DNS servers of their own still need the machine's. A query of an internal one could carry data out.
-  const runs = list.map(({ work }) => work.assignment.run);
+  const runs = list.map((work) => work.assignment.run);
   const forwardsDns = !runs.every((run) => run?.dns?.length) && !runs.some((run) => run?.internal);
   return {
     service: {
@@ -172,13 +155,13 @@ function desiredConfigOf(snapshot: NodeSnapshot, service: string, list: readonly
 }
 
 /** Whether the sidecar accepts calls for this instance. It may serve other instances of the service, but not this one yet. */
-export function isServed({ mesh }: { mesh: Pick<NodeSnapshot['mesh'], 'served'> }, assignment: LocalInstance['assignment']): boolean {
+export function isServed({ mesh }: { mesh: Pick<NodeSnapshot['mesh'], 'served'> }, assignment: Assignment): boolean {
   const served = mesh.served.get(assignment.service);
   return served !== undefined && (!listens(assignment) || served.instances.includes(assignment.instance_id));
 }
 
 /** Whether the sidecar listens at the mesh ports of this instance. Until then, another program may. */
-export function hasMeshPorts(served: NodeSnapshot['mesh']['served'], { instance_id: id, service }: LocalInstance['assignment']): boolean {
+export function hasMeshPorts(served: NodeSnapshot['mesh']['served'], { instance_id: id, service }: Assignment): boolean {
   return served.get(service)?.instances.includes(id) === true;
 }
 
@@ -191,26 +174,26 @@ export function isMeshPending(
   assignments: NodeSnapshot['assignments'],
   bundle: readonly string[],
 ): boolean {
-  const isOld = ([service, { digest }]: readonly [string, SidecarFile]): boolean => {
+  const isOld = (service: string): boolean => {
     const one = served.get(service);
-    return one?.configDigest !== digest || !hasBundle(one, bundle);
+    return !one || one.configDigest !== files.get(service)?.digest || !hasBundle(one, bundle);
   };
-  const lacksControl = ({ mesh, service }: LocalInstance['assignment']): boolean =>
+  const lacksControl = ({ mesh, service }: Assignment): boolean =>
     mesh.control !== undefined && files.get(service)?.config?.service.control_addr === undefined;
-  const isUnserved = (one: LocalInstance['assignment']): boolean =>
+  const isUnserved = (one: Assignment): boolean =>
     !isServed({ mesh: { served } }, one) ||
     (instanceIn(files.get(one.service), one.instance_id) !== undefined && !hasMeshPorts(served, one));
-  const isAwaited = (one: LocalInstance['assignment']): boolean =>
+  const isAwaited = (one: Assignment): boolean =>
     one.desired === 'running' && files.has(one.service) && (lacksControl(one) || isUnserved(one));
   const lacksPort = [...served.values()].some(({ closedStreams, taken }) => taken.length > 0 || closedStreams !== undefined);
-  return [...files].some(isOld) || assignments.some(isAwaited) || lacksPort;
+  return [...files.keys()].some(isOld) || assignments.some(isAwaited) || lacksPort;
 }
 
 /**
  * Why an instance can't serve although its sidecar runs: another process listens on one of the sidecar's ports, and would receive the calls
  * of its callers or of the app itself.
  */
-export function takenPort(snapshot: Parameters<typeof takenAddresses>[0], assignment: LocalInstance['assignment']): Reason | undefined {
+export function takenPort(snapshot: Parameters<typeof takenAddresses>[0], assignment: Assignment): Reason | undefined {
   const taken = takenAddresses(snapshot, assignment.service);
   const { bind, control, upstreams = [] } = assignment.mesh;
   const own = meshPortsOf(assignment).find((port) => taken.includes(hostPort(bind?.addr ?? '', port)));
@@ -282,13 +265,13 @@ export function planMesh(snapshot: NodeSnapshot, work: readonly LocalInstance[])
  * Whether to request a certificate. Controllers sign only for services that are assigned here; a service that only drains gets no first
  * one.
  */
-function isCertificateDue(snapshot: NodeSnapshot, service: string, list: readonly MeshWork[]): boolean {
+function isCertificateDue(snapshot: NodeSnapshot, service: string, list: readonly LocalInstance[]): boolean {
   const certificate = snapshot.mesh.certificates.get(service);
   // Controllers refuse to sign for a deleted node.
   if (snapshot.trustLevel !== 'trusted' && snapshot.identity?.certificate?.revoked?.reissue === false) return false;
-  if (snapshot.mesh.barred.has(service) || list.every(({ work }) => work.origin === 'leaving')) return false;
+  if (snapshot.mesh.barred.has(service) || list.every((work) => work.origin === 'leaving')) return false;
   if (certificate?.state === 'good' && !isReplaceDue(certificate, snapshot.monotonicMs)) return false;
-  return certificate !== undefined || list.some(({ draining }) => !draining);
+  return certificate !== undefined || list.some((work) => !isEnding(work));
 }
 
 function whyDue(certificate: CertificateView | undefined): string {
@@ -298,18 +281,18 @@ function whyDue(certificate: CertificateView | undefined): string {
 }
 
 /** Removes ended instances from a file whose other changes must wait: another program may take their ports. Also undoes a foreign change. */
-function removeEnded({ mesh, trustLevel }: NodeSnapshot, service: string, list: readonly MeshWork[]): NodeAction[] {
+function removeEnded({ mesh, trustLevel }: NodeSnapshot, service: string, list: readonly LocalInstance[]): NodeAction[] {
   const file = mesh.files.get(service);
   if (trustLevel !== 'trusted' || !file?.config) return [];
   const { instance: before = [], ...rest } = file.config;
-  const instance = before.filter(({ id }) => list.some(({ work }) => work.assignment.instance_id === id));
+  const instance = before.filter(({ id }) => list.some((work) => work.assignment.instance_id === id));
   if (file.isIntact && instance.length === before.length) return [];
   const config = instance.length > 0 ? { ...file.config, instance } : rest;
   const reason = file.isIntact ? 'an instance has ended' : 'another program changed the file';
   return [{ kind: 'write_mesh_config', key: meshKey(service), service, config, reason }];
 }
 
-function stepsOfService(snapshot: NodeSnapshot, service: string, list: readonly MeshWork[], blocked: Blocked[]): NodeAction[] {
+function stepsOfService(snapshot: NodeSnapshot, service: string, list: readonly LocalInstance[], blocked: Blocked[]): NodeAction[] {
   const { mesh } = snapshot;
   const key = meshKey(service);
   const actions: NodeAction[] = [];
@@ -322,7 +305,7 @@ function stepsOfService(snapshot: NodeSnapshot, service: string, list: readonly 
   if (!certificate || certificate.state === 'expired') return [...removeEnded(snapshot, service, list), ...actions];
   // Without a trusted store the file stays as it is, unless the service stops during the outage: then it must get no new calls.
   // After a boot, the file has the drain of the shutdown.
-  const mayChange = list.some(({ work }) => work.outage === 'stop' || work.isResting);
+  const mayChange = list.some((work) => work.outage === 'stop' || work.isResting);
   const ours = snapshot.trustLevel === 'trusted' || snapshot.isFromLastBoot || mayChange;
   const desired = ours ? desiredConfigOf(snapshot, service, list) : undefined;
   if (!onDisk && !desired) blocked.push({ key, ...explain('network_pending', { service }) });

@@ -151,7 +151,6 @@ function impostorRules(range: string | undefined): string[] {
   const onlyTrusted = (answers: string): string[] => [`${answers} meta skuid @${trustedUsers} accept`, `${answers} drop`];
   return [
     // Also of root: otherwise the sidecar would publish a program of the machine that took the port after the app had started.
-    // Cookies for other machines pass, so that an app keeps its clients during a SYN flood.
     ...from('fixed_ports').map((answers) => `${answers} meta skuid . tcp sport != @fixed_users drop`),
     ...from('sidecar_ports').flatMap(onlyTrusted),
     ...from('owned_apps').flatMap((answers) => [`${answers} meta skuid . tcp sport @app_users accept`, ...onlyTrusted(answers)]),
@@ -164,6 +163,8 @@ function impostorRules(range: string | undefined): string[] {
           // Cookies pass: services share this port, and a SYN flood of one would end the calls of all.
           `${accepts} meta nfproto ipv4 tcp sport @names_ports ${isImpostor}`,
         ]),
+    // Only cookies are left to drop. Those for other machines pass, so that an app keeps its clients during a SYN flood.
+    ...from('fixed_ports').flatMap((answers) => [`${answers} meta skuid . tcp sport @fixed_users accept`, `oifname "lo" ${answers} drop`]),
   ];
 }
 

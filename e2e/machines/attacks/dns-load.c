@@ -2,6 +2,7 @@
 //   dns-load flood NAME...      never ends: over UDP, with short and long messages, and over TCP
 //   dns-load ask SECONDS NAME...  asks for each name 25 times over UDP and over TCP, and repeats no query.
 //                               Prints `sent`, then each query whose first answer within SECONDS was not its own with an address, and their number
+//   dns-load ask-on-host SECONDS NAME...  the same, but skips late answers to a flood, like the C library: processes reuse each other's ports
 #include <arpa/inet.h>
 #include <poll.h>
 #include <stdio.h>
@@ -53,7 +54,7 @@ static void flood(int count, char **names) {
   }
 }
 
-static void ask(int seconds, int count, char **names) {
+static void ask(int is_on_host, int seconds, int count, char **names) {
   int fds[most_names * times * 2], all = count * times * 2, lost = 0;
   for (int at = 0; at < all; at++) {
     int is_tcp = at % 2, length = query(names[at / 2 % count]);
@@ -67,8 +68,11 @@ static void ask(int seconds, int count, char **names) {
   time_t end = time(NULL) + seconds;
   for (int at = 0; at < all; at++) {
     struct pollfd one = {fds[at], POLLIN};
-    int start = at % 2 * 2, left = end - time(NULL);
-    int length = poll(&one, 1, left > 0 ? left * 1000 : 0) == 1 ? recv(fds[at], message, sizeof message, 0) : 0;
+    int start = at % 2 * 2, length;
+    do {
+      int left = end - time(NULL);
+      length = poll(&one, 1, left > 0 ? left * 1000 : 0) == 1 ? recv(fds[at], message, sizeof message, 0) : 0;
+    } while (is_on_host && !start && length >= 12 && !message[1]);
     int is_own = message[start + 1] == at + 1, has_address = message[start + 7] > 0;
     if (length >= start + 12 && is_own && has_address) continue;
     lost++;
@@ -81,5 +85,5 @@ static void ask(int seconds, int count, char **names) {
 int main(int count, char **arguments) {
   if (count > 2 && !strcmp(arguments[1], "flood")) flood(count - 2, arguments + 2);
   if (count < 4 || count > 3 + most_names) return 2;
-  ask(atoi(arguments[2]), count - 3, arguments + 3);
+  ask(!strcmp(arguments[1], "ask-on-host"), atoi(arguments[2]), count - 3, arguments + 3);
 }

@@ -21,7 +21,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { imagesOfOrder } from '#model/volumes/orders.ts';
 import { internalCa, secretTitle } from '#model/secrets/secrets.ts';
 import type { StoreInspector } from '#ops/core/context.ts';
-import { secretsOf } from '#plan/secrets/access.ts';
+import { secretsOf } from '#plan/secrets/used.ts';
 import { refusalOf } from '#plan/access/authorize.ts';
 import { hasRole, type Person } from '#plan/access/person.ts';
 import { readJoined } from '#store/assignments.ts';

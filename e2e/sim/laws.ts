@@ -7,7 +7,7 @@ import { dataVolumes } from '#model/volumes/mounts.ts';
 import { keyOf, leaderKey, parseKey } from '#model/core/keys.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import { isStranded } from '#plan/apps/services/instances.ts';
+import { isStranded } from '#plan/apps/instances/instance-views.ts';
 import { isUnfit } from '#plan/nodes/faults.ts';
 import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
 import type { History, StoredRecord } from '#e2e/sim/world/history.ts';

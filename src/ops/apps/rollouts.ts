@@ -2,14 +2,14 @@
 // Each operation throws `not_found`, `invalid_record`, and `unsupported` for a job or a service without `run`.
 import { healthOfRevision, updateOf } from '#model/apps/defaults.ts';
 import { type ServiceRequest, requestIn } from '#plan/apps/rollouts/request.ts';
-import { massLossRefusal } from '#plan/explain/problems/refusals.ts';
+import { massLossRefusal } from '#plan/nodes/mass-loss.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service, ServiceInstance, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import { withVersionsOf } from '#model/secrets/secrets.ts';
 import { isPromoted, nextNumber, requestedRevision, withPromotion } from '#plan/apps/rollouts/requested-revision.ts';
 import { previousRevision } from '#plan/apps/rollouts/rollback-target.ts';
-import { secretsOf } from '#plan/secrets/access.ts';
+import { secretsOf } from '#plan/secrets/used.ts';
 import { withKeptImage, withPin } from '#plan/stacks/pulls.ts';
 import type { UpdateOptions } from '#store/update.ts';
 import type { OpContext } from '#ops/core/context.ts';

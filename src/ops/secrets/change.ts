@@ -23,7 +23,7 @@ import { differences } from '#ops/store/differences.ts';
 import { nameOf } from '#ops/store/kinds.ts';
 import { entryOf, listKind, readOne } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
-import { secretsOf } from '#plan/secrets/access.ts';
+import { secretsOf } from '#plan/secrets/used.ts';
 import { withVersions } from '#plan/secrets/versions.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
 import type { Secrets } from '#ops/core/secret-values.ts';

@@ -9,8 +9,8 @@ import { nextStep } from '#model/explain/advice.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { refuseScaledServer } from './database-guards.ts';
 import { entryOf, listKind } from '#ops/store/read.ts';
-import { changeBeyondQuota } from '#plan/apps/services/quotas.ts';
-import { changeBeyondSize } from '#plan/apps/services/sizes.ts';
+import { changeBeyondQuota } from '#plan/placement/quotas.ts';
+import { changeBeyondSize } from '#plan/placement/sizes.ts';
 
 /** In one request to the API. Its checks compare records with each other, and each two services on a network have two policies. */
 const mostRecords = 5000;

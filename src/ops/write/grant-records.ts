@@ -11,7 +11,7 @@ import { entryOf, type Found, listKind } from '#ops/store/read.ts';
 import { testWrite } from '#ops/store/write-access.ts';
 import { grantsDuring, type InUse, type OthersSecret, type Requested, reservedAfter } from '#plan/apps/services/grant-changes.ts';
 import { type Reserved, reservedBy } from '#plan/grants/reserved.ts';
-import { secretsOf } from '#plan/secrets/access.ts';
+import { secretsOf } from '#plan/secrets/used.ts';
 
 /** A record that an operation is about to write. */
 export interface Pending {

@@ -5,7 +5,7 @@ import { sha256Hex } from '#model/core/digest.ts';
 import type { Resources, SecretUse, Service } from '#model/core/generated.ts';
 import { scopeOf, type SecretId, secretKey } from '#model/secrets/secrets.ts';
 import { shortened } from '#model/apps/unit-names.ts';
-import { secretsOf } from '#plan/secrets/access.ts';
+import { secretsOf } from '#plan/secrets/used.ts';
 import { type Engine, loginsFile, parseImage } from './engines.ts';
 
 /** A database as apps name it. */

@@ -10,7 +10,7 @@ import { absent, remove } from '#plan/core/cluster/context.ts';
 import { neverHadAgent, type NodeView } from '#plan/nodes/node-health.ts';
 import { hashText } from '#plan/placement/node-usage.ts';
 import { deletionOf, endInstance } from '#plan/apps/services/ending.ts';
-import { hasReason, type InstanceView, isInstanceIdOf } from '#plan/apps/services/instances.ts';
+import { hasReason, type InstanceView, isInstanceIdOf } from '#plan/apps/instances/instance-views.ts';
 import { fateOf, restoreOrphan } from '#plan/apps/services/orphans.ts';
 import { passVersions, replaceTakenControl } from '#plan/apps/services/sync-assignments.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';

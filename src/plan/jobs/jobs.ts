@@ -9,7 +9,7 @@ import { explain } from '#model/explain/reasons.ts';
 import { planAction, type PlanContext, remove, replace } from '#plan/core/cluster/context.ts';
 import { deleteEnded, endInstance } from '#plan/apps/services/ending.ts';
 import { admitRequest } from '#plan/apps/services/grants.ts';
-import { type InstanceView, partsOf } from '#plan/apps/services/instances.ts';
+import { type InstanceView, partsOf } from '#plan/apps/instances/instance-views.ts';
 import { endOrphan } from '#plan/apps/services/orphans.ts';
 import { loginWait } from '#plan/apps/rollouts/revision-image.ts';
 import { deleteOldRevisions } from '#plan/apps/rollouts/revisions.ts';

@@ -4,7 +4,7 @@ import type { JobRun, Service } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import type { Placer } from '#plan/placement/placer.ts';
-import type { InstanceView, ServiceParts } from '#plan/apps/services/instances.ts';
+import type { InstanceView, ServiceParts } from '#plan/apps/instances/instance-views.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 import type { ServiceReport } from '#plan/core/cluster/status.ts';
 

@@ -16,7 +16,7 @@ import { sharedHomeOf, whyNoNodeForData } from '#plan/volumes/placement.ts';
 import { type InstanceSpec, managedAssignment, type OwnPorts, specOf, takePorts, withLocalPorts } from '#plan/apps/services/assignments.ts';
 import { dependencyWait } from '#plan/apps/services/dependencies.ts';
 import { startWait } from '#plan/apps/services/grants.ts';
-import { type InstanceView, newInstanceId } from '#plan/apps/services/instances.ts';
+import { type InstanceView, newInstanceId } from '#plan/apps/instances/instance-views.ts';
 import { imageOfRevision } from '#plan/apps/rollouts/revision-image.ts';
 import { sameJson } from '#model/core/json.ts';
 import { expectingCopies } from '#plan/volumes/copies.ts';

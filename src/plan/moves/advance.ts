@@ -10,7 +10,7 @@ import { explain } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
 import { isAbsent, type NodeView, whyNotPlaceable } from '#plan/nodes/node-health.ts';
-import { partsOf } from '#plan/apps/services/instances.ts';
+import { partsOf } from '#plan/apps/instances/instance-views.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 import { holdOn, runningUsers } from '#plan/volumes/holds.ts';
 import { desiredDisks } from '#plan/volumes/pools.ts';

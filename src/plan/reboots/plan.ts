@@ -14,7 +14,7 @@ import { allows } from '#plan/placement/rules.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { isKnown, type Known } from '#plan/explain/doctor/finding.ts';
 import { type OsFacts, rebootCauses } from '#plan/explain/doctor/os.ts';
-import { massLossRefusal } from '#plan/explain/problems/refusals.ts';
+import { massLossRefusal } from '#plan/nodes/mass-loss.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
 import { downWithout, rebootRefusal, type RebootStep, runsOn, stayingOf, stopsStore, type Voter } from './impact.ts';
 import { isRebooting } from './record.ts';

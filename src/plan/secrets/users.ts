@@ -6,7 +6,7 @@ import type { Service } from '#model/core/generated.ts';
 import { parseKey } from '#model/core/keys.ts';
 import { withRunSpec } from '#model/apps/run-specs.ts';
 import { scopeOf, type SecretId } from '#model/secrets/secrets.ts';
-import { routeSecretsOf, secretsOf } from './access.ts';
+import { routeSecretsOf, secretsOf } from './used.ts';
 
 /** The kinds that `usersIn` reads, in the order that it needs. A revision counts because a rollback can restore it. */
 export const userKinds = ['service', 'assignment', 'revision'] as const;

@@ -2,7 +2,7 @@
 import type { Run, Secret, Service } from '#model/core/generated.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { scopeOf, withVersionsOf } from '#model/secrets/secrets.ts';
-import type { UsedSecret } from './access.ts';
+import type { UsedSecret } from './used.ts';
 import type { SecretUser } from './users.ts';
 
 type Versions = Secret['versions'];

@@ -6,7 +6,7 @@ import { abilitiesOf, driverOf } from '#model/core/drivers.ts';
 import type { SecretUse } from '#model/core/generated.ts';
 import { explainReason, reasonOf } from '#model/explain/reasons.ts';
 import { scopeOf, type SecretId, type SecretVersionId } from '#model/secrets/secrets.ts';
-import { secretsOf, type UsedSecret } from '#plan/secrets/access.ts';
+import { secretsOf, type UsedSecret } from '#plan/secrets/used.ts';
 import { secretFilesOf } from '#plan/secrets/contents.ts';
 import type { Unit } from '#plan/core/unit.ts';
 import { runKey } from '#plan/apps/health/health.ts';

@@ -5,7 +5,7 @@ import { explain } from '#model/explain/reasons.ts';
 import { isLastWorking, spendStop } from './budget.ts';
 import { withoutAssignments } from '#plan/placement/node-usage.ts';
 import { endInstance, mayEnd } from '#plan/apps/services/ending.ts';
-import type { InstanceView } from '#plan/apps/services/instances.ts';
+import type { InstanceView } from '#plan/apps/instances/instance-views.ts';
 import { holdOn } from '#plan/volumes/holds.ts';
 import { type ManagedService, rebalanceOf, requestFor } from './managed-service.ts';
 import { type Occupant, type Slot, type SlotState, servingInstanceOf } from './slots.ts';

@@ -12,7 +12,7 @@ import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import type { BlockedSlot } from '#plan/core/cluster/status.ts';
 import { sameJson } from '#model/core/json.ts';
 import { appAddressOf, type InstanceSpec, managedAssignment, takeExtraPorts, withLocalPorts } from '#plan/apps/services/assignments.ts';
-import type { InstanceView, ServiceParts } from '#plan/apps/services/instances.ts';
+import type { InstanceView, ServiceParts } from '#plan/apps/instances/instance-views.ts';
 import { expectingCopies } from '#plan/volumes/copies.ts';
 
 /** The decision about one manual instance. */

@@ -3,7 +3,7 @@
 // available ones, whichever actions of a plan succeed. With start-first, up to `replicas` draining instances do not count. During a mass loss,
 // and while the node of an instance is in doubt, the last instance that is known to work stays.
 import { isInDoubt } from '#plan/nodes/node-health.ts';
-import type { InstanceView } from '#plan/apps/services/instances.ts';
+import type { InstanceView } from '#plan/apps/instances/instance-views.ts';
 import type { ManagedService } from './managed-service.ts';
 
 /** The disruption budget that is left in this pass. */

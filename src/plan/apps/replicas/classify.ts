@@ -16,7 +16,7 @@ import { tiesOf } from '#plan/volumes/placement.ts';
 import type { BlockedSlot } from '#plan/core/cluster/status.ts';
 import type { PolicyRefusal } from '#plan/grants/node-policy.ts';
 import { appAddressOf, specOf } from '#plan/apps/services/assignments.ts';
-import { hasReason, type InstanceView } from '#plan/apps/services/instances.ts';
+import { hasReason, type InstanceView } from '#plan/apps/instances/instance-views.ts';
 import { awaitsAbandonedCopy } from '#plan/volumes/copies.ts';
 import { architecturesOf, isBound, type ManagedService, rebalanceOf } from './managed-service.ts';
 import { evictionOf } from './eviction.ts';

@@ -7,7 +7,7 @@ import type { PlanContext } from '#plan/core/cluster/context.ts';
 import { leftOnNodes } from '#plan/placement/drain.ts';
 import { lacksDriver } from '#plan/placement/filters.ts';
 import { allows, excludes, lacksArchitecture } from '#plan/placement/rules.ts';
-import type { InstanceView, ServiceParts } from '#plan/apps/services/instances.ts';
+import type { InstanceView, ServiceParts } from '#plan/apps/instances/instance-views.ts';
 
 /** What ties a slot to a node. */
 interface Claim {

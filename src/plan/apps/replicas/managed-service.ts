@@ -16,7 +16,7 @@ import { globalSlots } from './global.ts';
 import type { InstanceSpec } from '#plan/apps/services/assignments.ts';
 import { dependencyWait } from '#plan/apps/services/dependencies.ts';
 import { startWait } from '#plan/apps/services/grants.ts';
-import { exists, type InstanceView, partsOf, type ServiceParts } from '#plan/apps/services/instances.ts';
+import { exists, type InstanceView, partsOf, type ServiceParts } from '#plan/apps/instances/instance-views.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
 import { imageOfRevision, loginWait, type RevisionImage } from '#plan/apps/rollouts/revision-image.ts';
 import { decideRollout, type RolloutDecision } from '#plan/apps/rollouts/rollout.ts';

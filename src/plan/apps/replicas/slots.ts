@@ -7,7 +7,7 @@ import type { Entry, InvalidRecord } from '#model/store/entry.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import type { BlockedSlot } from '#plan/core/cluster/status.ts';
 import { type Classified, classifyInstance } from './classify.ts';
-import type { InstanceView } from '#plan/apps/services/instances.ts';
+import type { InstanceView } from '#plan/apps/instances/instance-views.ts';
 import type { ManagedService } from './managed-service.ts';
 
 /** An instance in a slot. */

@@ -21,7 +21,7 @@ import type { BlockedSlot } from '#plan/core/cluster/status.ts';
 import { managedAssignment, type OwnPorts, takePorts, withLocalPorts } from '#plan/apps/services/assignments.ts';
 import type { Budget } from './budget.ts';
 import { deletionOf } from '#plan/apps/services/ending.ts';
-import { exists, type InstanceView, newInstanceId } from '#plan/apps/services/instances.ts';
+import { exists, type InstanceView, newInstanceId } from '#plan/apps/instances/instance-views.ts';
 import { expectingCopies } from '#plan/volumes/copies.ts';
 import { architecturesOf, drainedByMs, isBound, type ManagedService, requestFor } from './managed-service.ts';
 

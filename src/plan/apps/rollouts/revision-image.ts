@@ -11,7 +11,7 @@ import type { ClusterTables, ImageQuestion } from '#plan/core/cluster/snapshot.t
 import { holdsDatabase } from '#plan/databases/guards.ts';
 import { chooseLogin, loginIn } from '#plan/secrets/logins.ts';
 import { isImageId, isTagged, pinnedDigestOf, registryHostOf } from '#plan/images/reference.ts';
-import type { InstanceView } from '#plan/apps/services/instances.ts';
+import type { InstanceView } from '#plan/apps/instances/instance-views.ts';
 import { isAbandoned, recordedRevisions } from './requested-revision.ts';
 
 /** The fields of a revision's record about its image. */

@@ -6,7 +6,7 @@ import { withVersionsOf } from '#model/secrets/secrets.ts';
 import { timestamp } from '#model/core/time.ts';
 import { specOf } from '#plan/apps/services/assignments.ts';
 import { planAction, type PlanContext, remove, replace } from '#plan/core/cluster/context.ts';
-import type { ServiceParts } from '#plan/apps/services/instances.ts';
+import type { ServiceParts } from '#plan/apps/instances/instance-views.ts';
 import { nextNumber } from './requested-revision.ts';
 import type { RevisionImage } from './revision-image.ts';
 import type { RolloutDecision } from './rollout.ts';

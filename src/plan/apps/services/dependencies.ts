@@ -5,7 +5,7 @@ import type { JobRun } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import { isAbsent } from '#plan/nodes/node-health.ts';
-import { isReady } from './instances.ts';
+import { isReady } from '#plan/apps/instances/instance-views.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 

@@ -8,7 +8,7 @@ import { timestamp } from '#model/core/time.ts';
 import { absent, planAction, type PlanContext, remove, replace } from '#plan/core/cluster/context.ts';
 import { isInDoubt, neverHadAgent } from '#plan/nodes/node-health.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
-import type { InstanceView, ServiceParts } from './instances.ts';
+import type { InstanceView, ServiceParts } from '#plan/apps/instances/instance-views.ts';
 
 /** Whether an instance can be ended: it runs, and the state of its node and its assignment is known. */
 export function mayEnd(view: InstanceView): boolean {

@@ -22,7 +22,7 @@ import { invalidReason } from '#plan/core/cluster/status.ts';
 import { isTagged } from '#plan/images/reference.ts';
 import type { InstanceSpec } from './assignments.ts';
 import { drainAssignment, endInstance, mayEnd } from './ending.ts';
-import { partsOf } from './instances.ts';
+import { partsOf } from '#plan/apps/instances/instance-views.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
 import { imageOfRevision } from '#plan/apps/rollouts/revision-image.ts';
 import { secretWait } from './secrets.ts';

@@ -5,7 +5,7 @@ import { type Explained, explainReason } from '#model/explain/reasons.ts';
 import { secretKey } from '#model/secrets/secrets.ts';
 import type { PlanContext } from '#plan/core/cluster/context.ts';
 import { invalidReason } from '#plan/core/cluster/status.ts';
-import { secretsOf } from '#plan/secrets/access.ts';
+import { secretsOf } from '#plan/secrets/used.ts';
 import { secretMissing } from '#plan/secrets/versions.ts';
 
 /** Why no instance with these secrets can start; undefined if all exist. */

@@ -25,7 +25,7 @@ import { workloadOfAssignment } from '#plan/grants/grants.ts';
 import { needsSidecars } from '#plan/network/policies/local-calls.ts';
 import { expectingCopies } from '#plan/volumes/copies.ts';
 import { grantWait } from './grants.ts';
-import type { InstanceView, ServiceParts } from './instances.ts';
+import type { InstanceView, ServiceParts } from '#plan/apps/instances/instance-views.ts';
 import type { RolloutDecision } from '#plan/apps/rollouts/rollout.ts';
 import { secretWait } from './secrets.ts';
 

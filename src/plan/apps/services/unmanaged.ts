@@ -16,7 +16,7 @@ import { appAddressOf, unmanagedAssignment, withLocalPorts } from './assignments
 import { planAction, type PlanContext, remove, replace } from '#plan/core/cluster/context.ts';
 import { sameJson } from '#model/core/json.ts';
 import { deleteEnded, endInstance } from './ending.ts';
-import { hasReason, type InstanceView, partsOf, type ServiceParts } from './instances.ts';
+import { hasReason, type InstanceView, partsOf, type ServiceParts } from '#plan/apps/instances/instance-views.ts';
 import { endOrphan, fateOf, restoreOrphan } from './orphans.ts';
 import { endRuns, forgetRuns, isHeldForRun } from '#plan/jobs/jobs.ts';
 import { keepUpToDate } from './sync-assignments.ts';

@@ -24,9 +24,9 @@ import { joinGroupsOf } from '#plan/placement/join-groups.ts';
 import type { RebalanceStep } from '#plan/volumes/rebalance-step.ts';
 import { type Affinity, imposedAffinities, ownAffinities } from '#plan/placement/rules.ts';
 import type { AgentAddress } from '#plan/nodes/address.ts';
-import { StackQuotas } from '#plan/apps/services/quotas.ts';
+import { StackQuotas } from '#plan/placement/quotas.ts';
 import { reservedIn } from '#plan/grants/cluster-reserved.ts';
-import { InstanceSizes } from '#plan/apps/services/sizes.ts';
+import { InstanceSizes } from '#plan/placement/sizes.ts';
 import { type ServiceRange, serviceRangeOf } from '#model/network/service-range.ts';
 import type { Node } from '#model/core/generated.ts';
 

@@ -14,7 +14,7 @@ import { createContext, planAction, type PlanContext, replace } from '#plan/core
 import { cycleConditions } from '#plan/apps/services/dependencies.ts';
 import { admitRequest, endUngranted } from '#plan/apps/services/grants.ts';
 import { planRunSpecs } from '#plan/apps/services/run-specs.ts';
-import { sizeWait } from '#plan/apps/services/sizes.ts';
+import { sizeWait } from '#plan/placement/sizes.ts';
 import { type IngressPlan, planIngress } from '#plan/ingress/cluster/ingress.ts';
 import { hasRuns, planPreviousJob, planJob } from '#plan/jobs/jobs.ts';
 import { planManaged } from '#plan/apps/replicas/reconcile.ts';

@@ -8,7 +8,7 @@ import { sameJson } from '#model/core/json.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
 import { isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
-import { type InstanceView, partsOf } from '#plan/apps/services/instances.ts';
+import { type InstanceView, partsOf } from '#plan/apps/instances/instance-views.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { groupOf } from '#plan/moves/group.ts';
 import { hasEnded, isBeforeSwitch, newMove } from '#plan/volumes/move-record.ts';

@@ -10,7 +10,7 @@ import type { NodeUse } from '#plan/placement/node-usage.ts';
 import { Placer } from '#plan/placement/placer.ts';
 import { type PlacementRequest, requestOf } from '#plan/placement/request.ts';
 import { isMet, ownAffinities, scoreOf } from '#plan/placement/rules.ts';
-import { type InstanceView, partsOf } from '#plan/apps/services/instances.ts';
+import { type InstanceView, partsOf } from '#plan/apps/instances/instance-views.ts';
 import { type Group, obstacleOf } from '#plan/moves/group.ts';
 import { moveOf } from '#plan/volumes/move-record.ts';
 import { nextRevisionOf, targetCheck } from '#plan/moves/target.ts';

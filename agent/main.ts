@@ -38,7 +38,8 @@ import { type Flags, readFlags } from './flags.ts';
 import { hasJoined, credentialsReader } from '#agent/certificates/node-certificate.ts';
 import { PushedImages } from './images/pushed-images.ts';
 import { joinCluster } from './join/join.ts';
-import type { AgentInterfaces, MachineFacts } from '#agent/core/interfaces.ts';
+import type { MachineFacts } from '#agent/core/interfaces.ts';
+import type { LoopInterfaces } from '#agent/loops/interfaces.ts';
 import { rebootMachine } from '#agent/reboots/reboots.ts';
 import { openHandlers } from './order-handlers.ts';
 import { openPolicy } from '#agent/core/policy.ts';
@@ -75,7 +76,7 @@ const stopGraceMs = 15_000;
 /** Environment variables that the agent passes to the sidecar and Caddy. */
 const passedOn = ['PATH', 'LANG', 'TZ', 'MTLS_FORCE_DISABLED', 'NODE_EXTRA_CA_CERTS'];
 
-interface MainInterfaces extends AgentInterfaces {
+interface MainInterfaces extends LoopInterfaces {
   learnEndpoints: Awaited<ReturnType<typeof openOwnStore>>['learnEndpoints'];
   controllers?: KnownControllers;
   api?: AgentApi;

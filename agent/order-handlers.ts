@@ -3,7 +3,7 @@ import type { AgentApi } from '#agent/api/server.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import type { Log, VolumeDirectories } from '#platform/ports.ts';
-import type { FindCopy } from '#agent/volumes/copy-ids.ts';
+import type { FindCopy } from '#agent/core/interfaces.ts';
 import { backupHandlers } from '#agent/backups/index.ts';
 import { Scratch } from '#agent/backups/scratch.ts';
 import type { BackupParts } from '#agent/backups/session.ts';

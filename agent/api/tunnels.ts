@@ -13,7 +13,7 @@ import { driverOf } from '#model/core/drivers.ts';
 import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import type { TunnelRequest } from '#api/tunnel-protocol.ts';
 import { refuse } from '#api/clients/gate.ts';
-import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { functionRefusal } from '#plan/access/api-access.ts';
 import { type TunnelTarget, tunnelTarget } from '#plan/network/tunnels/target.ts';
 import { grantChannel } from '#agent/core/channel.ts';

@@ -1,7 +1,7 @@
 // Counts the open connections of draining instances: neither a sidecar nor the kernel reports that they have ended.
 // Guarantees: no pass waits for a count. A pass starts only if the last connection has ended, or if that is no longer known.
 import { countAgainInMs } from '#plan/apps/instances/instance.ts';
-import { isEnding, type LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import { isEnding, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import { needsMesh } from '#plan/network/addresses/service-addresses.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { contain } from '#platform/exceptions.ts';

@@ -6,7 +6,7 @@ import { realpathSync, lstatSync, statSync } from 'node:fs';
 import { commandLine } from '#agent/processes/command-line.ts';
 import type { OpenCopy } from '#agent/volumes/orders/copies.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { isWithin } from '#plan/grants/host-access.ts';
+import { isWithin } from '#model/core/path.ts';
 import { runProgram } from '#platform/system/exec.ts';
 
 /** A directory that the caller holds open while a program starts. */

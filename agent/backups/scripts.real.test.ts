@@ -7,7 +7,8 @@ import type { Output } from '#e2e/harness/cluster.ts';
 import { databaseImages, databaseImport } from '#e2e/harness/database-images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
-import { appOf, type DatabaseKind, dumpMount, dumpOf, loadOf, partialCode, scriptFor, type Work } from '#plan/backups/dumps.ts';
+import { appOf, dumpMount, dumpOf, loadOf, partialCode, scriptFor, type Work } from '#plan/backups/dumps.ts';
+import type { DatabaseKind } from '#plan/volumes/databases.ts';
 
 let engine: DockerEngineHandle;
 let count = 0;

@@ -1,7 +1,7 @@
 // The interface that each driver implements. `src/model/core/drivers.ts` says which of its optional parts a driver must have.
-import type { Readable } from 'node:stream';
+import type { Readable, Writable } from 'node:stream';
 import type { AgentConfig } from '#agent/config/config.ts';
-import type { FindDebugTarget } from '#agent/apps/debug/sessions.ts';
+import type { DebugRequest, TerminalSize } from '#api/debug-protocol.ts';
 import type { LocalPolicy } from './policy.ts';
 import type { LogFiles } from '#agent/processes/log-file.ts';
 import type { LocalStarter } from '#agent/processes/supervisor.ts';
@@ -75,3 +75,26 @@ export interface DriverContext {
 
 /** Builds a driver without waiting for another program. Returns undefined if it is disabled. Throws `invalid_config`. */
 export type OpenDriver = (context: DriverContext) => Driver | undefined;
+
+/** Resolves with undefined if the instance does not run here. */
+export type FindDebugTarget = (service: string, instanceId: string) => Promise<DebugTarget | undefined>;
+
+/** A running container or process of an app. */
+export interface DebugTarget {
+  /** It is a container that waits for the request `attach` instead. */
+  isHeld?: true;
+  /** Starts a command beside or in it. Removes everything if that fails, or if the signal fires before. */
+  start(request: DebugRequest, signal: AbortSignal): Promise<DebugRun>;
+}
+
+/** A command beside an app. */
+export interface DebugRun {
+  input: Writable;
+  /** Passes on all output with the number of its stream, and resolves at its end. */
+  output(send: (stream: number, bytes: Buffer) => Promise<void>): Promise<void>;
+  /** Never rejects: the command may have ended. */
+  resize(size: TerminalSize): Promise<void>;
+  exitCode(): Promise<number>;
+  /** Ends the command, and everything that it has started. */
+  remove(): Promise<void>;
+}

@@ -1,5 +1,6 @@
 // Everything that an agent uses outside itself, real or simulated.
 import type { LoginRequest } from '#api/protocol.ts';
+import type { FoundCopy } from '#plan/volumes/copy-ids.ts';
 import type {
   CaddyAdmin,
   Clock,
@@ -15,20 +16,15 @@ import type {
   Signer,
   Store,
 } from '#platform/ports.ts';
-import type { UnusableDisk } from '#plan/core/node/snapshot.ts';
-import type { DiskSpace } from '#plan/explain/usage/usage.ts';
+import type { DiskSpace, UnusableDisk } from '#plan/core/node/snapshot.ts';
 import type { UserIds } from '#agent/processes/users.ts';
 import type { Engines } from './engines.ts';
 import type { LocalPolicy } from './policy.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
-import type { PushedImages } from '#agent/images/pushed-images.ts';
-import type { HostChecks } from '#agent/ingress/host-checks.ts';
 import type { Platform } from '#plan/apps/instances/report.ts';
-import type { OrderHandlers, OrderTools } from '#agent/volumes/orders/handler.ts';
 import type { LocalNetwork } from '#agent/ingress/local-names/responder.ts';
 import type { Part } from './part.ts';
 import type { ConditionView } from '#plan/core/conditions.ts';
-import type { FindCopy } from '#agent/volumes/copy-ids.ts';
 
 /** Facts about the machine. */
 export interface MachineFacts {
@@ -126,12 +122,19 @@ export interface AgentInterfaces {
   volumes?: Part;
   /** Without it, the agent neither identifies nor checks copies of volumes. */
   findCopy?: FindCopy;
-  /** The handlers of orders; without them, each order fails. */
-  openHandlers?: (tools: OrderTools) => OrderHandlers;
-  /** Absent without a controller, which writes each push to the audit. */
-  pushed?: Pick<PushedImages, 'ids' | 'part'>;
   /** Port of this agent's API; absent if it serves none. */
   apiPort?: number;
   /** Environment of the sidecar and Caddy. */
   environment: Record<string, string>;
 }
+
+/** No call rejects. */
+export interface HostChecks {
+  /** When the presented certificate expires. `none`: Caddy refused the handshake. Undefined: it did not answer. */
+  expiry(listen: string, host: string): Promise<number | 'none' | undefined>;
+  /** Empty if the name does not exist; undefined if the resolver does not answer. */
+  addresses(host: string): Promise<string[] | undefined>;
+}
+
+/** Returns what the node has under a name or at a path. With `identifies`, a copy without an identity gets one. Throws if that is unknown. */
+export type FindCopy = (source: string, identifies: boolean) => Promise<FoundCopy | undefined>;

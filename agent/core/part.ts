@@ -1,9 +1,13 @@
 // The interface of the agent's parts. agent.ts has the list of them.
 // Guarantees: parts start, follow and close one after another, in the order of the list. No pass runs before the last part has started, or
 // after the first has begun to close. A part that fails to close keeps no other part open.
-import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
-import type { NodePlan, NodeSnapshot } from '#plan/core/node/snapshot.ts';
-import type { StoreReading } from '#agent/store/desired.ts';
+import type { ClusterMeta, Node } from '#model/core/generated.ts';
+import type { DesiredState } from '#plan/apps/instances/memory.ts';
+import type { ConditionView } from '#plan/core/conditions.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
+import type { NodePlan, NodeSnapshot, TrustLevel } from '#plan/core/node/snapshot.ts';
+import type { CallRules } from '#plan/network/firewall/local-targets.ts';
+import type { StoreRefusal } from '#plan/store/store-trust.ts';
 
 /** What one pass has observed and planned. */
 export interface PassResult {
@@ -39,4 +43,26 @@ export async function closeParts(parts: readonly Part[], graceMs: number): Promi
     }
   }
   if (errors.length > 0) throw errors[0];
+}
+
+export interface StoreReading {
+  trustLevel: TrustLevel;
+  reason: string | undefined;
+  /** Set if the store answers and is not trusted. */
+  refusal?: StoreRefusal | undefined;
+  desired: DesiredState;
+  /** The own Node record and the cluster's meta record; only while the store is trusted. */
+  node?: Node;
+  meta?: { key: string; modRevision: number; record: ClusterMeta };
+  restore?: ClusterMeta['restore'];
+  /** Only while the store is trusted, but also without a session. */
+  callRules?: CallRules;
+  leaseS: number;
+  heartbeatS: number;
+  eventsTtlS: number;
+  /** CIDR of the services' virtual addresses. */
+  serviceRange: string;
+  conditions: ConditionView[];
+  /** Whether an operator has deleted the node; undefined: not known yet, but within a second. */
+  nodeDeleted: boolean | undefined;
 }

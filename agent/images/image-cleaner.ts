@@ -4,8 +4,7 @@
 import { asPhotonError } from '#model/core/errors.ts';
 import { stillPulled, unusedImages, usedPercent } from '#plan/images/unused-images.ts';
 import type { PulledImage, UnusedImage } from '#plan/core/node/images-view.ts';
-import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
-import type { DiskSpace } from '#plan/explain/usage/usage.ts';
+import type { DiskSpace, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { mostImages } from '#api/protocol.ts';
 import { asJson } from '#platform/system/state-files.ts';
 import { storeOf } from '#agent/core/engines.ts';

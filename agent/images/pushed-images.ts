@@ -6,7 +6,7 @@ import type { PushReport } from '#api/protocol.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { sameJson } from '#model/core/json.ts';
 import { mostPushedImages, pushProblem, sumOf } from '#plan/images/pushes.ts';
-import type { DiskSpace } from '#plan/explain/usage/usage.ts';
+import type { DiskSpace } from '#plan/core/node/snapshot.ts';
 import type { Clock, Log } from '#platform/ports.ts';
 import type { PushStore } from '#agent/core/driver.ts';
 import type { Part } from '#agent/core/part.ts';

@@ -1,15 +1,8 @@
 // Observes a host name as a client does: its certificate in a handshake with this node's Caddy, and its addresses.
 import { lookup } from 'node:dns/promises';
 import { connect } from 'node:tls';
+import type { HostChecks } from '#agent/core/interfaces.ts';
 import { installPorts } from '#model/install/installation.ts';
-
-/** No call rejects. */
-export interface HostChecks {
-  /** When the presented certificate expires. `none`: Caddy refused the handshake. Undefined: it did not answer. */
-  expiry(listen: string, host: string): Promise<number | 'none' | undefined>;
-  /** Empty if the name does not exist; undefined if the resolver does not answer. */
-  addresses(host: string): Promise<string[] | undefined>;
-}
 
 const timeoutMs = 5000;
 

@@ -4,18 +4,17 @@ import { isIp, isLoopback } from '#model/core/address.ts';
 import type { TlsReport } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { timestamp } from '#model/core/time.ts';
-import { addressesOf } from '#plan/ingress/node/caddy.ts';
+import { caddyAddressesOf } from '#model/ingress/routes.ts';
 import { checkAgainInMs, type HostReport, orderResults, shortProblem, tlsReport } from '#plan/ingress/node/tls-report.ts';
 import { secureAddress } from '#plan/ingress/node/https.ts';
 import { certificateProblem } from '#plan/ingress/node/route-secrets.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import type { Timer } from '#platform/ports.ts';
 import { repeatSpread } from '#platform/time/periodic.ts';
-import type { AgentInterfaces } from '#agent/core/interfaces.ts';
+import type { AgentInterfaces, HostChecks } from '#agent/core/interfaces.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
 import { OwnReport, type OwnReportOptions } from '#agent/core/own-report.ts';
 import { caddyProcess } from './caddy.ts';
-import type { HostChecks } from './host-checks.ts';
 
 interface TlsReportsOptions extends OwnReportOptions, Pick<AgentInterfaces, 'addresses' | 'clock' | 'log' | 'processes' | 'random'> {
   hosts: HostChecks;
@@ -65,7 +64,7 @@ export class TlsReports implements Part {
     if (!snapshot) return undefined;
     const { caddy } = snapshot;
     if (!caddy.table?.https || caddy.behindSinceMs !== undefined || !caddy.running.known) return undefined;
-    const listen = secureAddress(addressesOf(caddy.table, caddy));
+    const listen = secureAddress(caddyAddressesOf(caddy.table, caddy));
     if (listen === undefined) return tlsReport(nodeId, [], true);
     const orders = orderResults(caddy.mode === 'managed' ? (await processes.output(caddyProcess)).text : '');
     const reported = new Map(before?.hosts.map((one) => [one.host, one]));

@@ -11,13 +11,13 @@ import type { NodePlan } from '#plan/core/node/snapshot.ts';
 import { refusalText } from '#plan/store/store-trust.ts';
 import { TlsReports } from '#agent/ingress/tls-reports.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
-import type { AgentInterfaces } from '#agent/core/interfaces.ts';
+import type { LoopInterfaces } from './interfaces.ts';
 import { type AgentMetrics, createAgentMetrics } from '#agent/core/metrics.ts';
-import { closeParts, type Part, type PassResult } from '#agent/core/part.ts';
+import { closeParts, type Part, type PassResult, type StoreReading } from '#agent/core/part.ts';
 import { CallReports } from '#agent/network/sidecars/call-reports.ts';
 import { RefusalReports } from '#agent/network/sidecars/handshake-refusals.ts';
 import { adminSocket } from '#agent/network/sidecars/sidecar.ts';
-import { deletionKnownAfterMs, type StoreReading } from '#agent/store/desired.ts';
+import { deletionKnownAfterMs } from '#agent/store/desired.ts';
 import { MachineWatch } from './machine-watch.ts';
 import { PassEvents } from './pass-events.ts';
 import { createNamedParts, heartbeatKey, type NamedParts, type Wiring } from './wiring.ts';
@@ -45,12 +45,12 @@ export interface Agent {
 const noPassForMs = 180_000;
 
 /** `registry` receives the agent's metrics. */
-export function createAgent(interfaces: AgentInterfaces, config: AgentConfig, registry?: Registry): Agent {
+export function createAgent(interfaces: LoopInterfaces, config: AgentConfig, registry?: Registry): Agent {
   return new NodeAgent(interfaces, config, registry);
 }
 
 class NodeAgent implements Agent {
-  readonly #interfaces: AgentInterfaces;
+  readonly #interfaces: LoopInterfaces;
   readonly #end = Promise.withResolvers<PhotonError>();
   readonly ended = this.#end.promise;
   readonly #metrics: AgentMetrics | undefined;
@@ -65,7 +65,7 @@ class NodeAgent implements Agent {
   #startedAtMs = 0;
   #shutdown: PromiseWithResolvers<void> | undefined;
 
-  constructor(interfaces: AgentInterfaces, config: AgentConfig, registry: Registry | undefined) {
+  constructor(interfaces: LoopInterfaces, config: AgentConfig, registry: Registry | undefined) {
     this.#interfaces = interfaces;
     this.#quietKeys = new Set([heartbeatKey, keyOf(config.cluster.cluster_id, 'history')]);
     this.#metrics = registry && createAgentMetrics(registry, { cluster: config.cluster.cluster_id, node: config.node.node_id });

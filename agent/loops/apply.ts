@@ -25,7 +25,7 @@ import type { Hooks } from '#agent/apps/health/pre-stop-hooks.ts';
 import type { NodeIdentity } from '#agent/certificates/node-certificate.ts';
 import type { DiskWatch } from '#agent/volumes/disk-watch.ts';
 import type { TaskOutputs } from '#agent/jobs/job-output.ts';
-import type { AgentInterfaces } from '#agent/core/interfaces.ts';
+import type { LoopInterfaces } from './interfaces.ts';
 import { refused } from '#agent/core/policy.ts';
 import type { ServiceUsers } from '#agent/processes/service-users.ts';
 import type { SecretCache } from '#agent/secrets/cache.ts';
@@ -37,7 +37,7 @@ import { checkedCertificate, issueRouteCertificate } from '#agent/ingress/route-
 import { requireCopies } from '#agent/volumes/copy-ids.ts';
 
 export interface ApplyContext {
-  interfaces: AgentInterfaces;
+  interfaces: LoopInterfaces;
   config: AgentConfig;
   paths: AgentPaths;
   identity: NodeIdentity;
@@ -278,14 +278,14 @@ function provided<Store>(store: Store | undefined, what: string): Store {
   throw new PhotonError('internal', `no enabled driver has ${what}`);
 }
 
-function signerOf(interfaces: AgentInterfaces): Signer {
+function signerOf(interfaces: LoopInterfaces): Signer {
   if (interfaces.signer) return interfaces.signer;
   throw new PhotonError('api_unreachable', 'no controller is configured', {
     next: "Set controller.api in the agent's configuration, and restart the agent",
   });
 }
 
-function caddyOf(interfaces: AgentInterfaces): CaddyAdmin {
+function caddyOf(interfaces: LoopInterfaces): CaddyAdmin {
   if (interfaces.caddy) return interfaces.caddy;
   throw new PhotonError('caddy_unreachable', 'caddy.mode is off on this node', {
     next: "Set caddy.mode in the agent's configuration, and restart the agent",
@@ -293,7 +293,7 @@ function caddyOf(interfaces: AgentInterfaces): CaddyAdmin {
 }
 
 /** In a shutdown its log stays, and open requests get the time of a drain. */
-async function endProcess(interfaces: AgentInterfaces, name: string, signal: string, isForShutdown = false): Promise<void> {
+async function endProcess(interfaces: LoopInterfaces, name: string, signal: string, isForShutdown = false): Promise<void> {
   await interfaces.processes.stop(name, signal, isForShutdown ? drainOf({}) : processStopS);
   if (!isForShutdown) await interfaces.processes.remove(name);
 }

@@ -1,7 +1,7 @@
 // Notes the events that follow from comparing a pass with the previous one.
 import { driverOf } from '#model/core/drivers.ts';
 import { crashNote, eventsOfPass, type LastPass, lastPassOf, newCrashes } from '#plan/loops/node/events.ts';
-import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { brokenFileEvents } from '#plan/core/event.ts';
 import type { EventRecorder } from '#store/events.ts';

@@ -34,7 +34,7 @@ import { supersededView } from '#plan/certificates/trust-bundle.ts';
 import type { ApplyContext } from './apply.ts';
 import { caddyFiles, caddyProcess } from '#agent/ingress/caddy.ts';
 import type { ListeningPorts } from '#agent/apps/health/listening-ports.ts';
-import type { StoreReading } from '#agent/store/desired.ts';
+import type { StoreReading } from '#agent/core/part.ts';
 import type { CertificateCheck } from '#agent/certificates/node-certificate.ts';
 import type { Machine, Observer } from './observe.ts';
 import { ownPortsOf, machineAddresses } from '#agent/network/own-ports.ts';

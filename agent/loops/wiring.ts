@@ -13,7 +13,7 @@ import { hasJoined, NodeIdentity } from '#agent/certificates/node-certificate.ts
 import { Revocations } from '#agent/certificates/revocations.ts';
 import { TrustBundle } from '#agent/certificates/trust-bundle.ts';
 import { ImageCleaner } from '#agent/images/image-cleaner.ts';
-import type { AgentInterfaces } from '#agent/core/interfaces.ts';
+import type { LoopInterfaces } from './interfaces.ts';
 import { LocalNames } from '#agent/ingress/local-names/local-names.ts';
 import { Reboots } from '#agent/reboots/reboots.ts';
 import type { AgentMetrics } from '#agent/core/metrics.ts';
@@ -47,11 +47,11 @@ export const heartbeatKey = 'heartbeat';
 
 /** What parts are built from. */
 export interface Wiring {
-  interfaces: AgentInterfaces;
+  interfaces: LoopInterfaces;
   config: AgentConfig;
   metrics: AgentMetrics | undefined;
   /** The options that many parts take. */
-  common: AgentInterfaces & {
+  common: LoopInterfaces & {
     clusterId: string;
     nodeId: string;
     paths: AgentPaths;

@@ -3,7 +3,7 @@
 import type { OrderHandler } from '#agent/volumes/orders/handler.ts';
 import type { Copies } from '#agent/volumes/orders/copies.ts';
 import type { Marks } from '#agent/volumes/orders/marks.ts';
-import type { FindCopy } from '#agent/volumes/copy-ids.ts';
+import type { FindCopy } from '#agent/core/interfaces.ts';
 import { isSameCopy } from '#plan/volumes/copy-ids.ts';
 
 export function outdateHandler(copies: Copies, marks: Marks, findCopy: FindCopy): OrderHandler {

@@ -3,7 +3,7 @@ import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import type { IngressTable } from '#model/core/generated.ts';
 import { installPorts } from '#model/install/installation.ts';
-import { addressesOf } from '#plan/ingress/node/caddy.ts';
+import { caddyAddressesOf } from '#model/ingress/routes.ts';
 import type { AgentConfig } from '#agent/config/config.ts';
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import { namesPortRange } from '#agent/network/firewall/names-ports.ts';
@@ -34,7 +34,7 @@ export function ownPortsOf(
     'the agent': [...(api.enabled ? [api.listen] : []), health.listen],
     'the sidecar': [mesh.health_listen],
     WireGuard: wireguard ? [`:${wireguardPort}`] : [],
-    Caddy: table && caddy.mode !== 'off' ? [caddy.admin, ...addressesOf(table, caddy)] : [],
+    Caddy: table && caddy.mode !== 'off' ? [caddy.admin, ...caddyAddressesOf(table, caddy)] : [],
   };
   const portsIn = (address: string): number[] => /:(\d+)\/?$/.exec(address)?.slice(1).map(Number) ?? [];
   const named = Object.entries(addresses).flatMap(([name, all]) => all.flatMap(portsIn).map((port) => [port, name] as const));

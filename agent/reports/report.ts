@@ -2,7 +2,7 @@
 // Guarantees: every write compares the report's mod_revision and the own session. After a conflict, the report is read and evaluated again.
 // Unchanged reports are not written. In a new session, the node's report is written last, as it confirms those of all instances.
 // The caller must: offer views only while the store is trusted, and call `forget` at the beginning of each session.
-import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { imageKey } from '#plan/core/node/images-view.ts';
 import { secretVersionsOf } from '#plan/apps/instances/secrets.ts';
 import { hasMeshPorts } from '#plan/network/sidecars/sidecars.ts';
@@ -25,9 +25,8 @@ import {
   nodeReport,
   verdictOf,
 } from '#plan/apps/instances/report.ts';
-import type { NodePlan, NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import type { CopyIds, NodePlan, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { commit, type Outcome, type Write } from '#store/commit.ts';
-import type { CopyIds } from '#plan/volumes/copy-ids.ts';
 import type { Session } from '#agent/store/session.ts';
 
 export interface ReportView {

@@ -2,7 +2,7 @@
 // Guarantees: only a live, complete mirror of a trusted store changes the desired state. Otherwise the last one stays, also after a restart
 // of the agent. After a boot it counts once the store has had time to answer. An unreadable record keeps its last valid version.
 import type { ConditionView } from '#plan/core/conditions.ts';
-import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { ParsedEntry } from '#model/store/entry.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { appAddrOf, timingsOf } from '#model/nodes/defaults.ts';
@@ -26,13 +26,13 @@ import {
   withoutGone,
   withResting,
 } from '#plan/apps/instances/memory.ts';
-import type { CallRules } from '#plan/network/firewall/local-targets.ts';
-import type { NodeSnapshot, TrustLevel } from '#plan/core/node/snapshot.ts';
+import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { refusalText, type StoreMemory, type StoreRefusal, trustStore, viewOfStore } from '#plan/store/store-trust.ts';
 import type { Mirror } from '#store/mirror.ts';
 import type { AgentPaths } from '#agent/config/config.ts';
 import { CallRulesReader } from './call-rules.ts';
 import { desiredStateText, readDesiredState, readKnownStore, writeDesiredState, writeKnownStore } from './persisted-state.ts';
+import type { StoreReading } from '#agent/core/part.ts';
 
 export interface DesiredStateOptions {
   clusterId: string;
@@ -50,28 +50,6 @@ export interface DesiredStateOptions {
   isBarred: () => boolean;
   /** Whether it has expired, or controllers have refused it. */
   isRefused: () => Promise<boolean>;
-}
-
-export interface StoreReading {
-  trustLevel: TrustLevel;
-  reason: string | undefined;
-  /** Set if the store answers and is not trusted. */
-  refusal?: StoreRefusal | undefined;
-  desired: DesiredState;
-  /** The own Node record and the cluster's meta record; only while the store is trusted. */
-  node?: Node;
-  meta?: { key: string; modRevision: number; record: ClusterMeta };
-  restore?: ClusterMeta['restore'];
-  /** Only while the store is trusted, but also without a session. */
-  callRules?: CallRules;
-  leaseS: number;
-  heartbeatS: number;
-  eventsTtlS: number;
-  /** CIDR of the services' virtual addresses. */
-  serviceRange: string;
-  conditions: ConditionView[];
-  /** Whether an operator has deleted the node; undefined: not known yet, but within a second. */
-  nodeDeleted: boolean | undefined;
 }
 
 interface Read {

@@ -11,11 +11,11 @@ import { clusterPrefix, keyOf } from '#model/core/keys.ts';
 import { planReports } from '#plan/reports/reports.ts';
 import { emptyTables, putParsed, removeKey } from '#plan/core/cluster/snapshot.ts';
 import { generationFacts, recordsOf } from '#pki/ca/authority-record.ts';
-import type { DiskSpace } from '#plan/explain/usage/usage.ts';
+import type { DiskSpace } from '#plan/core/node/snapshot.ts';
 import { commit } from '#store/commit.ts';
 import { type MemoryClient, MemoryStore } from '#store/testing/memory-store.ts';
 import { type Agent, createAgent } from '#agent/loops/agent.ts';
-import type { AgentInterfaces } from '#agent/core/interfaces.ts';
+import type { LoopInterfaces } from '#agent/loops/interfaces.ts';
 import type { LocalPolicy } from '#agent/core/policy.ts';
 import type { AgentConfig } from '#agent/config/config.ts';
 import { nodeCertificates } from '#agent/certificates/node-certificate.ts';
@@ -90,8 +90,8 @@ export class Bed {
   /** The policy's answer about an image. */
   admitImage: LocalPolicy['admitImage'] = () => Promise.resolve();
   /** The controller's answer about the login of an image. */
-  askLogin: NonNullable<AgentInterfaces['askLogin']> = () => Promise.resolve({});
-  openHandlers: NonNullable<AgentInterfaces['openHandlers']> = () => ({});
+  askLogin: NonNullable<LoopInterfaces['askLogin']> = () => Promise.resolve({});
+  openHandlers: NonNullable<LoopInterfaces['openHandlers']> = () => ({});
   /** The boot in which an agent has asked for each reboot. */
   readonly reboots: string[] = [];
   #controller: { cancel(): void } | undefined;

@@ -1,25 +1,14 @@
 // Checks that this node has the copies that an app or an order needs, and identifies the copies on which apps have started (ADR 28).
 // Guarantees: each report of a started app names its copies, as `any` until their identities are read. No pass waits for a disk.
+import type { FindCopy } from '#agent/core/interfaces.ts';
 import { isMachineFile, runOfSlot } from '#model/volumes/mounts.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
-import {
-  anyCopy,
-  copiesOf,
-  type CopyIds,
-  databaseSuffix,
-  type FoundCopy,
-  isIdentified,
-  isSameCopy,
-  refines,
-  uncheckedCopy,
-} from '#plan/volumes/copy-ids.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
+import { anyCopy, copiesOf, databaseSuffix, isIdentified, isSameCopy, refines, uncheckedCopy } from '#plan/volumes/copy-ids.ts';
+import type { CopyIds } from '#plan/core/node/snapshot.ts';
 import { harmlessFiles } from '#plan/grants/host-access.ts';
 import { volumesWithData } from '#plan/volumes/unrecorded.ts';
 import type { Log } from '#platform/ports.ts';
-
-/** Returns what the node has under a name or at a path. With `identifies`, a copy without an identity gets one. Throws if that is unknown. */
-export type FindCopy = (source: string, identifies: boolean) => Promise<FoundCopy | undefined>;
 
 /** Throws `copy_missing` unless the node has all these copies, and the errors of `find`. */
 export async function requireCopies(find: FindCopy | undefined, node: string, copies: CopyIds = {}, next?: string): Promise<void> {

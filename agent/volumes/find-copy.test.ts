@@ -4,7 +4,7 @@ import { EventEmitter, once } from 'node:events';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { test, type TestContext } from 'node:test';
 import { StartedCopies } from './copy-ids.ts';
-import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { isSameCopy } from '#plan/volumes/copy-ids.ts';
 import type { Log } from '#platform/ports.ts';
 import { copyFinder, identityBeside, replaceIfMissing } from './find-copy.ts';

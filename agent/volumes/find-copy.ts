@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import { mkdir, open, readFile, rm, stat, statfs, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import type { FindCopy } from './copy-ids.ts';
+import type { FindCopy } from '#agent/core/interfaces.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { anyCopy, databaseSuffix, type FoundCopy, uncheckedCopy } from '#plan/volumes/copy-ids.ts';
@@ -61,7 +61,7 @@ async function withContent(id: string, directory: string, identifies: boolean): 
 }
 
 /** Returns whether a directory has files of PostgreSQL, MariaDB, MySQL or MongoDB near its top; undefined if that is unknown. */
-export function holdsDatabase(directory: string): Promise<boolean | undefined> {
+export function hasDatabaseFiles(directory: string): Promise<boolean | undefined> {
   return hasFileNamed(directory, serverFiles);
 }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { volumeAt } from '#model/volumes/slot-volumes.ts';
-import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { VolumeStore } from '#platform/ports.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';

@@ -1,7 +1,7 @@
 // Finds out which volumes of images have data, in the background.
 // Guarantees: an instance whose container is removed stays pending until its volumes were checked again, so its last report has all its data.
 import { isImageVolume } from '#model/volumes/slot-volumes.ts';
-import { isLeaving, type LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import { isLeaving, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { Clock, Log, VolumeStore } from '#platform/ports.ts';
 
 const leastPauseMs = 10_000;

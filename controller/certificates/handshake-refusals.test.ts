@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { systemClock } from '#platform/time/clock.ts';
 import type { Clock, Log } from '#platform/ports.ts';
-import type { Act } from '#plan/access/audit/chain.ts';
+import type { Act } from '#plan/core/cluster/actions.ts';
 import { Refusals } from './handshake-refusals.ts';
 
 test('continuous refusals reach the audit soon, in few records, and none is lost', async () => {

@@ -15,7 +15,7 @@ import { refusalOf } from '#plan/access/authorize.ts';
 import type { Person } from '#plan/access/person.ts';
 import { isSealed, type KeyAnswer, type KeyRequest, keysInUse, lostKeys, neededKeys, startRotation } from '#plan/secrets/master-keys.ts';
 import { parseShare, type Share, shareCount, sharesNeeded, shareText } from '#plan/secrets/shares.ts';
-import type { Act } from '#store/audit/chain.ts';
+import type { Act } from '#plan/core/cluster/actions.ts';
 import type { Write } from '#store/commit.ts';
 import { ownKeyDeletions, readMasterKeys } from '#store/secrets/rotation.ts';
 import type { Refusals } from '#controller/certificates/handshake-refusals.ts';

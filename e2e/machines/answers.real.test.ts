@@ -5,7 +5,7 @@ import { readStore } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import type { Event, ServiceRevision } from '#model/core/generated.ts';
-import type { Finding } from '#plan/explain/doctor/finding.ts';
+import type { Finding } from '#plan/core/finding.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
 import { busyboxImage } from './images.ts';
 import { hasControllers } from './systems.ts';

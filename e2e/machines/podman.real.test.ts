@@ -7,7 +7,7 @@ import { quote } from '#install/ssh/shell.ts';
 import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { call, instances, type Manifest, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
-import type { Finding } from '#plan/explain/doctor/finding.ts';
+import type { Finding } from '#plan/core/finding.ts';
 import { serveMetadata } from './cloud.ts';
 import { type Person, personOf } from './cluster.ts';
 import { busyboxImage, importBusybox } from './images.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import type { Node } from '#model/core/generated.ts';
-import type { Finding } from '#plan/explain/doctor/finding.ts';
+import type { Finding } from '#plan/core/finding.ts';
 import { setTimings } from '#e2e/harness/cluster.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { instances, readRecord, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';

@@ -4,7 +4,7 @@ import type { WebSocket } from 'ws';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
-import { type OsFacts, parseOsFacts } from '#plan/explain/doctor/os.ts';
+import { type OsFacts, parseOsFacts } from '#plan/reboots/os.ts';
 import { type PathFacts, parsePathFacts } from '#plan/explain/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/explain/usage/calls.ts';
 import type { History } from '#plan/explain/usage/history.ts';

@@ -21,7 +21,8 @@ import { silentLog } from '#platform/silent-log.ts';
 import { systemRandom } from '#platform/random.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
-import { type DebugRun, DebugSessions } from './sessions.ts';
+import { DebugSessions } from './sessions.ts';
+import type { DebugRun } from '#agent/core/driver.ts';
 
 const store = new MemoryStore(systemClock).client('test');
 const ports = { store, clock: systemClock, random: systemRandom, log: silentLog, clusterId: 'demo' };

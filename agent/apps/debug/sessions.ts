@@ -3,48 +3,19 @@
 // client that sends too much, or reads nothing, delays only its own terminal and needs little memory.
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Duplex, Writable } from 'node:stream';
+import type { Duplex } from 'node:stream';
 import { createWebSocketStream, type WebSocket } from 'ws';
 import { grantChannel } from '#agent/core/channel.ts';
+import type { DebugRun, DebugTarget, FindDebugTarget } from '#agent/core/driver.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { plainText } from '#api/agent-protocol.ts';
-import {
-  type DebugEnd,
-  type DebugRequest,
-  type ExecOptions,
-  parseDebugChange,
-  parseDebugRequest,
-  type TerminalSize,
-} from '#api/debug-protocol.ts';
+import { type DebugEnd, type DebugRequest, type ExecOptions, parseDebugChange, parseDebugRequest } from '#api/debug-protocol.ts';
 import type { DebugReport } from '#api/protocol.ts';
 import { refuse } from '#api/clients/gate.ts';
 import { functionRefusal } from '#plan/access/api-access.ts';
 import type { Log } from '#platform/ports.ts';
 import { commandLine } from '#agent/processes/command-line.ts';
-
-/** A running container or process of an app. */
-export interface DebugTarget {
-  /** It is a container that waits for the request `attach` instead. */
-  isHeld?: true;
-  /** Starts a command beside or in it. Removes everything if that fails, or if the signal fires before. */
-  start(request: DebugRequest, signal: AbortSignal): Promise<DebugRun>;
-}
-
-/** Resolves with undefined if the instance does not run here. */
-export type FindDebugTarget = (service: string, instanceId: string) => Promise<DebugTarget | undefined>;
-
-/** A command beside an app. */
-export interface DebugRun {
-  input: Writable;
-  /** Passes on all output with the number of its stream, and resolves at its end. */
-  output(send: (stream: number, bytes: Buffer) => Promise<void>): Promise<void>;
-  /** Never rejects: the command may have ended. */
-  resize(size: TerminalSize): Promise<void>;
-  exitCode(): Promise<number>;
-  /** Ends the command, and everything that it has started. */
-  remove(): Promise<void>;
-}
 
 export interface DebugOptions {
   log: Log;

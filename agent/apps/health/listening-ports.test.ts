@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { assignment, unit } from '#plan/loops/node/testing/fixtures.ts';
 import type { UnitHealth } from '#plan/core/unit.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';

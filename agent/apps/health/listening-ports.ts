@@ -4,7 +4,7 @@
 import { sameJson } from '#model/core/json.ts';
 import { runKey } from '#plan/apps/health/health.ts';
 import { reachablePorts } from '#plan/apps/health/probing.ts';
-import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { ProbeState } from '#plan/core/node/snapshot.ts';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Prober, Timer } from '#platform/ports.ts';

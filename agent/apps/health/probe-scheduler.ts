@@ -1,7 +1,7 @@
 // Probes the apps of this node, each on its own timer.
 // Guarantees: one probe at a time per instance. After a restart of the unit, its probe state starts again. Leaving instances are not
 // probed, and their late answers are ignored. An exception skips one probe.
-import { isLeaving, type LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import { isLeaving, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { ProbeState } from '#plan/core/node/snapshot.ts';
 import { healthOf, type ResolvedHealth } from '#model/apps/defaults.ts';
 import { driverOf } from '#model/core/drivers.ts';

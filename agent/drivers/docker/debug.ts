@@ -17,7 +17,7 @@ import { containerName } from '#model/apps/unit-names.ts';
 import type { DebugRequest, TerminalSize } from '#api/debug-protocol.ts';
 import { policyRefusal } from '#plan/grants/node-policy.ts';
 import type { Clock, ContainerEngine, Log, MayUseImage, Timer, Unit } from '#platform/ports.ts';
-import type { DebugRun, DebugTarget } from '#agent/apps/debug/sessions.ts';
+import type { DebugRun, DebugTarget } from '#agent/core/driver.ts';
 
 /** The node, and the engine that runs its apps. */
 export interface DebugContainersOptions extends EngineSocket {

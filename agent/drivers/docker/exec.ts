@@ -3,7 +3,7 @@
 import { type Duplex, Writable } from 'node:stream';
 import type Docker from 'dockerode';
 import { copyCommand, copyProbe } from '#agent/apps/debug/copy-command.ts';
-import type { DebugRun } from '#agent/apps/debug/sessions.ts';
+import type { DebugRun } from '#agent/core/driver.ts';
 import { type CopyRequest, type DebugRequest, outputStreams } from '#api/debug-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { FrameSplitter } from '#plan/logs/docker-frames.ts';

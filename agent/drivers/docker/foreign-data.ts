@@ -2,7 +2,7 @@
 // Guarantees: changes nothing, reads no file, and reports nothing beyond the node's policy.
 import { opendir } from 'node:fs/promises';
 import type Docker from 'dockerode';
-import { holdsDatabase } from '#agent/volumes/find-copy.ts';
+import { hasDatabaseFiles } from '#agent/volumes/find-copy.ts';
 import { type Ceiling, withHostPath } from '#agent/grants/host-paths.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { normalizePath } from '#model/core/path.ts';
@@ -78,7 +78,7 @@ export class ForeignDataFinder {
       );
     const used = new Set(usedCopies.map((source) => (source.startsWith('/') ? normalizePath(source) : source)));
     for (const place of places.filter((one) => writersOf(one).length > 0)) {
-      const mayShare = used.has(place.source) && (await holdsDatabase(place.path)) === false;
+      const mayShare = used.has(place.source) && (await hasDatabaseFiles(place.path)) === false;
       const writers = writersOf(place).filter((one) => !mayShare || isPredecessor(one));
       const problem = `the container ${writers.join(', ')}, which is not of the cluster, writes to ${place.source}`;
       if (writers.length > 0) throw new PhotonError('process_failed', problem, { next: howToStop(writers) });

@@ -11,7 +11,7 @@ import { silentLog } from '#platform/silent-log.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { createStateFiles } from '#platform/system/state-files.ts';
 import { findProcess } from './debug.ts';
-import type { DebugRun } from '#agent/apps/debug/sessions.ts';
+import type { DebugRun } from '#agent/core/driver.ts';
 
 let dir: string;
 let starter: LocalStarter;

@@ -14,7 +14,7 @@ import { readSecretEnv } from '#agent/grants/env-file.ts';
 import { terminalOf } from '#platform/system/procfs.ts';
 import { commandLine } from '#agent/processes/command-line.ts';
 import { copyCommand } from '#agent/apps/debug/copy-command.ts';
-import type { DebugRun, DebugTarget } from '#agent/apps/debug/sessions.ts';
+import type { DebugRun, DebugTarget } from '#agent/core/driver.ts';
 
 const resizeTimeoutMs = 15_000;
 const shell = ['/bin/sh', '-c', 'command -v bash >/dev/null && exec bash; exec sh'];

@@ -5,10 +5,10 @@ import { access, stat, statfs } from 'node:fs/promises';
 import type { DriverName } from '#model/core/generated.ts';
 import type { Driver, StorageDirectories } from '#agent/core/driver.ts';
 import { isFull } from '#plan/volumes/disks.ts';
-import type { UnusableDisk } from '#plan/core/node/snapshot.ts';
+import type { DiskSpace, UnusableDisk } from '#plan/core/node/snapshot.ts';
 import type { Unit } from '#plan/core/unit.ts';
 import { usageOfMachine } from '#plan/explain/usage/files.ts';
-import type { DiskSpace, Usage } from '#plan/explain/usage/usage.ts';
+import type { Usage } from '#plan/explain/usage/usage.ts';
 import { listKernelDirectory as list, readKernelFile as read } from '#agent/processes/kernel-files.ts';
 
 /** A unit, and the driver that measures it. */

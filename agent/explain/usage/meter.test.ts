@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Registry } from 'prom-client';
-import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { Usage } from '#plan/explain/usage/usage.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';
 import { assignmentOf } from '#agent/testing/testbed.ts';

@@ -3,7 +3,7 @@
 // history are limited.
 import type { Resources } from '#model/core/generated.ts';
 import { driverOf } from '#model/core/drivers.ts';
-import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { continueReading, type InstanceReading, type NodeLoad, nodeLoadBetween, type Sample } from '#plan/explain/usage/usage.ts';
 import { type History, historyStepMs, historySteps, usageByService } from '#plan/explain/usage/history.ts';
 import type { Clock, Timer } from '#platform/ports.ts';

@@ -1,7 +1,8 @@
 // Prometheus metrics: the usage of instances and of the node's disks.
 // Guarantees: a scrape gets a measurement of the last seconds. Series of instances that are gone disappear, and unknown values have none.
 import { Counter, Gauge, type Registry } from 'prom-client';
-import type { DiskSpace, InstanceReading, Sample } from '#plan/explain/usage/usage.ts';
+import type { InstanceReading, Sample } from '#plan/explain/usage/usage.ts';
+import type { DiskSpace } from '#plan/core/node/snapshot.ts';
 
 /** The part of Counter and Gauge that is used here. */
 interface Metric {

@@ -8,7 +8,7 @@ import { patienceMs } from '#e2e/harness/scratch.ts';
 import { SimulatedHost } from '#agent/testing/simulated/host.ts';
 import { assignmentOf } from '#agent/testing/testbed.ts';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
-import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { seededRandom } from '#platform/random.ts';
 import { SimulatedClock, systemClock } from '#platform/time/clock.ts';
 import { DirectorySizes } from './directory-sizes.ts';

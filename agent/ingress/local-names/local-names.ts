@@ -3,7 +3,7 @@
 import type { NodeReport } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { isLocalName } from '#model/ingress/local-names.ts';
-import { addressesOf } from '#plan/ingress/node/caddy.ts';
+import { caddyAddressesOf } from '#model/ingress/routes.ts';
 import { chooseLan, type Lan } from '#plan/ingress/node/lan.ts';
 import type { Timer } from '#platform/ports.ts';
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
@@ -60,7 +60,7 @@ export class LocalNames implements Part {
     const { table } = caddy;
     const routed = new Set(table?.routes.map(({ host }) => host).filter(isLocalName));
     if (routed.size === 0 && !this.#desired.isUsed) return;
-    const listen = table && caddy.mode !== 'off' && !isShuttingDown ? addressesOf(table, caddy) : [];
+    const listen = table && caddy.mode !== 'off' && !isShuttingDown ? caddyAddressesOf(table, caddy) : [];
     // A controller of 1.0.0 keeps the list while it changes the routes.
     const desired = { isUsed: routed.size > 0, hosts: (table?.announces ?? []).filter((host) => routed.has(host)), listen };
     if (reading.node) this.#nodeIp = reading.node.ip;

@@ -1,7 +1,7 @@
 // Observes the calls that stay in the kernel, for drains and suggested policies, and resets those that the rules refuse.
 // Guarantees: a call is remembered for a day, however short it was. A failure here never delays a change of the rules.
 import type { CallView } from '#model/network/sidecar-view.ts';
-import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { localInbound, mayHaveLocalCalls, refusedConnections, endsCalls } from '#plan/network/firewall/local-calls.ts';
 import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import { type NodeSnapshot, writtenRulesOf } from '#plan/core/node/snapshot.ts';

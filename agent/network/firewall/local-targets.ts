@@ -4,13 +4,12 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { prefixOf } from '#model/core/keys.ts';
-import { bridgedServices, type ByTarget, callersAfter, type CallRules, readyHere } from '#plan/network/firewall/local-targets.ts';
-import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import { bridgedServices, callersAfter, type CallRules, readyHere } from '#plan/network/firewall/local-targets.ts';
+import type { ByTarget, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import { retryOnce } from '#platform/exceptions.ts';
 import type { Clock, Log, Random, Store } from '#platform/ports.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
-import type { Part } from '#agent/core/part.ts';
-import type { StoreReading } from '#agent/store/desired.ts';
+import type { Part, StoreReading } from '#agent/core/part.ts';
 
 /** How long the first table waits for the instances, so that a restart of the agent loses no UDP packet. */
 const firstListMs = 1000;

@@ -1,7 +1,8 @@
 // The marks on this node's copies of volumes: one file for each.
 // Guarantees: a mark is on the disk before `set` resolves. A damaged file counts as the mark `outdated`.
 import { type MarkState, markStates } from '#model/volumes/orders.ts';
-import { markName, type MarkViews } from '#plan/volumes/marks.ts';
+import { markName } from '#plan/volumes/marks.ts';
+import type { MarkViews } from '#plan/core/node/snapshot.ts';
 import type { Files } from '#platform/ports.ts';
 
 export interface Mark {

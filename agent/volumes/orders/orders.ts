@@ -9,14 +9,15 @@ import { sameJson } from '#model/core/json.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { type OrderStatus, statusOfStep } from '#model/volumes/orders.ts';
 import { instancesUsing } from '#plan/apps/instances/local-instances.ts';
-import { markName, type MarkViews } from '#plan/volumes/marks.ts';
+import { markName } from '#plan/volumes/marks.ts';
+import type { MarkViews, CopyIds } from '#plan/core/node/snapshot.ts';
 import type { Clock, KeyValue, Log } from '#platform/ports.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { isSameApp } from '#plan/backups/dumps.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
 import { OwnReport, type OwnReportOptions } from '#agent/core/own-report.ts';
-import { type FindCopy, requireCopies } from '#agent/volumes/copy-ids.ts';
-import type { CopyIds } from '#plan/volumes/copy-ids.ts';
+import type { FindCopy } from '#agent/core/interfaces.ts';
+import { requireCopies } from '#agent/volumes/copy-ids.ts';
 import type { OrderHandlers, OrderTools, Progress } from './handler.ts';
 import { oncePer } from '#model/core/once-per.ts';
 

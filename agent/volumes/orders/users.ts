@@ -2,7 +2,7 @@
 // Guarantees: asks the kernel, so it also finds the containers of other engines. The agent itself does not count.
 import { readdir, readFile, readlink, stat } from 'node:fs/promises';
 import { join, relative } from 'node:path';
-import { isWithin } from '#plan/grants/host-access.ts';
+import { isWithin } from '#model/core/path.ts';
 import { runTool } from '#platform/system/exec.ts';
 
 interface Mount {

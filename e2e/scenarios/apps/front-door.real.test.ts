@@ -5,7 +5,7 @@ import { get, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
 import type { Node } from '#model/core/generated.ts';
-import type { Finding } from '#plan/explain/doctor/finding.ts';
+import type { Finding } from '#plan/core/finding.ts';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import {
   apply,

@@ -1,7 +1,7 @@
 // Backups, restores and lost machines of the service `notes`. data.ts has the laws.
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
-import { createContext } from '#plan/core/cluster/context.ts';
+import { createContext } from '#plan/placement/context.ts';
 import { emptyMemory } from '#plan/core/cluster/snapshot.ts';
 import { hasEnded, movesOf } from '#plan/volumes/move-record.ts';
 import { requestRestore } from '#plan/moves/restore-request.ts';

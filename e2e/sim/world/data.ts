@@ -5,7 +5,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Volume, VolumeOrder } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { Clock } from '#platform/ports.ts';
-import type { FindCopy } from '#agent/volumes/copy-ids.ts';
+import type { FindCopy } from '#agent/core/interfaces.ts';
 import { anyCopy } from '#plan/volumes/copy-ids.ts';
 
 /** What the data needs of a node. */

@@ -1,16 +1,20 @@
 // login URL, logout, and context list|use|delete: chooses the cluster whose API commands use.
 import type { Command } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/core/errors.ts';
-import { chooseApi, currentContext, deleteLogin, direct, listContexts, readLogin, saveLogin, useContext } from '#cli/api/logins.ts';
-import type { Context } from '#cli/core/context.ts';
-import type { Environment, GlobalFlags } from '#cli/core/options.ts';
+import {
+  chooseApi,
+  currentContext,
+  deleteLogin,
+  direct,
+  listContexts,
+  type LoginHost,
+  readLogin,
+  saveLogin,
+  useContext,
+} from '#cli/api/logins.ts';
+import type { GlobalFlags } from '#cli/core/options.ts';
 import { printResult } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
-
-export interface LoginHost extends Pick<Context, 'signal' | 'terminal'> {
-  env: Environment;
-  stdin: () => Promise<Uint8Array>;
-}
 
 /** `ran` gets the exit code. */
 export function addLoginCommands(program: Command<[], GlobalFlags>, host: LoginHost, ran: (code: number) => void): void {

@@ -2,7 +2,7 @@
 import { type DeviceLogin, type DeviceSession, type LoginMethods, loginPaths } from '#api/people-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { systemClock } from '#platform/time/clock.ts';
-import type { LoginHost } from '#cli/access/login.ts';
+import type { LoginHost } from './logins.ts';
 import { visible } from '#platform/terminal.ts';
 import type { Connection } from './connection.ts';
 

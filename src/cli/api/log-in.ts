@@ -8,10 +8,9 @@ import { parseSecret } from '#plan/access/credentials.ts';
 import { confirm } from '#cli/output/host-access.ts';
 import { type GlobalFlags, resolveSettings, timeoutOf } from '#cli/core/options.ts';
 import { visible } from '#platform/terminal.ts';
-import type { LoginHost } from '#cli/access/login.ts';
+import { type LoginHost, type Credential, findLogin, type Login, saveLogin, useContext } from './logins.ts';
 import { Connection, readText } from './connection.ts';
 import { logInByDevice } from './device-login.ts';
-import { type Credential, findLogin, type Login, saveLogin, useContext } from './logins.ts';
 import { completeLogin, namedCa, parseApiUrl, parseToken } from './open.ts';
 
 export type LoginFlags = GlobalFlags & { tokenFile?: string; caFingerprint?: string };

@@ -1,6 +1,7 @@
 // The logins of this user, as named contexts, and the choice between one of them and direct access to the store.
 // Guarantees: only this user can read their files.
 import { dirname, join } from 'node:path';
+import type { Context } from '#cli/core/context.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { type Environment, type GlobalFlags, ownConfigFile, resolveSettings } from '#cli/core/options.ts';
@@ -96,4 +97,9 @@ export async function refuseOtherCluster(flags: GlobalFlags, env: Environment): 
   throw new PhotonError('invalid_argument', `this command needs direct access to the store, and ${used} leads to an API`, {
     next: `Run it on a machine of the control plane, or with credentials for the store: --context ${direct} --config FILE`,
   });
+}
+
+export interface LoginHost extends Pick<Context, 'signal' | 'terminal'> {
+  env: Environment;
+  stdin: () => Promise<Uint8Array>;
 }

@@ -6,7 +6,7 @@ import { forEverMs } from '#ops/jobs/runs.ts';
 import type { Wait } from '#ops/store/wait-rows.ts';
 import { showWait } from '#cli/output/wait.ts';
 import type { ListedServer } from '#ops/databases/servers.ts';
-import type { MessageEvent } from '#ops/stacks/events.ts';
+import type { MessageEvent } from '#ops/core/stream.ts';
 import { parseImage } from '#plan/databases/engines.ts';
 import { type Action, onService, positiveNumber, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';

@@ -8,7 +8,7 @@ import { putAs, settle } from '#ops/testing/context.ts';
 import { vaultOf } from '#ops/testing/secrets.ts';
 import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
-import { specOf } from '#plan/apps/services/assignments.ts';
+import { specOf } from '#plan/apps/rollouts/spec.ts';
 import type { TestContext } from '#cli/testing/context.ts';
 import { answering, cluster, deployerOf, expect, run } from '#cli/testing/people.ts';
 

@@ -10,7 +10,7 @@ import { archiveRoot, largestArchive, singleFile } from '#api/agent-protocol.ts'
 import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { LocalDirectories } from '#ops/stacks/directories.ts';
-import { isWithin } from '#plan/grants/host-access.ts';
+import { isWithin } from '#model/core/path.ts';
 import { ApiMismatch } from '#plan/apps/instances/engine-api.ts';
 import { askEngine } from '#platform/system/engine-request.ts';
 import { unmountedDiskOf } from '#platform/system/fstab.ts';

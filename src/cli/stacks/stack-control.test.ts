@@ -12,7 +12,7 @@ import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
 import { lineAt, MemoryAgents } from '#ops/testing/agents.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
-import { specOf } from '#plan/apps/services/assignments.ts';
+import { specOf } from '#plan/apps/rollouts/spec.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'photoncloud-verbs-'));
 after(() => rmSync(directory, { recursive: true }));

@@ -1,7 +1,7 @@
 // stack stop|start|restart|rollback|logs|env: the verbs of Docker Compose for a stack, or for some of its services.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
-import type { MessageEvent } from '#ops/stacks/events.ts';
+import type { MessageEvent } from '#ops/core/stream.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { type Action, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';

@@ -8,7 +8,7 @@ import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import { etcdPaths, installPaths, installPorts, type UnitProgram, unitPrograms } from '#model/install/installation.ts';
 import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import { commitAudited } from '#ops/store/audited-commit.ts';
-import type { Trouble } from '#plan/explain/doctor/finding.ts';
+import type { Trouble } from '#plan/core/finding.ts';
 import { clientUrl, type ControllerFile, controllerFileFor, passphraseFile } from '#plan/install/control-plane.ts';
 import { failure } from '#plan/install/machine.ts';
 import { storeFiles } from '#plan/store/store-tls.ts';

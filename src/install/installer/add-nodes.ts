@@ -8,7 +8,7 @@ import { findJoinTarget, type NewNodeOptions, refuseIgnoredOptions } from '#ops/
 import { createToken, revokeToken } from '#ops/nodes/tokens.ts';
 import { readMeta } from '#ops/network/meta.ts';
 import { entryOf, listKind } from '#ops/store/read.ts';
-import type { Trouble } from '#plan/explain/doctor/finding.ts';
+import type { Trouble } from '#plan/core/finding.ts';
 import {
   describeScript,
   nodeOfRemote,

@@ -18,7 +18,7 @@ import { validateRecord } from '#model/validation/validate.ts';
 import { describeProblem } from '#model/core/problem.ts';
 import type { CreatedToken } from '#ops/nodes/tokens.ts';
 import { recoveryFileIn } from '#pki/ca/recovery-file.ts';
-import type { Finding, Trouble } from '#plan/explain/doctor/finding.ts';
+import type { Finding, Trouble } from '#plan/core/finding.ts';
 import { isKeyFile } from '#plan/install/files.ts';
 import type { ClusterFiles, MachineFacts } from '#plan/install/facts.ts';
 import { type CreationFlags, hasCreationFlags, refuseInstallFlags } from '#plan/install/flags.ts';

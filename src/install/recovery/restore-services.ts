@@ -17,7 +17,7 @@ import { readSnapshot } from '#ops/store/snapshot.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import { type Row, type Rows, waitRows } from '#ops/store/wait-rows.ts';
 import { serviceRows } from '#ops/apps/wait/services.ts';
-import { createContext } from '#plan/core/cluster/context.ts';
+import { createContext } from '#plan/placement/context.ts';
 import { isFaulty, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
 import {

@@ -15,3 +15,8 @@ export function isRuntimePath(target: string): boolean {
   const path = `${normalizePath(target)}/`;
   return /^\/(dev|proc|sys)\//.test(path) && !path.startsWith('/dev/shm/');
 }
+
+/** Whether a path is a directory or below it. Both are normalized. */
+export function isWithin(path: string, directory: string): boolean {
+  return path === directory || path.startsWith(directory === '/' ? '/' : `${directory}/`);
+}

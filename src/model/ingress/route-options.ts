@@ -44,3 +44,5 @@ export function protectedBelow<T extends PlacedRoute>({ host, path = '/' }: Plac
       [other.host, wildcardOf(other.host)].includes(host),
   );
 }
+
+export type ForwardAuth = NonNullable<RouteOptions['forward_auth']>;

@@ -1,5 +1,5 @@
 // The two kinds of routes: those with a host, which Caddy serves, and TCP and UDP routes, which the sidecar serves.
-import type { Service, StreamRoute } from '#model/core/generated.ts';
+import type { IngressTable, Service, StreamRoute } from '#model/core/generated.ts';
 
 type Route = NonNullable<Service['routes']>[number];
 type HttpRoute = Route & { host: string };
@@ -37,4 +37,12 @@ export function placeOfStream({ listen, protocol }: Pick<Stream, 'listen' | 'pro
 /** Such as `example.com/shop` or `:5432/tcp`. */
 export function routeText({ host, listen, path = '/', protocol = 'tcp' }: Route): string {
   return listen === undefined ? `${host}${path}` : `:${streamName({ listen, protocol })}`;
+}
+
+export const ingressRole = 'ingress';
+
+/** Returns the addresses at which Caddy listens. Without a route it leaves its ports to apps. */
+export function caddyAddressesOf(table: IngressTable, { listen }: { listen: readonly string[] }): string[] {
+  if (table.routes.length === 0 && !table.dashboard) return [];
+  return table.listen.length > 0 ? table.listen : [...listen];
 }

@@ -1,4 +1,5 @@
 // Rules for the name, the networks and the aliases of a service in a stack.
+import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import type { Refuse } from '#model/core/problem.ts';
 
@@ -8,4 +9,12 @@ export function checkStack({ aliases, name, networks, stack }: Service, refuse: 
     refuse('$.name', name, 'stack', `must start with ${stack}-, because the service belongs to the stack ${stack}; found ${name}`);
   if (aliases && stack === undefined)
     refuse('$.aliases', aliases, 'stack', 'are for the services of the same stack; set stack, or leave them out');
+}
+
+/** Throws `invalid_argument`. */
+export function checkStackName(name: string): void {
+  if (/^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$/.test(name)) return;
+  throw new PhotonError('invalid_argument', `${JSON.stringify(name)} is not the name of a stack`, {
+    expected: 'up to 40 lower-case letters, digits and hyphens, such as immich',
+  });
 }

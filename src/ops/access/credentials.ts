@@ -8,7 +8,7 @@ import type { RoleBinding } from '#plan/access/person.ts';
 import type { Credentials } from '#store/access/credentials.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readOne } from '#ops/store/read.ts';
-import { checkStackName } from '#ops/stacks/convert.ts';
+import { checkStackName } from '#model/stacks/rules.ts';
 import { listHostCertificates } from '#ops/ingress/tls.ts';
 
 /** The context of operations on credentials. */

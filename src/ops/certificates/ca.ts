@@ -14,7 +14,7 @@ import { entryOf, listKind } from '#ops/store/read.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { type GenerationFacts, recordsOf } from '#pki/ca/authority-record.ts';
 import { evaluateRotation, type Rotation } from '#plan/certificates/ca-rotation.ts';
-import { createContext } from '#plan/core/cluster/context.ts';
+import { createContext } from '#plan/placement/context.ts';
 import { type AuthorityRecord, caAuditEntries, isRotating, nextCa, signingCa, withGeneration } from '#plan/certificates/ca-record.ts';
 import type { Write } from '#store/commit.ts';
 

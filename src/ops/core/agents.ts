@@ -5,7 +5,7 @@ import type { TunnelRequest } from '#api/tunnel-protocol.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
 import type { OpContext } from './context.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
-import type { OsFacts } from '#plan/explain/doctor/os.ts';
+import type { OsFacts } from '#plan/reboots/os.ts';
 import type { PathFacts } from '#plan/explain/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/explain/usage/calls.ts';
 import type { History } from '#plan/explain/usage/history.ts';

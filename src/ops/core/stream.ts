@@ -83,3 +83,9 @@ export async function withMirror<R>(
     mirror.close();
   }
 }
+
+/** `warning`: a problem that the operator may have to fix. `note`: a fact or a next step. */
+export interface MessageEvent {
+  type: 'warning' | 'note';
+  message: string;
+}

@@ -6,7 +6,7 @@ import { planChanges, writeChanges } from '#ops/write/write.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
 import type { Written } from '#ops/store/written.ts';
-import type { MessageEvent } from '#ops/stacks/events.ts';
+import type { MessageEvent } from '#ops/core/stream.ts';
 import { type Rows, waitRows } from '#ops/store/wait-rows.ts';
 
 export type Steps<Result> = AsyncGenerator<MessageEvent, Result>;

@@ -10,7 +10,7 @@ import { changeRecord, validated, writeNamed } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
 import { checkExists, entryOf, listKind, notFound, readOne } from '#ops/store/read.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
-import type { MessageEvent } from '#ops/stacks/events.ts';
+import type { MessageEvent } from '#ops/core/stream.ts';
 
 export interface NewAlertChannel {
   name: string;

@@ -1,7 +1,7 @@
 // Reads an overview of the cluster, and its problems.
 import type { ClusterMeta, WaitingMachine } from '#model/core/generated.ts';
 import { clusterPrefix, keyOf, leaderKey, parseKey } from '#model/core/keys.ts';
-import { isKnown } from '#plan/explain/doctor/finding.ts';
+import { isKnown } from '#plan/core/finding.ts';
 import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/problem.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { type ClusterStatus, summarizeCluster } from '#plan/explain/status/status.ts';

@@ -4,7 +4,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { planCluster } from '#plan/loops/cluster/cluster.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { isKnown } from '#plan/explain/doctor/finding.ts';
+import { isKnown } from '#plan/core/finding.ts';
 import { deniedCalls } from '#plan/explain/why/denied-calls.ts';
 import { hostCertificates } from '#plan/explain/why/https.ts';
 import type { Explanation, WhySubject } from '#plan/explain/why/parts.ts';

@@ -6,7 +6,7 @@ import { isRegistryHost, loginId, loginIn, passwordProblem, type RegistryPasswor
 import type { OpContext } from '#ops/core/context.ts';
 import { checkExists, entryOf, listKind, readOne } from '#ops/store/read.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
-import { checkStackName } from '#ops/stacks/convert.ts';
+import { checkStackName } from '#model/stacks/rules.ts';
 
 /** Without a stack, the login holds for all services. */
 export interface LoginName {

@@ -5,7 +5,7 @@ import type { Move, Volume } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { revertCommand } from '#model/core/commands.ts';
-import { createContext } from '#plan/core/cluster/context.ts';
+import { createContext } from '#plan/placement/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { overlaps } from '#plan/volumes/holds.ts';
 import { groupOf, obstacleOf } from '#plan/moves/group.ts';

@@ -16,7 +16,7 @@ import { readSnapshot } from '#ops/store/snapshot.ts';
 import { undoRollout, undoTarget, withRevision } from '#ops/apps/rollouts.ts';
 import { checkVersions, readVersions } from '#ops/write/secret-versions.ts';
 import { type Wait, waitRows } from '#ops/store/wait-rows.ts';
-import { createContext } from '#plan/core/cluster/context.ts';
+import { createContext } from '#plan/placement/context.ts';
 import { recordedRevisions } from '#plan/apps/rollouts/requested-revision.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/move-record.ts';

@@ -18,7 +18,7 @@ import { isOneOff } from '#plan/jobs/one-off.ts';
 import { rollbackTargets } from '#plan/stacks/rollback.ts';
 import { servicesNamed } from '#plan/stacks/short-names.ts';
 import { withStoppedDependencies } from '#plan/stacks/start.ts';
-import type { MessageEvent } from './events.ts';
+import type { MessageEvent } from '#ops/core/stream.ts';
 import { findStack } from './records.ts';
 
 /** A stack, or some of its services. */

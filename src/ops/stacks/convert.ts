@@ -7,13 +7,15 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { MTLSPolicy, Service } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
 import { scopeOf, secretCommand } from '#model/secrets/secrets.ts';
+import { checkStackName } from '#model/stacks/rules.ts';
 import { checkCount } from '#ops/write/admission.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { parse } from '#ops/write/parsers.ts';
 import { documentOf } from '#ops/store/read.ts';
 import { builtImagesOf, withBuiltImage } from '#plan/stacks/built-images.ts';
 import type { Existing } from '#plan/stacks/existing.ts';
-import type { FindingEvent, MessageEvent } from './events.ts';
+import type { FindingEvent } from './events.ts';
+import type { MessageEvent } from '#ops/core/stream.ts';
 
 /** The input of `convertBundle`. */
 export interface ConvertInput {
@@ -66,14 +68,6 @@ function volumesByImage(bundle: ComposeBundle, images: readonly string[], runnin
     keptBy,
   });
   return new Map(images.map((image) => [image, of(image)]));
-}
-
-/** Throws `invalid_argument`. */
-export function checkStackName(name: string): void {
-  if (/^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$/.test(name)) return;
-  throw new PhotonError('invalid_argument', `${JSON.stringify(name)} is not the name of a stack`, {
-    expected: 'up to 40 lower-case letters, digits and hyphens, such as immich',
-  });
 }
 
 /**

@@ -12,9 +12,9 @@ import { nameOf } from '#ops/store/kinds.ts';
 import { entryOf, listKind } from '#ops/store/read.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
-import { isWithin } from '#plan/grants/host-access.ts';
+import { isWithin } from '#model/core/path.ts';
 import { decidePlace, newlyGranted, nodesFor, type Place, type PlaceFacts, type RelativePath, withContent } from '#plan/stacks/places.ts';
-import type { MessageEvent } from './events.ts';
+import type { MessageEvent } from '#ops/core/stream.ts';
 
 /** The directories and files of the machine with the compose files, by absolute path. */
 export interface LocalDirectories {

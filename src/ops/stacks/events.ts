@@ -1,14 +1,9 @@
 // The progress of operations on stacks.
 import type { Finding } from '#compose/file/findings.ts';
+import type { MessageEvent } from '#ops/core/stream.ts';
 import type { ImageEvent } from '#ops/images/push.ts';
 import type { PlannedChange } from '#ops/write/change.ts';
 import type { Written } from '#ops/store/written.ts';
-
-/** `warning`: a problem that the operator may have to fix. `note`: a fact or a next step. */
-export interface MessageEvent {
-  type: 'warning' | 'note';
-  message: string;
-}
 
 /** What became of a key of a compose file. */
 export interface FindingEvent extends Finding {

@@ -2,7 +2,7 @@
 import type { Service } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { entryOf, listKind } from '#ops/store/read.ts';
-import type { MessageEvent } from './events.ts';
+import type { MessageEvent } from '#ops/core/stream.ts';
 import { findStack, servicesByStack } from './records.ts';
 import { readStates, type ServiceState } from './state.ts';
 

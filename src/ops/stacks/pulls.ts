@@ -10,7 +10,7 @@ import { workloadOfService } from '#plan/grants/grants.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceTag } from '#plan/secrets/logins.ts';
 import { decidePull, type PullFacts, type PullPolicy, registryTagOf, tagToAsk } from '#plan/stacks/pulls.ts';
-import type { MessageEvent } from './events.ts';
+import type { MessageEvent } from '#ops/core/stream.ts';
 
 /** The input of `planPulls`. */
 export interface PullInput {

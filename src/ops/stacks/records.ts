@@ -4,7 +4,7 @@ import type { MTLSPolicy, Service } from '#model/core/generated.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { checkExists, entryOf, type Found, idsOfFound, listKind } from '#ops/store/read.ts';
-import type { MessageEvent } from './events.ts';
+import type { MessageEvent } from '#ops/core/stream.ts';
 
 /** The valid records of one stack. */
 export interface StackRecords {

@@ -18,7 +18,7 @@ import { recordOfSecret } from '#ops/secrets/change.ts';
 import { type Secrets, type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { keepsData } from '#plan/secrets/users.ts';
 import { findUsers } from '#store/secrets/uses.ts';
-import type { MessageEvent } from './events.ts';
+import type { MessageEvent } from '#ops/core/stream.ts';
 
 /** A value, and the version that it has or will get. */
 export type PlannedSecret = SecretContent & SecretVersionId;

@@ -1,6 +1,6 @@
 // Writes the operator's changes together with their audit records.
 import { PhotonError } from '#model/core/errors.ts';
-import type { Act } from '#store/audit/chain.ts';
+import type { Act } from '#plan/core/cluster/actions.ts';
 import { isObject } from '#model/core/json.ts';
 import { parseKey } from '#model/core/keys.ts';
 import { auditedChanges } from '#plan/access/audit/record-changes.ts';

@@ -1,5 +1,5 @@
 // Asks the store about itself, if the caller of an operation can.
-import type { Known } from '#plan/explain/doctor/finding.ts';
+import type { Known } from '#plan/core/finding.ts';
 import type { OpContext, StoreInspector } from '#ops/core/context.ts';
 import { known } from './known.ts';
 

@@ -1,6 +1,6 @@
 // Collects facts for doctor, or the reason why this user can't read them.
 import { asPhotonError } from '#model/core/errors.ts';
-import type { Known, Unknown } from '#plan/explain/doctor/finding.ts';
+import type { Known, Unknown } from '#plan/core/finding.ts';
 
 /** The result of `ask`, or why it failed. Throws internal errors. */
 export async function known<T>(ask: () => Promise<T> | T): Promise<Known<T>> {

@@ -7,7 +7,7 @@ import { keyOf } from '#model/core/keys.ts';
 import type { Agents, PlacedInstance } from '#ops/core/agents.ts';
 import type { ImagesContext } from '#ops/images/push.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import type { OsFacts } from '#plan/explain/doctor/os.ts';
+import type { OsFacts } from '#plan/reboots/os.ts';
 import type { PathFacts } from '#plan/explain/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/explain/usage/calls.ts';
 import { type History, usageByService } from '#plan/explain/usage/history.ts';

@@ -5,7 +5,7 @@ import { entryOf, idsOfFound, listKind } from '#ops/store/read.ts';
 import { collect, putAs, type TestOpContext } from './context.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
-import { createContext } from '#plan/core/cluster/context.ts';
+import { createContext } from '#plan/placement/context.ts';
 import { emptyMemory } from '#plan/core/cluster/snapshot.ts';
 import { advanceDatabaseChanges } from '#plan/databases/advance.ts';
 import { commit } from '#store/commit.ts';

@@ -9,7 +9,8 @@ import type { OpContext } from '#ops/core/context.ts';
 import { isOver } from '#plan/jobs/progress.ts';
 import { entryOf, type Found, listKind } from '#ops/store/read.ts';
 import { testWrite } from '#ops/store/write-access.ts';
-import { grantsDuring, type InUse, type OthersSecret, type Requested, reservedAfter } from '#plan/apps/services/grant-changes.ts';
+import { grantsDuring, type InUse, type Requested, reservedAfter } from '#plan/apps/services/grant-changes.ts';
+import type { OthersSecret } from '#plan/grants/describe-access.ts';
 import { type Reserved, reservedBy } from '#plan/grants/reserved.ts';
 import { secretsOf } from '#plan/secrets/used.ts';
 

@@ -1,7 +1,8 @@
 // The host access that a change asks for, and the operator's answer.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
-import type { GrantTerms, OthersSecret } from '#plan/apps/services/grant-changes.ts';
+import type { GrantTerms } from '#plan/apps/services/grant-changes.ts';
+import type { OthersSecret } from '#plan/grants/describe-access.ts';
 
 /** The answer of an operator; part of the input of each operation that writes a service or registers an instance. */
 export interface Consent {

@@ -8,7 +8,7 @@ import { clusterIn, leaderKey, parseKey, reportsPrefix } from '#model/core/keys.
 import type { AnyRecord } from '#model/core/kinds.ts';
 import { type SecretId, stackOfScope } from '#model/secrets/secrets.ts';
 import { isInstanceIdOf } from '#plan/apps/instances/instance-views.ts';
-import { secretRefusal } from '#plan/secrets/used.ts';
+import { secretRefusal } from './secrets.ts';
 import { isAllowed, type PersonRole, roleToWrite, storeRoles } from './access-roles.ts';
 import { type ApiFunction, roleForFunction } from './api-access.ts';
 import type { OperationRule } from '#model/access/operation-rules.ts';

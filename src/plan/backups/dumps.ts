@@ -3,7 +3,7 @@
 import { sameJson } from '#model/core/json.ts';
 import type { Assignment, Run, VolumeOrder } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
-import { referenceOf } from '#plan/images/reference.ts';
+import type { DatabaseKind } from '#plan/volumes/databases.ts';
 import { mongo } from './scripts/mongo.ts';
 import { mysql } from './scripts/mysql.ts';
 import { postgres } from './scripts/postgres.ts';
@@ -12,9 +12,6 @@ import { redis } from './scripts/redis.ts';
 export type OrderApp = NonNullable<VolumeOrder['app']>;
 
 const scripts = { postgres, mysql, mongo, redis };
-
-/** A kind of database server. `mysql` includes MariaDB, and `redis` Valkey. */
-export type DatabaseKind = keyof typeof scripts;
 
 export const databaseKinds = Object.keys(scripts) as DatabaseKind[];
 
@@ -35,25 +32,6 @@ export function kindOfDirectory(names: readonly string[]): DatabaseKind | undefi
 
 /** Whether a data directory has a file that only a running PostgreSQL or InnoDB keeps there. */
 export const isInUse = (names: readonly string[]): boolean => names.includes('postmaster.pid') || names.includes('ibtmp1');
-
-/** By the path of the image in any registry. A new server has no files yet, and Redis may never have any. */
-const officialImages = new Map<string, DatabaseKind>(
-  Object.entries({
-    postgres: 'postgres',
-    'pgvector/pgvector': 'postgres',
-    'postgis/postgis': 'postgres',
-    mariadb: 'mysql',
-    mysql: 'mysql',
-    mongo: 'mongo',
-    redis: 'redis',
-    'valkey/valkey': 'redis',
-  } as const),
-);
-
-/** Returns the kind of database of an official image. */
-export function kindOfImage({ image = '' }: Pick<Run, 'image'> = {}): DatabaseKind | undefined {
-  return officialImages.get(referenceOf(image).path.replace(/^(.*\/)?library\//, ''));
-}
 
 function optionOf({ args = [], command = [] }: Run, names: RegExp, value: RegExp): string | undefined {
   return new RegExp(` (?:${names.source})[ =](${value.source})`).exec(` ${[...command, ...args].join(' ')}`)?.[1];

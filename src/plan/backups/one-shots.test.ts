@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Run } from '#model/core/generated.ts';
-import { appOf, kindOfImage, loadOf } from './dumps.ts';
+import { appOf, loadOf } from './dumps.ts';
+import { kindOfImage } from '#plan/volumes/databases.ts';
 import { appSpecOf, besideApp, configuredFilesOf, forLoad, loadedFilesOf, snapshotPathOf } from './one-shots.ts';
 
 function parts(run: Run) {

@@ -3,9 +3,9 @@
 // A load has no network, and can write to no volume of the app.
 import { capabilitiesOf, containerOptionsOf, dockerCapabilities, resolveRun } from '#model/apps/run.ts';
 import { sha256Hex } from '#model/core/digest.ts';
-import { normalizePath } from '#model/core/path.ts';
-import { isWithin } from '#plan/grants/host-access.ts';
-import { type DatabaseKind, dataDirectoryOf, dumpMount, initDirectory, loadedPatternsOf, type OrderApp, type Work } from './dumps.ts';
+import { isWithin, normalizePath } from '#model/core/path.ts';
+import { dataDirectoryOf, dumpMount, initDirectory, loadedPatternsOf, type OrderApp, type Work } from './dumps.ts';
+import type { DatabaseKind } from '#plan/volumes/databases.ts';
 import { unitSecretsOf } from '#plan/secrets/contents.ts';
 import type { Unit, UnitSpec } from '#plan/core/unit.ts';
 import { joinedResolvConfOf } from '#plan/network/names/resolv-conf.ts';

@@ -7,7 +7,8 @@ import type { Backup, BackupRequest, BackupTarget, VolumeOrder } from '#model/co
 import { sameJson } from '#model/core/json.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
-import { planAction, type PlanContext, remove } from '#plan/core/cluster/context.ts';
+import { planAction, remove } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import { entriesOf, type Schedule } from '#plan/core/cluster/snapshot.ts';
 import { backupBeforeUpdate } from '#plan/apps/rollouts/requested-revision.ts';
 import { expectedOn } from '#plan/volumes/copies.ts';

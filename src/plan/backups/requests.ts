@@ -2,7 +2,8 @@
 // Guarantees: a request is answered only by an attempt that started after it, and ends when each of its slots has a result.
 import type { BackupRequest, Volume } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
-import { planAction, type PlanContext, remove, replace } from '#plan/core/cluster/context.ts';
+import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 

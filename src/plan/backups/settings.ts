@@ -5,7 +5,7 @@ import type { ParsedEntry } from '#model/store/entry.ts';
 import type { BackupSettings, BackupTarget, ClusterMeta, Service } from '#model/core/generated.ts';
 import type { Schedule } from '#plan/core/cluster/snapshot.ts';
 import { recordsOf } from '#plan/core/entries.ts';
-import { kindOfImage } from './dumps.ts';
+import { kindOfImage } from '#plan/volumes/databases.ts';
 import { isRemote } from './repository.ts';
 
 /** What the settings depend on, besides the service. */

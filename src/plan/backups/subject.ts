@@ -9,11 +9,12 @@ import { withVersionsOf } from '#model/secrets/secrets.ts';
 import { isImageVolume } from '#model/volumes/slot-volumes.ts';
 import { workloadOfAssignment } from '#plan/grants/grants.ts';
 import { hostAccessOf } from '#plan/grants/host-access.ts';
-import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import { grantWait, startWait } from '#plan/apps/services/grants.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { holdOn } from '#plan/volumes/holds.ts';
-import { appOf, kindOfImage, type OrderApp } from './dumps.ts';
+import { appOf, type OrderApp } from './dumps.ts';
+import { kindOfImage } from '#plan/volumes/databases.ts';
 import { coverageOf, type EffectiveBackup, type SettingsTables } from './settings.ts';
 
 export interface Subject {

@@ -2,7 +2,7 @@
 import { dataVolumes, isMachineFile } from '#model/volumes/mounts.ts';
 import type { Service, Volume } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
-import { marker } from '#plan/databases/records.ts';
+import { marker } from '#model/databases/marker.ts';
 import { copiesOf, databaseSuffix } from '#plan/volumes/copy-ids.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';

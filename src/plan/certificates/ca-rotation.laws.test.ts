@@ -7,7 +7,7 @@ import type { CertificateAuthorities, CertificateBinding } from '#model/core/gen
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { type AuthorityRecord, isRotating, signingCa, trustedRoots, withGeneration } from './ca-record.ts';
 import { evaluateRotation } from './ca-rotation.ts';
-import { createContext } from '#plan/core/cluster/context.ts';
+import { createContext } from '#plan/placement/context.ts';
 import { clusterId, ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 const lifetimeMs = 120_000;

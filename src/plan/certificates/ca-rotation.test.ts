@@ -4,7 +4,7 @@ import type { CertificateAuthorities } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { type AuthorityRecord, withGeneration } from './ca-record.ts';
 import { evaluateRotation } from './ca-rotation.ts';
-import { createContext } from '#plan/core/cluster/context.ts';
+import { createContext } from '#plan/placement/context.ts';
 import { eventsOfFindings, findingsOf } from '#plan/loops/cluster/events.ts';
 import { clusterId, ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
 

@@ -6,12 +6,12 @@
 import type { CertificateAuthorities, Controller } from '#model/core/generated.ts';
 import { explain, type Explained, explainReason } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
-import type { Act } from '#plan/access/audit/chain.ts';
+import type { Act } from '#plan/core/cluster/actions.ts';
 import { type AuthorityRecord, caAuditEntries, isIssuing, nextCa, signingCa, trustedRoots } from './ca-record.ts';
 import { backdateMs, type NamedCertificate } from './lifetime.ts';
 import { refusedFrom } from './revocation.ts';
 import { confirmedNowMs } from '#plan/nodes/clock-skew.ts';
-import { type PlanContext, replace } from '#plan/core/cluster/context.ts';
+import { type CoreContext, replace } from '#plan/core/cluster/context.ts';
 import { invalidReason } from '#plan/core/cluster/status.ts';
 import { nodesOf } from './revoke-orphaned.ts';
 
@@ -45,7 +45,7 @@ export interface RotationOptions {
 const settledMs = 60_000;
 
 /** Adds the next step of a CA rotation to the plan, or what that step waits for. */
-export function planAuthorities(context: PlanContext): void {
+export function planAuthorities(context: CoreContext): void {
   const { authorities, invalid } = context.snapshot.tables;
   const broken = invalid.get(context.key('ca'));
   if (broken) {
@@ -68,7 +68,7 @@ export function planAuthorities(context: PlanContext): void {
 }
 
 /** The current rotation; undefined if there is none. */
-export function evaluateRotation(context: PlanContext, options: RotationOptions = {}): Rotation | undefined {
+export function evaluateRotation(context: CoreContext, options: RotationOptions = {}): Rotation | undefined {
   const record = context.snapshot.tables.authorities?.record;
   const next = record && nextCa(record);
   if (!record) return undefined;
@@ -90,7 +90,7 @@ function withState(
 
 // ---------------------------------------------------------------- trust
 
-function evaluateTrust(context: PlanContext, record: CertificateAuthorities, next: AuthorityRecord, { finish }: RotationOptions): Rotation {
+function evaluateTrust(context: CoreContext, record: CertificateAuthorities, next: AuthorityRecord, { finish }: RotationOptions): Rotation {
   const previous = record.authorities
     .filter((authority) => isIssuing(authority) && authority.state === 'signing')
     .map(({ ca_id }) => ca_id);
@@ -110,7 +110,7 @@ function evaluateTrust(context: PlanContext, record: CertificateAuthorities, nex
 }
 
 /** Signing controllers that do not have the key of this CA. */
-function withoutKey({ snapshot }: PlanContext, caId: string): Waiting[] {
+function withoutKey({ snapshot }: CoreContext, caId: string): Waiting[] {
   const signing = [...snapshot.tables.controllers.values()].map(({ record }) => record).filter(({ ca_ids }) => ca_ids.length > 0);
   if (signing.length === 0) return [{ who: 'controller', ...explain('ca_signer_missing') }];
   return signing
@@ -121,7 +121,7 @@ function withoutKey({ snapshot }: PlanContext, caId: string): Waiting[] {
 }
 
 /** A problem with the store's TLS that any controller reports. */
-function byStore({ snapshot }: PlanContext, problem: (store: NonNullable<Controller['store']>) => Explained | undefined): Waiting[] {
+function byStore({ snapshot }: CoreContext, problem: (store: NonNullable<Controller['store']>) => Explained | undefined): Waiting[] {
   for (const { record } of snapshot.tables.controllers.values()) {
     const found = record.store && problem(record.store);
     if (found) return [{ who: 'store', ...found }];
@@ -129,7 +129,7 @@ function byStore({ snapshot }: PlanContext, problem: (store: NonNullable<Control
   return [];
 }
 
-function withoutTrust({ invalid, nodes }: PlanContext, rootId: string, finish: boolean): Waiting[] {
+function withoutTrust({ invalid, nodes }: CoreContext, rootId: string, finish: boolean): Waiting[] {
   const waits: Waiting[] = [];
   for (const { id, health, entry } of nodes.known) {
     if (health === 'new' || health === 'failed' || (finish && health !== 'alive')) continue;
@@ -156,7 +156,7 @@ interface Holding {
   isIdle?: boolean;
 }
 
-function evaluateRenewal(context: PlanContext, record: CertificateAuthorities, options: RotationOptions): Rotation | undefined {
+function evaluateRenewal(context: CoreContext, record: CertificateAuthorities, options: RotationOptions): Rotation | undefined {
   const signing = signingCa(record);
   const kept = signing?.root_id;
   const roots = new Set(trustedRoots(record).map(({ ca_id }) => ca_id));
@@ -181,7 +181,7 @@ function evaluateRenewal(context: PlanContext, record: CertificateAuthorities, o
 }
 
 /** Nodes and services with valid certificates of CAs other than `existing`. */
-function inUse(context: PlanContext, existing: ReadonlySet<string>, finish: boolean): Waiting[] {
+function inUse(context: CoreContext, existing: ReadonlySet<string>, finish: boolean): Waiting[] {
   const { tables } = context.snapshot;
   const nowMs = confirmedNowMs(context.snapshot);
   const isOld = ({ ca_id }: NamedCertificate): boolean => !existing.has(ca_id);
@@ -207,7 +207,7 @@ function inUse(context: PlanContext, existing: ReadonlySet<string>, finish: bool
   return waits;
 }
 
-function holdings({ snapshot }: PlanContext): Holding[] {
+function holdings({ snapshot }: CoreContext): Holding[] {
   const { nodeBindings, issued } = snapshot.tables;
   const found: Holding[] = [];
   for (const [nodeId, { record }] of nodeBindings) {

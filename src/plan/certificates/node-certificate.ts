@@ -1,6 +1,6 @@
 // Renews the node's own certificate in time, and explains how to fix a missing or invalid one. Pure.
 // Guarantees: the node keeps its certificate until it has a new one; without a certificate, running apps continue.
-import type { Steps } from '#plan/apps/instances/local-instances.ts';
+import type { Steps } from '#plan/core/node/local-instance.ts';
 import { timestamp } from '#model/core/time.ts';
 import { nodeDeleted } from './revocation.ts';
 import { isReplaceDue, whyReplaced } from './replacement.ts';

@@ -1,7 +1,7 @@
 // Decides which roots this node's programs trust, and which certificates come from a CA that no longer signs. Pure.
 // Guarantees: a root is removed only if the store reports it as retired. A root is reported as trusted only if every sidecar of the node
 // trusts it. Nodes replace certificates of a previous CA at different times, so that they do not all ask at once.
-import type { Steps } from '#plan/apps/instances/local-instances.ts';
+import type { Steps } from '#plan/core/node/local-instance.ts';
 import type { CertificateAuthorities } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { isIssuing, signingCa, trustedRoots } from './ca-record.ts';

@@ -9,7 +9,7 @@ import { findFailedStarts } from '#plan/apps/rollouts/failed-starts.ts';
 import { failureOf, type Progress, progressOf } from '#plan/apps/rollouts/progress.ts';
 import { requestedReplicas } from '#plan/apps/rollouts/request.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
-import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { runProgress } from '#plan/jobs/progress.ts';
 import { newRun } from '#plan/jobs/run.ts';

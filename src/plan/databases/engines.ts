@@ -1,7 +1,7 @@
 // What differs between the official images of database servers: their settings, and the shell scripts that jobs run in them. Pure.
 // Guarantees: no script has a password in an argument list or prints one. Each fails if one of its commands does.
+import { type DatabaseKind, parseServerImage } from '#plan/volumes/databases.ts';
 import type { Run } from '#model/core/generated.ts';
-import type { DatabaseKind } from '#plan/backups/dumps.ts';
 
 export interface Engine {
   port: number;
@@ -112,21 +112,17 @@ exec docker-entrypoint.sh ${name}-server --include /tmp/users`;
   };
 }
 
-/** By the last part of the image's name. */
-const engines: ReadonlyMap<string, Engine> = new Map(
-  Object.entries({
-    postgres,
-    pgvector: postgres,
-    postgis: postgres,
-    mariadb,
-    valkey: keyValueStore('valkey'),
-    redis: keyValueStore('redis'),
-  }),
-);
+const engines = {
+  postgres,
+  pgvector: postgres,
+  postgis: postgres,
+  mariadb,
+  valkey: keyValueStore('valkey'),
+  redis: keyValueStore('redis'),
+};
 
-/** The engine of an image, and the version of its server; undefined if one of them is unknown. pgvector has tags such as `0.8.0-pg17`. */
+/** Returns the engine of an image and the version of its server, or undefined if one of them is unknown. */
 export function parseImage(image: string): { engine: Engine; version: number[] } | undefined {
-  const [, name = '', tag = ''] = /(?:^|\/)([a-z]+):(?:(?:[\d.]+-)?pg)?(\d+(?:\.\d+)*)[^/]*$/.exec(image) ?? [];
-  const engine = engines.get(name);
-  return engine && { engine, version: tag.split('.').map(Number) };
+  const server = parseServerImage(image);
+  return server && { engine: engines[server.name], version: server.version };
 }

@@ -1,10 +1,10 @@
 // Finds the changes after which an app would get an empty database, or none. Pure.
 // Guarantees: no refusal prevents a repair, or names a stack that the user cannot read.
 import { dataVolumes } from '#model/volumes/mounts.ts';
-import type { Backup, Run, Service } from '#model/core/generated.ts';
-import { kindOfImage } from '#plan/backups/dumps.ts';
-import { parseImage } from './engines.ts';
-import { type Database, databasesOn, marker, requestsOf, sqlNameOf, usersOf } from './records.ts';
+import type { Backup, Service } from '#model/core/generated.ts';
+import { commandOf, runsDatabase } from '#plan/volumes/databases.ts';
+import { type Database, databasesOn, requestsOf, sqlNameOf, usersOf } from './records.ts';
+import { marker } from '#model/databases/marker.ts';
 
 /** Why a change of a service is unsafe, and what to do instead. */
 export interface Objection {
@@ -69,25 +69,7 @@ export function deletionRefusal(
   return undefined;
 }
 
-const serverCommand =
-  /^$|^-|(^|sh -\w*c |entrypoint\.sh |exec |[;&\n]\s*)(\S*bin\/)?(postgres|mysqld|mariadbd|mongod|(redis|valkey)-server)(\s|$)/;
 const replicationOption = /--(replSet|replicaof|slaveof|sentinel|cluster-enabled|wsrep)/;
-const commandOf = ({ args = [], command = [] }: Run): string => [...command, ...args].join(' ');
-
-/** The image of a database also runs its clients, and Redis without a volume is a cache. */
-function runsDatabase(run: Run): boolean {
-  const kind = kindOfImage(run) ?? parseImage(run.image ?? '')?.engine.scheme;
-  return kind !== undefined && serverCommand.test(commandOf(run)) && (kind !== 'redis' || dataVolumes(run).length > 0);
-}
-
-/** Where the images of database servers keep their data, whatever their names are. */
-const dataDirectory = /^\/(var\/lib\/(postgresql|mysql)|data\/db|bitnami\/(postgresql|mysql|mariadb|mongodb))(\/|$)/;
-
-/** Whether the record of a service shows that it is a database server. */
-export function holdsDatabase({ backup, kind, run }: Service): boolean {
-  if (!run || kind === 'job') return false;
-  return runsDatabase(run) || !!backup?.dump?.length || dataVolumes(run).some(({ target }) => dataDirectory.test(target));
-}
 
 /** Returns a warning if a service for which `scalesOut` holds has a database. `backups`: those of its slots. */
 export function scaleWarning({ name, run }: Service, backups: readonly Backup[]): string | undefined {

@@ -3,6 +3,7 @@
 // stack name the administrator's password.
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Resources, SecretUse, Service } from '#model/core/generated.ts';
+import { marker } from '#model/databases/marker.ts';
 import { scopeOf, type SecretId, secretKey } from '#model/secrets/secrets.ts';
 import { shortened } from '#model/apps/unit-names.ts';
 import { secretsOf } from '#plan/secrets/used.ts';
@@ -23,9 +24,6 @@ export interface Server {
   engine: Engine;
   version: number[];
 }
-
-/** In `metadata`: `server`, `upgrade`, or the `SERVER/SCOPE/NAME` of the database that a job creates. */
-export const marker = 'photoncloud.database';
 
 /** Whether a command of `db` made the service. */
 export function isOfDatabase({ metadata }: Service): boolean {

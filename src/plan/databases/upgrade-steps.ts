@@ -6,11 +6,13 @@ import type { DatabaseChange, JobRun, Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { lastRun } from '#plan/apps/services/dependencies.ts';
-import { type PlanContext, remove, replace } from '#plan/core/cluster/context.ts';
+import { remove, replace } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { hasEnded } from '#plan/jobs/run.ts';
 import { ending, progressOfRun, progressOfService, recordsIn, startRun, type Step, waiting } from './change.ts';
-import { marker, type Server, serverOf } from './records.ts';
+import { type Server, serverOf } from './records.ts';
+import { marker } from '#model/databases/marker.ts';
 import { afterUpgrade, planUpgrade, type Upgrade, upgradeOf } from './upgrade.ts';
 
 /** An open upgrade with its server. */

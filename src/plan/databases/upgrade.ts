@@ -2,7 +2,8 @@
 // Guarantees: no client reaches the server of a job. A job that runs a second time fails before it changes a file.
 import type { Run, Service } from '#model/core/generated.ts';
 import { initDirectory, scriptFor } from '#plan/backups/dumps.ts';
-import { marker, type Server, volumeNameOf } from './records.ts';
+import { type Server, volumeNameOf } from './records.ts';
+import { marker } from '#model/databases/marker.ts';
 
 /** The longest deadline of a rollout, after which the previous revision would start. The jobs end before it. */
 const rolloutS = 86_400;

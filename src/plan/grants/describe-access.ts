@@ -1,7 +1,6 @@
 // Says in plain words what host access permits. Pure.
 // Guarantees: the result is one line without control characters. An access that is not known to be limited is not called limited: the words
 // inform an operator, and enforce nothing.
-import type { OthersSecret } from '#plan/apps/services/grant-changes.ts';
 import { parseAccess } from './host-access.ts';
 
 const fullControl = 'full control of the machine';
@@ -138,4 +137,14 @@ export function describeSecret({ created_by: person = 'an unknown person', is_ne
 /** Escapes characters with which a text could hide or reorder what an operator confirms. */
 export function escapeInvisible(text: string): string {
   return text.replaceAll(/[\p{C}\p{Zl}\p{Zp}]/gu, (one) => `\\u${(one.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`);
+}
+
+/** A version of a secret that the operator has not set. */
+export interface OthersSecret {
+  name: string;
+  version: string;
+  /** Absent if the version does not exist, or its record is invalid. */
+  created_by?: string;
+  /** The stored service does not have this version. */
+  is_new: boolean;
 }

@@ -1,7 +1,7 @@
 // Decides which symbolic links the agent follows on the way to a path that a service names. Pure.
 // Guarantees: a link is followed only if its author gains nothing by it. The link's owner proves nothing, because a container's root creates
 // links that root owns.
-import { isWithin } from './host-access.ts';
+import { isWithin } from '#model/core/path.ts';
 
 /** A directory on the way to a path. */
 export interface Directory {

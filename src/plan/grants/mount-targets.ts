@@ -2,8 +2,7 @@
 // Guarantees: follows links as runc does, through the container's own files and the mounts that come before. Accepts only targets that stay
 // outside of /dev, /proc and /sys, where runc uses files as root, and that no running container can replace meanwhile.
 import { isNetworkFile } from '#model/apps/joins.ts';
-import { isRuntimePath, normalizePath } from '#model/core/path.ts';
-import { isWithin } from './host-access.ts';
+import { isRuntimePath, isWithin, normalizePath } from '#model/core/path.ts';
 
 /** Anything that Docker mounts in a container. */
 export interface TargetMount {

@@ -1,7 +1,7 @@
 // Decides whether the agent creates a missing directory that a container mounts. Pure.
 // Guarantees: creates nothing without a grant, nothing in place of a socket or device, and nothing that would stand in for a missing disk.
-import { normalizePath } from '#model/core/path.ts';
-import { harmlessFiles, isWithin } from './host-access.ts';
+import { isWithin, normalizePath } from '#model/core/path.ts';
+import { harmlessFiles } from './host-access.ts';
 
 /** A directory would keep the kernel or a program from creating its own file there. `/dev/shm` is an ordinary directory. */
 const ofOthers = /^\/(proc|sys|dev(?!\/shm\/))(\/|$)|\.sock(et)?$/;

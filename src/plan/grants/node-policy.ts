@@ -6,8 +6,8 @@ import { claimedPortsOf, type PortsSpec } from '#model/network/ports.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment, NodePolicy, Run } from '#model/core/generated.ts';
 import { isImageId, registryHostOf } from '#plan/images/reference.ts';
-import { hostAccessOf, isWithin, loopbackAccessOf, parseAccess, streamAccessOf, unitAccessOf } from './host-access.ts';
-import { normalizePath } from '#model/core/path.ts';
+import { hostAccessOf, loopbackAccessOf, parseAccess, streamAccessOf, unitAccessOf } from './host-access.ts';
+import { isWithin, normalizePath } from '#model/core/path.ts';
 import type { Stream } from '#model/ingress/routes.ts';
 import { isIndirect } from './reserved.ts';
 

@@ -1,7 +1,7 @@
 // Decides whether a node takes an image that a person sends. Pure.
 import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { DiskSpace } from '#plan/explain/usage/usage.ts';
+import type { DiskSpace } from '#plan/core/node/snapshot.ts';
 
 /** As many as the node's record can list. */
 export const mostPushedImages = 256;

@@ -3,10 +3,9 @@
 // has used or tagged is not removed any more; of a pushed one, only the agent's tag is. No image is removed while this node needs it.
 import type { Assignment } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
-import type { Steps } from '#plan/apps/instances/local-instances.ts';
-import type { NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import type { Steps } from '#plan/core/node/local-instance.ts';
+import type { DiskSpace, NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { fullReference, repositoryOf } from './reference.ts';
-import type { DiskSpace } from '#plan/explain/usage/usage.ts';
 import { mostPushedImages } from './pushes.ts';
 import type { PulledImage, StoredImage, UnusedImage } from '#plan/core/node/images-view.ts';
 

@@ -1,7 +1,7 @@
 // Decides what `install` changes: on a new machine everything, later only what is missing.
 // Guarantees: never creates a cluster over the files of another one, and never replaces a file with settings.
 import { installPaths, installPorts, type UnitProgram, unitProgramNames, unitPrograms } from '#model/install/installation.ts';
-import type { Trouble } from '#plan/explain/doctor/finding.ts';
+import type { Trouble } from '#plan/core/finding.ts';
 import { subnetText } from '#plan/core/subnet.ts';
 import type { ClusterFiles, MachineFacts } from './facts.ts';
 import { describeMachineChange, failure, type MachineChange, type Planned, planMachine } from './machine.ts';

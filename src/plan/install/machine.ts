@@ -5,7 +5,7 @@ import { portRangeOf } from '#model/nodes/defaults.ts';
 import { installPaths, installPorts, routePorts, type UnitProgram } from '#model/install/installation.ts';
 import { isObject } from '#model/core/json.ts';
 import { defaultConfigFile } from '#model/nodes/node-files.ts';
-import type { Trouble } from '#plan/explain/doctor/finding.ts';
+import type { Trouble } from '#plan/core/finding.ts';
 import { apiMismatchOf } from '#plan/apps/instances/engine-api.ts';
 import type { MachineFacts } from './facts.ts';
 import { freeRange, networkPools } from './ranges.ts';

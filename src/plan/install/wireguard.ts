@@ -1,7 +1,7 @@
 // Decides whether a machine can be part of a WireGuard mesh.
 import { installPorts } from '#model/install/installation.ts';
 import { wireguardPort } from '#model/network/wireguard.ts';
-import type { Trouble } from '#plan/explain/doctor/finding.ts';
+import type { Trouble } from '#plan/core/finding.ts';
 import { type Subnet, subnetText } from '#plan/core/subnet.ts';
 import { othersOf, type WireguardState } from '#plan/network/wireguard/interface.ts';
 import { failure, warning } from './machine.ts';

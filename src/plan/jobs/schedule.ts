@@ -8,7 +8,8 @@ import type { JobRun, Service } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
-import { planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
+import { planAction, replace } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import type { Schedule, Schedules } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceReport } from '#plan/core/cluster/status.ts';
 

@@ -2,7 +2,7 @@
 import type { Entry } from '#model/store/entry.ts';
 import type { JobRun, Service } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
-import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import type { Placer } from '#plan/placement/placer.ts';
 import type { InstanceView, ServiceParts } from '#plan/apps/instances/instance-views.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';

@@ -3,8 +3,9 @@
 import type { Move } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import { planAction, type PlanContext } from '#plan/core/cluster/context.ts';
-import type { NodeView } from '#plan/nodes/node-health.ts';
+import { planAction } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
+import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { type BackoffRule, pauseMs } from '#plan/core/backoff.ts';
 import { type Group, groupsOn, obstacleOf } from './group.ts';
 import { concerns, explainMove, hasEnded, movesOf, newMove, slotName } from '#plan/volumes/move-record.ts';

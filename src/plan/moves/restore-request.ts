@@ -9,7 +9,7 @@ import { parseTimestamp } from '#model/core/time.ts';
 import { backupSettingsOf, coverageOf, isSingleFile } from '#plan/backups/settings.ts';
 import { usedSourcesOf } from '#plan/backups/subject.ts';
 import { whyNotEmpty } from '#plan/backups/unsaved.ts';
-import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
 import { missingCopies } from '#plan/volumes/copies.ts';

@@ -1,7 +1,7 @@
 // After the loss of a move's target, the outdated copy on its source becomes current again.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createContext } from '#plan/core/cluster/context.ts';
+import { createContext } from '#plan/placement/context.ts';
 import { ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { explain } from '#plan/explain/why/why.ts';
 import { nodesWithOldCopy } from './revert.ts';

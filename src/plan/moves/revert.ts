@@ -3,7 +3,8 @@
 // of the data (`choose`). The same transaction orders the source to mark its own copy, however long it is lost.
 import type { Move, VolumeOrder } from '#model/core/generated.ts';
 import { statusOfStep } from '#model/volumes/orders.ts';
-import { absent, type PlanContext } from '#plan/core/cluster/context.ts';
+import { absent } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import { runningUsers, type SlotId } from '#plan/volumes/holds.ts';
 import { expectedOn } from '#plan/volumes/copies.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';

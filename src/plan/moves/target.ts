@@ -1,14 +1,14 @@
 // Which nodes can take a group: the filters of placement for all its services together, and no other copy of its volumes in use. Pure.
 import { runOfSlot, shareableVolumes } from '#model/volumes/mounts.ts';
 import type { Move, Service, ServiceRevision } from '#model/core/generated.ts';
-import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import { whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import { lackText } from '#plan/placement/explain.ts';
 import { refusedBy } from '#plan/placement/filters.ts';
 import { markArriving, type NodeUse } from '#plan/placement/node-usage.ts';
 import { Placer } from '#plan/placement/placer.ts';
 import { type PlacementRequest, requestOf } from '#plan/placement/request.ts';
-import { specOf } from '#plan/apps/services/assignments.ts';
+import { specOf } from '#plan/apps/rollouts/spec.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { overlaps } from '#plan/volumes/holds.ts';
 import { type Disks, desiredDisks } from '#plan/volumes/pools.ts';

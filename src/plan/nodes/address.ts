@@ -12,12 +12,6 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { mergeConditions } from '#plan/core/conditions.ts';
 import { overlaps, parseSubnet } from '#plan/core/subnet.ts';
 
-/** Where the API of a node's agent must answer, if the node has the address that it states. */
-export interface AgentAddress {
-  host: string;
-  port: number;
-}
-
 /** What the controller knows beyond the records. */
 export interface AddressFacts {
   nowMs: number;
@@ -100,4 +94,10 @@ export function withAddress(node: Node, verdict: AddressVerdict | undefined, now
   if (verdict?.outcome !== 'accepted') return next;
   const { joined_from: _caller, ...verified } = next;
   return { ...verified, ip: verdict.address, ...(node.app_addr === node.ip && { app_addr: verdict.address }) };
+}
+
+/** Where the API of a node's agent must answer, if the node has the address that it states. */
+export interface AgentAddress {
+  host: string;
+  port: number;
 }

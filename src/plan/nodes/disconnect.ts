@@ -8,7 +8,8 @@ import { drainOf } from '#model/network/defaults.ts';
 import { resolveRun, runOf } from '#model/apps/run.ts';
 import type { Assignment, Service } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import { lostAtMs, type NodeView } from './node-health.ts';
+import { lostAtMs } from './node-health.ts';
+import type { NodeView } from '#plan/core/cluster/node-view.ts';
 
 /** Until when (wall clock, ms) instances on a failed node are not replaced; undefined if they may be replaced now. */
 export function heldUntilMs(

@@ -1,4 +1,4 @@
-// Decides whether a problem makes an operation harmful. Pure.
+// Refuses operations that are harmful while many nodes are lost. Pure.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Condition } from '#model/core/generated.ts';
 

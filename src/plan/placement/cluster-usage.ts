@@ -5,7 +5,8 @@ import { calledName } from '#model/core/address.ts';
 import { appAddrOf, portRangeOf } from '#model/nodes/defaults.ts';
 import type { Assignment, Node, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { machineOf, type NodeView, type NodeViews } from '#plan/nodes/node-health.ts';
+import { machineOf } from '#plan/nodes/node-health.ts';
+import type { NodeView, NodeViews } from '#plan/core/cluster/node-view.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { Checkpoint } from './checkpoint.ts';
 import {

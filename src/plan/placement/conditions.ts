@@ -2,7 +2,7 @@
 import { desiredOf } from '#model/apps/defaults.ts';
 import type { Service, ServiceInstance } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
-import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from './context.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 import { isMet, ownAffinities, unmetConstraint } from './rules.ts';
 

@@ -2,7 +2,7 @@
 import type { Assignment, Node } from '#model/core/generated.ts';
 import { isSamePort, machinePortsOf } from '#model/network/publish.ts';
 import { sentenceOf } from '#model/explain/reasons.ts';
-import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from './context.ts';
 import { filters, type PlacementFilter, type PortAt } from './filters.ts';
 import { heldAddressOf, localAddressOf, type NodeUse } from './node-usage.ts';
 import { machinePortOf } from './ports.ts';

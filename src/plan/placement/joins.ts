@@ -2,7 +2,7 @@
 // Guarantees: the data of a slot has precedence, so no instance starts without its data in order to join another.
 import { desiredOf, replicasOf } from '#model/apps/defaults.ts';
 import type { Run, ServiceInstance } from '#model/core/generated.ts';
-import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from './context.ts';
 import { isAbsent } from '#plan/nodes/node-health.ts';
 import { dataHomeOf } from '#plan/volumes/placement.ts';
 import type { SharedHome, Subject } from '#plan/volumes/shared.ts';

@@ -3,7 +3,7 @@
 import { appAddrOf } from '#model/nodes/defaults.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment, Node, Resources, Run } from '#model/core/generated.ts';
-import type { NodeView } from '#plan/nodes/node-health.ts';
+import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import type { Checkpoint } from './checkpoint.ts';
 import { type MachinePorts, portKeyOf, type PortRange, publicPortsOf } from './ports.ts';
 

@@ -7,7 +7,7 @@
 // spread them better is about to have room.
 import { routePorts } from '#model/install/installation.ts';
 import { addressKindOf, normalizedIp } from '#model/core/address.ts';
-import { ingressRole } from '#plan/ingress/cluster/ingress.ts';
+import { ingressRole } from '#model/ingress/routes.ts';
 import { isFaulty } from '#plan/nodes/node-health.ts';
 import { hostPortsOf } from '#model/network/ports.ts';
 import { machinePortsOf } from '#model/network/publish.ts';

@@ -6,7 +6,6 @@ import type { Quota, Resources, Service } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { resourceNames } from '#plan/explain/usage/usage.ts';
 
 type Resource = (typeof resourceNames)[number];
 
@@ -111,3 +110,5 @@ export function changeBeyondQuota(quota: Quota, before: readonly Service[], afte
   }
   return undefined;
 }
+
+export const resourceNames = ['cpu_millicores', 'memory_bytes'] as const satisfies (keyof Resources)[];

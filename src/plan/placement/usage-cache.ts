@@ -4,7 +4,7 @@
 // node.
 import { ClusterUsage } from './cluster-usage.ts';
 import type { Fleet } from './node-usage.ts';
-import type { NodeViews } from '#plan/nodes/node-health.ts';
+import type { NodeViews } from '#plan/core/cluster/node-view.ts';
 import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
 
 /** The usage of the cluster from the last plan. */

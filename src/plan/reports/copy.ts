@@ -3,10 +3,10 @@
 import type { InstanceReport, Node, NodeReport, ServiceInstance } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { isUnfit } from '#plan/nodes/faults.ts';
-import { controllerConditions } from '#plan/loops/cluster/node-status.ts';
 import { mergeConditions } from '#plan/core/conditions.ts';
 import { sameJson } from '#model/core/json.ts';
 import { observedPart, withListeningPorts } from '#plan/core/observed-instance.ts';
+import { suspended } from '#plan/store/suspension.ts';
 
 const stage = { starting: 0, ready: 1, unhealthy: 1, completed: 1, draining: 2, gone: 3 } as const satisfies Record<
   ServiceInstance['state'],
@@ -94,3 +94,14 @@ export function withNodeReport(record: Node, report: NodeReport, isTaken: (machi
   if (machine_id !== undefined && machine_id !== next.machine_id && !isTaken(machine_id)) next.machine_id = machine_id;
   return sameJson(next, record) ? record : next;
 }
+
+/** Conditions that the controller writes; all others belong to the agent and stay. */
+export const controllerConditions: ReadonlySet<string> = new Set([
+  'mass_loss',
+  'node_lost',
+  'unknown_field',
+  'draining',
+  'clock_off',
+  'in_service_range',
+  suspended,
+]);

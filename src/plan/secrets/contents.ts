@@ -4,24 +4,14 @@ import type { ResolvedRun } from '#model/apps/run.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { SecretUse } from '#model/core/generated.ts';
-import { normalizePath } from '#model/core/path.ts';
+import { isWithin, normalizePath } from '#model/core/path.ts';
 import { listedVariables, secretPathOf, secretsDirectory } from '#model/secrets/secrets.ts';
-import { isWithin } from '#plan/grants/host-access.ts';
+import type { SecretFile } from '#plan/core/node/snapshot.ts';
 import type { UnitSecrets } from '#plan/core/unit.ts';
 
 /** Below the directory of an instance: what its app sees as /run/secrets, and its variables as JSON. */
 const shown = 'files';
 export const variablesFile = 'variables.json';
-
-export interface SecretFile {
-  /** Its index in the resolved `run.secrets`. */
-  at: number;
-  /** Relative to the directory of the instance. */
-  path: string;
-  target: string;
-  /** A container mounts the file itself, and would not see another file in its place. */
-  isMounted: boolean;
-}
 
 /** Names of services and instances have no `_`. */
 export function directoryOf(root: string, instanceName: string): string {

@@ -1,6 +1,7 @@
 // Decides which of the cluster's logins holds for an image. A login is the secret `registry:HOST`, which no service can name. Pure.
 // Guarantees: the login of a stack holds for no other stack, and each login only for the host and port in its name.
-import { scopeOf, type SecretId, type SecretVersionId, stackOfScope } from '#model/secrets/secrets.ts';
+import { scopeOf, type SecretId, stackOfScope } from '#model/secrets/secrets.ts';
+import type { ChosenLogin } from '#plan/core/cluster/snapshot.ts';
 import { registryHostOf } from '#plan/images/reference.ts';
 
 const prefix = 'registry:';
@@ -43,14 +44,6 @@ export function loginsFor(registry: string, stack: string | undefined): SecretId
 export interface ServiceTag {
   service: string;
   image: string;
-}
-
-/** The result of `chooseLogin`. */
-export interface ChosenLogin {
-  /** Absent if the cluster has none. */
-  secret?: SecretVersionId;
-  /** For `registry login --stack`: that of the secret, else that of the service. */
-  stack?: string;
 }
 
 /** `versionOf`: the current version of a secret; undefined if it does not exist. */

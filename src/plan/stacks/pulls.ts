@@ -7,7 +7,7 @@ import { isGrantedAsItIs } from '#plan/grants/grants.ts';
 import { isLoopbackRegistry, loopbackPortOf } from '#plan/images/registry-addresses.ts';
 import { requestedRevision } from '#plan/apps/rollouts/requested-revision.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
-import { holdsDatabase } from '#plan/databases/guards.ts';
+import { holdsDatabase } from '#plan/volumes/databases.ts';
 import { isOfDatabase } from '#plan/databases/records.ts';
 import { isTagged, pinnedDigestOf, referenceOf, registryHostOf } from '#plan/images/reference.ts';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Assignment, Volume } from '#model/core/generated.ts';
-import type { CopyIds } from './copy-ids.ts';
+import type { CopyIds } from '#plan/core/node/snapshot.ts';
 import { awaitsAbandonedCopy, withoutCopies } from './copies.ts';
 import { MovingCluster, serviceWith } from '#plan/moves/testing/moving-cluster.ts';
 import { reportedDataWrites } from './placement.ts';

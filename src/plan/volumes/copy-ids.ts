@@ -1,8 +1,6 @@
 // The identity of a copy of a volume, and whether the copy on a disk is the expected one (ADR 28). Pure.
 // Guarantees: a copy whose identity can't be read counts as the expected one, because a false "missing" is an outage.
-
-/** Identities by name or path. */
-export type CopyIds = Record<string, string>;
+import type { CopyIds } from '#plan/core/node/snapshot.ts';
 
 /** The copy exists, and its identity is not known. */
 export const anyCopy = 'any';
@@ -34,7 +32,7 @@ export function copiesOf(record: { copies?: CopyIds } | undefined): Map<string, 
   return new Map(Object.entries(record?.copies ?? {}));
 }
 
-export function holdsDatabase(record: { copies?: CopyIds }, source: string): boolean {
+export function isCopyOfDatabase(record: { copies?: CopyIds }, source: string): boolean {
   return copiesOf(record).get(source)?.endsWith(databaseSuffix) === true;
 }
 

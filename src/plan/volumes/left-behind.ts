@@ -5,7 +5,7 @@ import { dataVolumes, runOfSlot, volumeOfSlot } from '#model/volumes/mounts.ts';
 import type { Run, Service, ServiceInstance, Volume } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { isImageVolume, unmountedPaths, volumeAt, volumePrefixOf } from '#model/volumes/slot-volumes.ts';
-import { copiesOf, holdsDatabase } from './copy-ids.ts';
+import { copiesOf, isCopyOfDatabase } from './copy-ids.ts';
 
 /** A service before and after a change. `declared`: the paths of the volumes of its new image, if that was read. */
 export interface ServiceChange {
@@ -49,9 +49,9 @@ function unusedIn(record: Volume, { after, declared }: ServiceChange): LeftData[
   const hasMoved = (source: string): boolean =>
     dataVolumes(after.run).some(({ origin }) => origin !== undefined && record.origins?.[origin] === source);
   return record.sources
-    .filter((source) => volumePrefixOf(source) !== undefined || (holdsDatabase(record, source) && !hasMoved(source)))
+    .filter((source) => volumePrefixOf(source) !== undefined || (isCopyOfDatabase(record, source) && !hasMoved(source)))
     .filter((source) => !mounts(after, source, slot, declared))
-    .map((source) => ({ source, record, isDatabase: holdsDatabase(record, source) }));
+    .map((source) => ({ source, record, isDatabase: isCopyOfDatabase(record, source) }));
 }
 
 const pathsOf = (service: Service | undefined, source: string, slot: number): string[] =>
@@ -71,7 +71,7 @@ export function leftByPath({ after, before }: ServiceChange, volumes: readonly V
         const slot = Number(record.slot);
         const [had, has] = [pathsOf(before, source, slot), pathsOf(after, source, slot)];
         const isKept = [before, after].every((service) => mounts(service, source, slot));
-        if (!isKept || !holdsDatabase(record, source)) return [];
+        if (!isKept || !isCopyOfDatabase(record, source)) return [];
         const left = { source, record, isDatabase: true };
         if (had.length > 0 && has.length > 0 && !had.some((path) => has.includes(path)))
           return { ...left, undo: `mount it at ${had.join(' and ')} as before` };

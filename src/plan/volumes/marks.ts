@@ -2,13 +2,10 @@
 // Guarantees: a mark on a directory of the machine holds for the paths below it.
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Assignment, NodeReport } from '#model/core/generated.ts';
-import type { MarkState } from '#model/volumes/orders.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
+import type { MarkViews } from '#plan/core/node/snapshot.ts';
 import { mountsOf, usesCopy } from './mounts.ts';
-
-/** The marks of a node by `markName`. `source` is absent if the file of the mark is damaged. */
-export type MarkViews = ReadonlyMap<string, { state: MarkState; source?: string; is_diverged?: true }>;
 
 /** Names the file of a mark, so that the mark holds even if its content is lost. */
 export function markName(source: string): string {

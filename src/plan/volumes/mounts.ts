@@ -2,8 +2,7 @@
 import { mountedVolumes, runOfSlot } from '#model/volumes/mounts.ts';
 import { isImageVolume } from '#model/volumes/slot-volumes.ts';
 import type { Assignment } from '#model/core/generated.ts';
-import { normalizePath } from '#model/core/path.ts';
-import { isWithin } from '#plan/grants/host-access.ts';
+import { isWithin, normalizePath } from '#model/core/path.ts';
 
 type Mounting = Pick<Assignment, 'run' | 'slot'>;
 

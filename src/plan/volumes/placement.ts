@@ -5,19 +5,27 @@
 // deletes the node before an app has run there, the slot starts on another node without the data.
 import { dataVolumes, runOfSlot, shareableVolumes } from '#model/volumes/mounts.ts';
 import type { Entry } from '#model/store/entry.ts';
-import type { Assignment, ServiceInstance, Volume } from '#model/core/generated.ts';
+import type { Service, Assignment, ServiceInstance, Volume } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import { isImageVolume, mostSources } from '#model/volumes/slot-volumes.ts';
 import { timestamp } from '#model/core/time.ts';
 import { sameJson } from '#model/core/json.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
-import { absent, planAction, type PlanContext, remove, replace } from '#plan/core/cluster/context.ts';
+import { absent, planAction, type CoreContext, remove, replace } from '#plan/core/cluster/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { recordedDisks } from './pools.ts';
 import type { Previous, SharedHome, Subject } from './shared.ts';
 import { whyDataMayExist } from './unrecorded.ts';
 import { outlivesNode, withReportedCopies, withSeenCopies } from './copies.ts';
+import type { SharedVolumes } from './shared.ts';
+
+/** What the decisions about volumes need of a plan. */
+export interface VolumeContext extends CoreContext {
+  sharedVolumes(): SharedVolumes;
+  /** The other services that `run.join` connects with this one. */
+  joinedWith(service: string): readonly Service[];
+}
 
 /** Whether an instance may write data that stays on its node. */
 export function mayWrite(run: Subject['run']): boolean {
@@ -50,7 +58,7 @@ function readsOwnData(volumes: ClusterTables['volumes'], { run, service, slot }:
  * The volumes whose data binds an instance to its node, as `service/slot`, its own first: also those that other services share with it, and
  * those of the instances there that it joins, or that join it.
  */
-export function tiesOf(context: PlanContext, assignment: Assignment | undefined): string[] {
+export function tiesOf(context: VolumeContext, assignment: Assignment | undefined): string[] {
   if (!assignment) return [];
   const joined = context
     .joinedWith(assignment.service)
@@ -59,7 +67,7 @@ export function tiesOf(context: PlanContext, assignment: Assignment | undefined)
   return [...new Set([...ownTiesOf(context, assignment), ...joined.flatMap((one) => ownTiesOf(context, one)).sort()])];
 }
 
-function ownTiesOf(context: PlanContext, assignment: Assignment): string[] {
+function ownTiesOf(context: VolumeContext, assignment: Assignment): string[] {
   if (assignment.job || assignment.slot === undefined) return [];
   const { node_id: node, run, service, slot } = assignment;
   if (!run?.volumes?.length && !mayWrite(run)) return [];
@@ -71,7 +79,7 @@ function ownTiesOf(context: PlanContext, assignment: Assignment): string[] {
 }
 
 /** Where the next instance of a slot must run because of its volumes. `previous`: as for `SharedVolumes.homeOf`. */
-export function dataHomeOf(context: PlanContext, subject: Subject, previous?: Previous): SharedHome | undefined {
+export function dataHomeOf(context: VolumeContext, subject: Subject, previous?: Previous): SharedHome | undefined {
   const { run, service, slot } = subject;
   if (mayWrite(run) || readsOwnData(context.snapshot.tables.volumes, subject, previous)) {
     const node = homeOf(context, service, slot);
@@ -92,7 +100,7 @@ function volumesOf(run: Subject['run']): string[] {
 }
 
 /** Whether a new volume of an instance has its data on another node than the other volumes. */
-function missingAt(context: PlanContext, subject: Subject, node: string, previous: Previous | undefined): SharedHome | undefined {
+function missingAt(context: VolumeContext, subject: Subject, node: string, previous: Previous | undefined): SharedHome | undefined {
   const { service, slot } = subject;
   const { sources = [] } = context.snapshot.tables.volumes.get(service)?.get(String(slot))?.record ?? {};
   // An instance without data of its own may have run on another node.
@@ -101,7 +109,7 @@ function missingAt(context: PlanContext, subject: Subject, node: string, previou
 }
 
 /** The same for an instance that keeps no data of its own. */
-export function sharedHomeOf(context: PlanContext, subject: Subject, previous?: Previous): SharedHome | undefined {
+export function sharedHomeOf(context: VolumeContext, subject: Subject, previous?: Previous): SharedHome | undefined {
   return subject.run?.volumes?.length ? context.sharedVolumes().homeOf(subject, previous) : undefined;
 }
 
@@ -116,7 +124,7 @@ export function whyNoNodeForData(home: SharedHome | { node: string } | undefined
 }
 
 /** The node with the data of a slot; undefined if there is none, or if the node was deleted before an app ran there. */
-function homeOf(context: PlanContext, service: string, slot: number): string | undefined {
+function homeOf(context: VolumeContext, service: string, slot: number): string | undefined {
   const { tables } = context.snapshot;
   const record = tables.volumes.get(service)?.get(String(slot))?.record;
   const node = record?.node_id ?? unrecordedHome(tables, service, slot);
@@ -137,13 +145,13 @@ export function dataOn({ volumes }: Pick<ClusterTables, 'volumes'>, nodeId: stri
 }
 
 /** Whether a node was deleted and its agent has stopped. */
-function isDeleted({ nodes }: PlanContext, id: string): boolean {
+function isDeleted({ nodes }: VolumeContext, id: string): boolean {
   const { entry, health } = nodes.get(id);
   return !entry && health === 'failed';
 }
 
 /** The write that records which node has the data of a new assignment. It belongs in the assignment's transaction. */
-export function volumeWrites(context: PlanContext, assignment: Assignment): RecordWrite[] {
+export function volumeWrites(context: VolumeContext, assignment: Assignment): RecordWrite[] {
   const { node_id: node, run, service, slot } = assignment;
   if (slot === undefined || dataVolumes(run).length === 0) return [];
   const { nowMs, tables } = context.snapshot;
@@ -218,7 +226,7 @@ function withImageVolumes(
 }
 
 /** Deletes the volume records of deleted nodes, unless an app has run on their data. */
-export function forgetVolumes(context: PlanContext): void {
+export function forgetVolumes(context: VolumeContext): void {
   const lost = [...context.snapshot.tables.volumes.values()]
     .flatMap((row) => [...row.values()])
     .filter(({ record }) => isDeleted(context, record.node_id) && !outlivesNode(context.snapshot.tables, record));

@@ -5,7 +5,7 @@ import { dataVolumes, runOfSlot } from '#model/volumes/mounts.ts';
 import type { Service, Volume } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { isImageVolume } from '#model/volumes/slot-volumes.ts';
-import { holdsDatabase } from './copy-ids.ts';
+import { isCopyOfDatabase } from './copy-ids.ts';
 import { isSystemPath } from './foreign.ts';
 import type { ServiceChange } from './left-behind.ts';
 
@@ -35,7 +35,7 @@ export function writtenByOthers(
       // A record keeps the volumes of all previous revisions.
       if (writer && (writer.kind === 'job' || (mounts.length === 0 && !isImageVolume(source, { run: writer.run, slot })))) return [];
       const isReplaced = writer?.stack === after.stack && mounts.some((one) => normalizePath(one.target) === normalizePath(target));
-      return isReplaced || holdsDatabase(record, source) ? { source, record, writer } : [];
+      return isReplaced || isCopyOfDatabase(record, source) ? { source, record, writer } : [];
     }),
   );
 }

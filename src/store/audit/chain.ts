@@ -19,11 +19,10 @@ import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { readSecretFile, writeNew } from '#pki/ca/authority.ts';
 import { generateKey, publicKeyInfo, readPrivateKey } from '#pki/x509/keys.ts';
-import { type Act, appendActs, isSigned, noRecord, signedText, formatSeq, writerOf } from '#plan/access/audit/chain.ts';
+import { appendActs, formatSeq, isSigned, noRecord, signedText, writerOf } from '#plan/access/audit/chain.ts';
+import type { Act } from '#plan/core/cluster/actions.ts';
 import { commit, guardOf, holds, operationOf, refuse, type Outcome, type Write, type WriteGroup } from '#store/commit.ts';
 import { guardBytes, limits, operationBytes } from '#store/limits.ts';
-
-export type { Act } from '#plan/access/audit/chain.ts';
 
 /** Writes audited changes for one writer. */
 export interface AuditChain {

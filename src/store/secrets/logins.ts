@@ -2,7 +2,8 @@
 import { PhotonError } from '#model/core/errors.ts';
 import { loginCommand } from '#model/core/commands.ts';
 import { secretTitle } from '#model/secrets/secrets.ts';
-import { chooseLogin, type ChosenLogin, loginIn, loginsFor, type RegistryPassword } from '#plan/secrets/logins.ts';
+import { chooseLogin, loginIn, loginsFor, type RegistryPassword } from '#plan/secrets/logins.ts';
+import type { ChosenLogin } from '#plan/core/cluster/snapshot.ts';
 import type { ClusterLogin } from '#platform/ports.ts';
 import { setAgain } from './cipher.ts';
 import type { Vault } from './vault.ts';

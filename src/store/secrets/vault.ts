@@ -24,7 +24,8 @@ import { blocksOf, type SecretSpace, spaceRefusal } from '#plan/secrets/space.ts
 import { describeUsers } from '#plan/secrets/users.ts';
 import { keptVersions, nextVersions } from '#plan/secrets/versions.ts';
 import type { Clock, Guard, KeyValue, Store } from '#platform/ports.ts';
-import type { Act, AuditChain } from '#store/audit/chain.ts';
+import type { AuditChain } from '#store/audit/chain.ts';
+import type { Act } from '#plan/core/cluster/actions.ts';
 import type { Write } from '#store/commit.ts';
 import { decrypt, encrypt, setAgain } from './cipher.ts';
 import { findUsers } from './uses.ts';

@@ -7,7 +7,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
 import { caIdOf } from '#pki/x509/keys.ts';
 import type { AgentFacts } from '#plan/explain/doctor/facts.ts';
-import { isKnown } from '#plan/explain/doctor/finding.ts';
+import { isKnown } from '#plan/core/finding.ts';
 import { tableOf } from '#plan/network/firewall/table-names.ts';
 import { savedEndpoints } from '#store/endpoint-discovery.ts';
 import { TlsPin } from '#store/tls-pin.ts';

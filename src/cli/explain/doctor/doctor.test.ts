@@ -16,7 +16,7 @@ import { type Authorities, createAuthorities, saveAuthorities } from '#pki/ca/au
 import { type IssuedLeaf, issueLeaf } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import type { SpiffeIdentity } from '#pki/spiffe.ts';
-import type { Finding } from '#plan/explain/doctor/finding.ts';
+import type { Finding } from '#plan/core/finding.ts';
 import { putWithLease } from '#store/testing/helpers.ts';
 import { servesOneUser } from './machine.ts';
 import { ctl, testContext } from '#cli/testing/context.ts';

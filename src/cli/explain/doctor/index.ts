@@ -7,7 +7,7 @@ import { defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
 import { type Topic, topics } from '#plan/explain/doctor/doctor.ts';
 import type { AgentFacts } from '#plan/explain/doctor/facts.ts';
-import { type Finding, isKnown } from '#plan/explain/doctor/finding.ts';
+import { type Finding, isKnown } from '#plan/core/finding.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { findCutOff, readWireguardState } from '#platform/system/wireguard.ts';
 import { type Action, collect } from '#cli/core/command.ts';

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import type { Trial } from '#plan/explain/doctor/facts.ts';
-import type { Known } from '#plan/explain/doctor/finding.ts';
+import type { Known } from '#plan/core/finding.ts';
 import { findBeside } from '#platform/system/exec.ts';
 
 const program = 'photoncloud-agent';

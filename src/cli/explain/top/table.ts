@@ -1,6 +1,7 @@
 // The table of `top`.
 import type { Row, Subject } from '#plan/explain/usage/rows.ts';
-import type { DiskSpace, Load } from '#plan/explain/usage/usage.ts';
+import type { Load } from '#plan/explain/usage/usage.ts';
+import type { DiskSpace } from '#plan/core/node/snapshot.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { type Cell, renderTable } from '#cli/output/table.ts';
 

@@ -6,7 +6,7 @@ import { adviceOn } from '#model/explain/advice.ts';
 import { editCommand } from '#model/core/commands.ts';
 import { diagnose, type Topic, topics, usualTopics } from '#plan/explain/doctor/doctor.ts';
 import type { DoctorFacts, StoreFacts } from '#plan/explain/doctor/facts.ts';
-import { type Finding, isKnown, type Known } from '#plan/explain/doctor/finding.ts';
+import { type Finding, isKnown, type Known } from '#plan/core/finding.ts';
 import type { IngressFacts } from '#plan/explain/doctor/ingress.ts';
 import { formatOf } from '#plan/store/store-trust.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';

@@ -8,8 +8,8 @@ import { checkMeshPath } from '#model/network/reasons.ts';
 import { readEndpoints } from '#ops/network/endpoints.ts';
 import { type Agents, type AgentsContext, withAgents, withTimeLimit } from '#ops/core/agents.ts';
 import { entryOf, idsOfFound, listKind } from '#ops/store/read.ts';
-import type { Known, Unknown } from '#plan/explain/doctor/finding.ts';
-import type { OsFacts } from '#plan/explain/doctor/os.ts';
+import type { Known, Unknown } from '#plan/core/finding.ts';
+import type { OsFacts } from '#plan/reboots/os.ts';
 import { choosePeers, type PairFacts } from '#plan/explain/doctor/pairs.ts';
 
 const atOnce = 32;

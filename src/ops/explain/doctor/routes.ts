@@ -1,7 +1,7 @@
 // Fetches each route through each ingress node.
 import PQueue from 'p-queue';
 import { PhotonError } from '#model/core/errors.ts';
-import { ingressRole } from '#plan/ingress/cluster/ingress.ts';
+import { ingressRole } from '#model/ingress/routes.ts';
 import type { IngressTable, Node } from '#model/core/generated.ts';
 import {
   type IngressFacts,

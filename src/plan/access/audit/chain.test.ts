@@ -5,7 +5,8 @@ import fc from '#model/testing/fast-check.ts';
 import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
 import type { AuditHead, AuditRecord } from '#model/core/generated.ts';
 import { validateRecord } from '#model/validation/validate.ts';
-import { type Act, appendActs, type Finding, noRecord, signedText, formatSeq, verifyChain, writerOf } from './chain.ts';
+import { appendActs, type Finding, formatSeq, noRecord, signedText, verifyChain, writerOf } from './chain.ts';
+import type { Act } from '#plan/core/cluster/actions.ts';
 
 const keyPair = () => generateKeyPairSync('ec', { namedCurve: 'prime256v1' });
 const [own, other] = [keyPair(), keyPair()];

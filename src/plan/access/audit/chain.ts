@@ -5,20 +5,7 @@ import { createHash, createPublicKey, verify } from 'node:crypto';
 import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
 import type { AuditHead, AuditRecord } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
-import type { AuditedChanges } from './record-changes.ts';
-
-/** One audited action, successful or refused. */
-export interface Act {
-  actor: string;
-  action: string;
-  subject: string;
-  result: 'done' | 'refused';
-  reason?: string;
-  /** Number of equal actions that this record sums up; absent means one. */
-  count?: number;
-  /** Of a record, by its author. */
-  changed?: AuditedChanges;
-}
+import type { Act } from '#plan/core/cluster/actions.ts';
 
 /** Digest that the first record of a chain has as its previous one. */
 export const noRecord = '0'.repeat(64);

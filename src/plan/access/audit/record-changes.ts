@@ -1,8 +1,6 @@
 // Describes the changed fields of a record for the audit. Pure.
 // Guarantees: the result contains no value of an environment variable, and has at most 60 kB.
-import type { AuditRecord } from '#model/core/generated.ts';
-
-export type AuditedChanges = Pick<AuditRecord, 'changes' | 'more_changes'>;
+import type { AuditedChanges } from '#plan/core/cluster/actions.ts';
 
 /** A changed field, with its JSON path. */
 export interface ChangedField {

@@ -3,7 +3,7 @@
 // restart beside running containers, the last result stays.
 import { healthOf } from '#model/apps/defaults.ts';
 import type { Assignment } from '#model/core/generated.ts';
-import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { ProbeState } from '#plan/core/node/snapshot.ts';
 import type { CheckFailure, UnitCheck } from '#plan/core/unit.ts';
 import { firstProbeState, runKey } from './health.ts';

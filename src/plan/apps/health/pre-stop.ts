@@ -2,11 +2,10 @@
 // Guarantees: one call per run of a unit, and only if the unit is running. After any answer or a timeout, the agent stops the app.
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { appEndpoint } from '#plan/network/addresses/container-addresses.ts';
-import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import { listens, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { Unit } from '#plan/core/unit.ts';
 import { runKey } from './health.ts';
 import type { HookTarget, NodeSnapshot } from '#plan/core/node/snapshot.ts';
-import { listens } from '#plan/apps/instances/task.ts';
 
 export type HookStep = { action: 'call'; unit: string; target: HookTarget } | { action: 'wait' } | { action: 'nothing' };
 

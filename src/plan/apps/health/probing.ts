@@ -5,9 +5,10 @@ import type { ResolvedHealth } from '#model/apps/defaults.ts';
 import { abilitiesOf, driverOf } from '#model/core/drivers.ts';
 import type { Assignment, DriverName } from '#model/core/generated.ts';
 import { type AppEndpoint, appEndpoint, type ReachedApp } from '#plan/network/addresses/container-addresses.ts';
-import { listens } from '#plan/apps/instances/task.ts';
+import { listens } from '#plan/core/node/local-instance.ts';
 import { hostPort } from '#plan/network/addresses/service-addresses.ts';
 import { dockerDns } from '#plan/core/unit.ts';
+import type { Listener } from '#plan/network/tunnels/target.ts';
 
 /** One probe over the network. */
 export interface ProbeTarget extends AppEndpoint {
@@ -29,12 +30,6 @@ export interface CheckTarget {
   instance: string;
   command: readonly string[];
   timeoutMs: number;
-}
-
-/** A socket at which an app listens. */
-export interface Listener {
-  address: string;
-  port: number;
 }
 
 interface ProbedApp extends ReachedApp {

@@ -1,12 +1,11 @@
 // Restarts instances that are not ready for too long (`health.restart_after_s`), or whose joined namespaces are lost. Pure.
 // Guarantees: the time counts from when the instance was last ready, or from the end of its start period if it never was. Stopped or
 // leaving instances are not restarted. A restart counts as a crash, so pauses between restarts grow.
-import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import { type LocalInstance, whyRejoin } from '#plan/core/node/local-instance.ts';
 import type { ProbeState, Restart } from '#plan/core/node/snapshot.ts';
 import { healthOf } from '#model/apps/defaults.ts';
 import { driverOf } from '#model/core/drivers.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
-import { whyRejoin } from '#plan/apps/instances/joins.ts';
 import { runKey } from './health.ts';
 
 /** When to restart the instance if it is still not ready, monotonic ms; undefined: no restart is due. */

@@ -1,8 +1,7 @@
 // Decides when an app without a port is ready: nothing can probe it from outside, so it must run for a while, or open a port. Pure.
 // Guarantees: an app that ends sooner was never ready. If the clock was set back, a running app does not wait.
 import { healthOf } from '#model/apps/defaults.ts';
-import { listens } from '#plan/apps/instances/task.ts';
-import type { LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import { listens, type LocalInstance } from '#plan/core/node/local-instance.ts';
 
 /** Milliseconds until the app has run for `healthy_after` intervals; undefined if it has, or if that does not decide its state. */
 export function settlesInMs(

@@ -6,7 +6,7 @@ import { driverOf } from '#model/core/drivers.ts';
 import type { Assignment, ServiceInstance } from '#model/core/generated.ts';
 import { explainReason, type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { mayAnswer } from '#plan/core/observed-instance.ts';
-import { isLeaving, type LocalInstance, type Steps } from './local-instances.ts';
+import { isLeaving, type LocalInstance, type Steps } from '#plan/core/node/local-instance.ts';
 import { isReadyHere } from './report.ts';
 import { type DependencyView, instanceKey, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
 

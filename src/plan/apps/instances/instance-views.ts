@@ -6,10 +6,10 @@ import { sha256Hex } from '#model/core/digest.ts';
 import type { Entry, InvalidRecord } from '#model/store/entry.ts';
 import type { Assignment, Node, Service, ServiceInstance } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import { heldUntilMs } from '#plan/nodes/disconnect.ts';
 import { lacksEngine } from '#plan/nodes/faults.ts';
-import type { NodeView } from '#plan/nodes/node-health.ts';
+import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { isSlow } from '#plan/core/observed-instance.ts';
 
 /** An instance with its assignment and its node, and what follows from them. */

@@ -25,77 +25,34 @@ import { hostnameOf } from '#model/apps/unit-names.ts';
 import { dnsOf, isResolvConfLost, isResolvConfPending, joinedResolvConfOf } from '#plan/network/names/resolv-conf.ts';
 import { checkOf } from '#plan/apps/health/container-check.ts';
 import { hookStep } from '#plan/apps/health/pre-stop.ts';
-import { isOver, listens, outputIsDue, taskEnvironment, taskGate } from './task.ts';
+import { isOver, outputIsDue, taskEnvironment, taskGate } from './task.ts';
+import {
+  listens,
+  isEnding,
+  isLeaving,
+  type LocalInstance,
+  type Steps,
+  drainAtLeastMs,
+  drainMs,
+  phaseOf,
+  serves,
+} from '#plan/core/node/local-instance.ts';
 import { livenessDueMs } from '#plan/apps/health/restart-unready.ts';
 import { takenAddresses } from '#plan/network/ports/port-table.ts';
 import { frozen, shutdownCause } from './outage.ts';
 import { containerNetworkOf, controlAddress, needsMesh, portOf } from '#plan/network/addresses/service-addresses.ts';
 import { instanceKey, type NodeAction, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { needsUser, userOf } from '#plan/grants/process-users.ts';
-import { driverOff, isEnding, isLeaving, type LocalInstance, type Phase, type Steps } from './local-instances.ts';
+import { driverOff } from './local-instances.ts';
 
-/** Shortest drain, if the controller has not announced it to callers. */
-const drainAtLeastMs = 3000;
-const defaultDrainS = 30;
 /** Failed starts before a broken unit is replaced. A new unit could fail for the same reason, so this must not happen too often. */
 const brokenAfter = 4;
-
-function serves(work: LocalInstance): boolean {
-  if (driverOf(work.assignment) === undefined) return true;
-  return !work.unit.known || work.unit.value?.state === 'running';
-}
-
-/**
- * An app without a port has no connections to wait for; of a unit without `app`, this is unknown. A missing record needs a minimum drain:
- * if the whole store was emptied, the agent may notice that only later.
- */
-function drainMs({ assignment, memory, origin }: LocalInstance): number {
-  const drainS = listens(assignment) || memory.listening || !assignment.app ? (assignment.drain_s ?? defaultDrainS) : 0;
-  return Math.max(1000 * drainS, origin === 'leaving' ? drainAtLeastMs : 0);
-}
-
-/** When the app is stopped even if connections are open, ms since 1970. */
-export function drainEndsAt(work: LocalInstance): number | undefined {
-  const { drainBeganAt } = work.memory;
-  return drainBeganAt === undefined ? undefined : drainBeganAt + drainMs(work);
-}
 
 /** Returns the pause before the agent counts the connections of an instance: short at first; undefined if its drain does not wait for them. */
 export function countAgainInMs(work: LocalInstance, monotonicMs: number): number | undefined {
   const since = work.memory.drainingSinceMs;
   if (since === undefined || !serves(work) || phaseOf(work, monotonicMs) !== 'draining') return undefined;
   return Math.min(500, Math.max(100, (monotonicMs - since) / 2));
-}
-
-/** Whether its connections have ended, or its time for them. */
-export function isDrained(work: LocalInstance, monotonicMs: number): boolean {
-  const since = work.memory.drainingSinceMs;
-  if (!serves(work) && work.origin === 'assigned') return true;
-  if (since === undefined) return false;
-  const elapsedMs = monotonicMs - since;
-  if (!serves(work)) return elapsedMs >= drainAtLeastMs;
-  if (elapsedMs >= drainMs(work)) return true;
-  // The sidecar reports 0 only after it has stopped listening, for which it waits until its callers have left.
-  const isAnnounced = work.origin === 'assigned' && isLeaving(work);
-  return work.memory.inbound === 0 && (isAnnounced || elapsedMs >= drainAtLeastMs);
-}
-
-/** Phase of an instance. `gone` only if it is certain that nothing of it is left. */
-export function phaseOf(work: LocalInstance, monotonicMs: number): Phase {
-  if (!isLeaving(work)) return work.outage === 'none' ? 'desired' : phaseInOutage(work, monotonicMs);
-  if (!work.unit.known) return 'unknown';
-  const { value: unit } = work.unit;
-  // A managed instance is gone without its unit. For an app that the agent does not run, the drain must end first.
-  if (!unit && driverOf(work.assignment)) return 'gone';
-  if (!isDrained(work, monotonicMs)) return 'draining';
-  return unit ? 'stopping' : 'gone';
-}
-
-function phaseInOutage(work: LocalInstance, monotonicMs: number): Phase {
-  if (!work.unit.known) return 'unknown';
-  if (work.unit.value?.state !== 'running') return 'halted';
-  if (work.outage === 'stay') return 'desired';
-  return isDrained(work, monotonicMs) ? 'halting' : 'draining';
 }
 
 /** Milliseconds until this instance needs another plan; undefined if time alone changes nothing. */

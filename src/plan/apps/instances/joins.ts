@@ -3,16 +3,9 @@
 import type { Assignment } from '#model/core/generated.ts';
 import { networkFilesOf } from '#model/apps/joins.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
+import type { Joining } from '#plan/core/node/local-instance.ts';
 import type { Observed } from '#plan/core/node/snapshot.ts';
 import type { Unit } from '#plan/core/unit.ts';
-
-/** What an instance with `run.join` finds on its node. */
-export interface Joining {
-  /** The container that its next start joins; absent if it must wait. */
-  target?: Unit;
-  /** The container that its unit has joined has ended since. */
-  isLost: boolean;
-}
 
 /** The part of a `LocalInstance` that matters here. */
 interface Local {
@@ -77,10 +70,4 @@ function hasLost(joiner: Local, work: readonly Local[], nowMs: number): boolean 
   const { startedAt: since = 0, state } = work.map(unitOf).find((unit) => unit?.id === joined) ?? {};
   // A start in the future means that the clock was set back: each restart would seem too early again.
   return state !== 'running' || (since > startedAt && since <= nowMs);
-}
-
-/** Why the agent stops a running container, to start it in new namespaces; undefined if it may stay. */
-export function whyRejoin({ assignment, joining }: Pick<Local, 'assignment' | 'joining'>): Reason | undefined {
-  const service = assignment.run?.join?.service;
-  return joining?.isLost && service !== undefined ? reasonOf('join_lost', { service }) : undefined;
 }

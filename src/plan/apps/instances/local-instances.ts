@@ -5,50 +5,18 @@ import { driverNames, driverOf } from '#model/core/drivers.ts';
 import { machinePortsOf } from '#model/network/publish.ts';
 import { type Reason, reasonOf, sentenceOf } from '#model/explain/reasons.ts';
 import { isOnTrial } from '#model/network/trial.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { grantMissing, runGap, workloadOfAssignment } from '#plan/grants/grants.ts';
 import { assignmentRefusal } from '#plan/grants/node-policy.ts';
 import type { Unit } from '#plan/core/unit.ts';
-import type { Blocked } from '#plan/core/plan.ts';
-import { type Joining, withJoins } from './joins.ts';
+import { withJoins } from './joins.ts';
 import { runKey } from '#plan/apps/health/health.ts';
 import { usesCopy } from '#plan/volumes/mounts.ts';
 import { whyMarked } from '#plan/volumes/marks.ts';
-import { hasFailedToStop, type Outage, outageOf } from './outage.ts';
+import { hasFailedToStop, outageOf } from './outage.ts';
 import { ownPortOf } from '#plan/network/addresses/service-addresses.ts';
-import {
-  instanceKey,
-  type InstanceMemory,
-  instanceName,
-  type NodeAction,
-  type NodeSnapshot,
-  type Observed,
-} from '#plan/core/node/snapshot.ts';
+import { instanceKey, instanceName, type NodeSnapshot, type Observed } from '#plan/core/node/snapshot.ts';
 import { reservedBy } from '#plan/grants/reserved.ts';
-
-/** One instance on this node: its assignment, and what the agent observes and remembers of it. */
-export interface LocalInstance {
-  name: string;
-  assignment: Assignment;
-  /**
-   * `assigned`: the store has its record; `broken`: the record is unreadable, and its last valid version is used; `leaving`: the record is
-   * gone.
-   */
-  origin: 'assigned' | 'broken' | 'leaving';
-  /** The value is undefined if there is no unit, as for every instance that the agent does not run. */
-  unit: Observed<Unit | undefined>;
-  memory: InstanceMemory;
-  /** Whether it stops until the store is reachable again, or until the machine has booted. */
-  outage: Outage;
-  /** Set if its app has not run since the machine has booted. */
-  isResting?: true;
-  /** Why it may not start. A registered app that is refused has no `app` in its assignment, so that nothing connects to it. */
-  refusal?: Reason;
-  /** Only with `run.join`, while its engine answers. */
-  joining?: Joining;
-}
-
-/** halting, halted: the agent stops it, or has stopped it, for an outage of the store or a shutdown. */
-export type Phase = 'desired' | 'draining' | 'stopping' | 'gone' | 'halting' | 'halted' | 'unknown';
 
 function unitOf(snapshot: NodeSnapshot, assignment: Assignment): Observed<Unit | undefined> {
   const driver = driverOf(assignment);
@@ -179,24 +147,8 @@ export function localInstancesOf(snapshot: NodeSnapshot): LocalInstance[] {
   );
 }
 
-/** Whether the controller stops it, or its assignment is gone. */
-export function isLeaving(work: LocalInstance): boolean {
-  return work.origin === 'leaving' || (work.origin === 'assigned' && work.assignment.desired !== 'running');
-}
-
-/** Whether its connections must end, for good or for an outage. */
-export function isEnding(work: LocalInstance): boolean {
-  return isLeaving(work) || work.outage === 'stop';
-}
-
 /** The instances that run with a copy, or may: their engine does not answer, or an action may be starting them. */
 export function instancesUsing({ busy }: Pick<NodeSnapshot, 'busy'>, work: readonly LocalInstance[], source: string): string[] {
   const mayRun = ({ name, unit }: LocalInstance): boolean => !unit.known || unit.value?.state === 'running' || busy.has(instanceKey(name));
   return work.filter((one) => usesCopy(one.assignment, source) && mayRun(one)).map(({ name }) => name);
-}
-
-/** The result of one part of the node planner. */
-export interface Steps {
-  actions: NodeAction[];
-  blocked: Blocked[];
 }

@@ -2,12 +2,11 @@
 // Guarantees: a drain starts only at the request of a trusted store, or during an outage if the service asks for it. If an assignment
 // disappears, it is kept until nothing of its instance is left. If its record becomes unreadable, its last valid version is kept.
 import { containerAddresses } from '#plan/network/addresses/container-addresses.ts';
-import { isEnding, isLeaving, type LocalInstance } from './local-instances.ts';
+import { isEnding, isLeaving, type LocalInstance, phaseOf } from '#plan/core/node/local-instance.ts';
 import type { Assignment, DriverName, Grant, IngressTable } from '#model/core/generated.ts';
 import { driverOf } from '#model/core/drivers.ts';
 import { sameJson } from '#model/core/json.ts';
 import { afterCrash, exitReason, runKey } from '#plan/apps/health/health.ts';
-import { phaseOf } from './instance.ts';
 import { begunAfter, taskEnd } from './task.ts';
 import { probeStateOf } from '#plan/apps/health/container-check.ts';
 import { endAfter } from '#plan/apps/health/restart-policy.ts';

@@ -5,10 +5,8 @@
 import type { Assignment } from '#model/core/generated.ts';
 import { driverOf } from '#model/core/drivers.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
+import type { Outage } from '#plan/core/node/local-instance.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
-
-/** stay: it is not started, but keeps running for now; stop: it is drained and stopped. */
-export type Outage = 'none' | 'stay' | 'stop';
 
 /** Time that a new agent gets to reach the store. */
 const patienceMs = 10_000;

@@ -1,7 +1,8 @@
 // Creates an agent's reports: the state of its instances, and the facts and conditions of its node. Pure.
 // Guarantees: states only move forward, except among ready, unhealthy and completed. Unknown facts change nothing. Of unchanged reports,
 // only the node's is written, for its heartbeat.
-import { driverOff, isLeaving, type LocalInstance } from './local-instances.ts';
+import { driverOff } from './local-instances.ts';
+import { isLeaving, type LocalInstance, phaseOf, listens } from '#plan/core/node/local-instance.ts';
 import type { InstanceReport, NodeReport, ServiceInstance } from '#model/core/generated.ts';
 import { driverNames, driverOf } from '#model/core/drivers.ts';
 import { enabledDrivers, whyLost } from '#plan/core/node/engines.ts';
@@ -27,18 +28,8 @@ import { mostSources } from '#model/volumes/slot-volumes.ts';
 import { sameJson } from '#model/core/json.ts';
 import { closedStreams, servedStreams } from '#plan/ingress/node/streams.ts';
 import { isSlow, observedPart, withListeningPorts } from '#plan/core/observed-instance.ts';
-import type { CopyIds } from '#plan/volumes/copy-ids.ts';
-import { type AddressView, movedAddress } from '#plan/nodes/machine-address.ts';
-import { phaseOf } from './instance.ts';
-import { hookProblem } from '#plan/apps/health/pre-stop.ts';
-import { mainPortDueInMs, settlesInMs } from '#plan/apps/health/settling.ts';
-import { identityKey, identityProblem } from '#plan/certificates/node-certificate.ts';
-import { endFacts, listens, neverBegan, taskVerdict, type Verdict } from './task.ts';
-import { needsMesh, portOf } from '#plan/network/addresses/service-addresses.ts';
-import { appEndpoint } from '#plan/network/addresses/container-addresses.ts';
-import { hasMeshPorts, isServed, takenPort } from '#plan/network/sidecars/sidecars.ts';
-import { takenAddresses } from '#plan/network/ports/port-table.ts';
 import {
+  type CopyIds,
   downAfterExits,
   instanceKey,
   instanceName,
@@ -48,14 +39,24 @@ import {
   type NodeSnapshot,
   type TaskEnd,
 } from '#plan/core/node/snapshot.ts';
+import { type AddressView, movedAddress } from '#plan/nodes/machine-address.ts';
+import { hookProblem } from '#plan/apps/health/pre-stop.ts';
+import { mainPortDueInMs, settlesInMs } from '#plan/apps/health/settling.ts';
+import { identityKey, identityProblem } from '#plan/certificates/node-certificate.ts';
+import { endFacts, neverBegan, taskVerdict, type Verdict } from './task.ts';
+import { needsMesh, portOf } from '#plan/network/addresses/service-addresses.ts';
+import { appEndpoint } from '#plan/network/addresses/container-addresses.ts';
+import { hasMeshPorts, isServed, takenPort } from '#plan/network/sidecars/sidecars.ts';
+import { takenAddresses } from '#plan/network/ports/port-table.ts';
 import { accountsProblem } from '#plan/ingress/node/basic-auth.ts';
-import { addressesOf, appliedRevision } from '#plan/ingress/node/caddy.ts';
+import { appliedRevision } from '#plan/ingress/node/caddy.ts';
 import { servicesWithoutNames } from '#plan/network/names/resolv-conf.ts';
 import { isAlmostFull } from '#plan/images/unused-images.ts';
 import { localCallsProblem } from '#plan/network/firewall/local-path.ts';
 import { filterProblem, isFilterBroken } from '#plan/network/firewall/packet-filter.ts';
 import { trustedHere } from '#plan/certificates/trust-bundle.ts';
 import { divergedCopies, reportedMarks } from '#plan/volumes/marks.ts';
+import { caddyAddressesOf } from '#model/ingress/routes.ts';
 
 /** How long an app may answer while its sidecar does not serve it before the agent reports the reason. */
 const sidecarPatienceMs = 10_000;
@@ -441,5 +442,7 @@ function appliedNow(snapshot: NodeSnapshot, before: number | undefined): number 
 
 function caddyNow(caddy: NodeSnapshot['caddy'], before: NodeReport['caddy']): NodeReport['caddy'] {
   if (!caddy.table || caddy.mode === 'off') return undefined;
-  return caddy.running.known ? { listen: addressesOf(caddy.table, caddy).slice(0, 16), features: [...(caddy.features ?? [])] } : before;
+  return caddy.running.known
+    ? { listen: caddyAddressesOf(caddy.table, caddy).slice(0, 16), features: [...(caddy.features ?? [])] }
+    : before;
 }

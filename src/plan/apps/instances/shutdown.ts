@@ -1,7 +1,6 @@
 // A shutdown of the machine: Caddy stops first, then each app before those that it depends on, then the sidecars. Pure.
 // Guarantees: removes nothing, so that everything starts again after the boot. It ends also without the store or an engine.
-import { isDrained } from './instance.ts';
-import type { LocalInstance, Steps } from './local-instances.ts';
+import { isDrained, type LocalInstance, type Steps } from '#plan/core/node/local-instance.ts';
 import { hasFailedToStop, shutdownCause } from './outage.ts';
 import { instanceKey, type NodeAction, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
 

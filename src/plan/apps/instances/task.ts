@@ -1,7 +1,7 @@
 // Plans the tasks of jobs on this node: a unit starts once, and its result is reported before it is removed. Pure.
 // Guarantees: an exited unit is never started again, and a missing one is not replaced. No task starts while the store is not trusted,
 // because the task may run elsewhere by then. A task is `gone` only after its output is saved, or can't be saved.
-import type { LocalInstance } from './local-instances.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { Assignment, ServiceInstance } from '#model/core/generated.ts';
 import { type Reason, reasonFields, type ReasonFields, reasonFieldsOf, reasonOf } from '#model/explain/reasons.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -103,9 +103,4 @@ export function endFacts(state: ServiceInstance['state'], end: TaskEnd | undefin
 export function taskEnvironment({ job }: Assignment): Record<string, string> {
   if (!job) return {};
   return { PHOTONCLOUD_RUN: job.run_id, PHOTONCLOUD_TASK: String(job.index), PHOTONCLOUD_ATTEMPT: String(job.attempt) };
-}
-
-/** Whether the app listens: queue workers and most tasks have no port for a protocol. */
-export function listens({ protocol }: Pick<Assignment, 'protocol'>): boolean {
-  return protocol !== undefined;
 }

@@ -6,12 +6,14 @@ import { meshModeOf } from '#model/network/defaults.ts';
 import type { Service, ServiceInstance } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { volumeWrites } from '#plan/volumes/placement.ts';
-import { planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
+import { planAction, replace } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import type { NodeUse } from '#plan/placement/node-usage.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import type { BlockedSlot } from '#plan/core/cluster/status.ts';
 import { sameJson } from '#model/core/json.ts';
-import { appAddressOf, type InstanceSpec, managedAssignment, takeExtraPorts, withLocalPorts } from '#plan/apps/services/assignments.ts';
+import { appAddressOf, managedAssignment, takeExtraPorts, withLocalPorts } from '#plan/apps/services/assignments.ts';
+import type { InstanceSpec } from '#plan/apps/rollouts/spec.ts';
 import type { InstanceView, ServiceParts } from '#plan/apps/instances/instance-views.ts';
 import { expectingCopies } from '#plan/volumes/copies.ts';
 

@@ -2,7 +2,7 @@
 // Guarantees: a canary never fills the place of a replica, so replicas that are missing or move keep the previous revision. Together the
 // groups have the budget of the service, plus one instance for each canary. No canary starts on the data of another instance.
 import { type Explained, explain } from '#model/explain/reasons.ts';
-import { specOf } from '#plan/apps/services/assignments.ts';
+import { specOf } from '#plan/apps/rollouts/spec.ts';
 import { exists, type InstanceView, type ServiceParts } from '#plan/apps/instances/instance-views.ts';
 import { type Budget, isKnownToWork } from './budget.ts';
 import { type ManagedService, startsOf } from './managed-service.ts';

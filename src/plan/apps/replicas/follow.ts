@@ -4,12 +4,8 @@
 import { sha256Hex } from '#model/core/digest.ts';
 import type { ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
-import { adviceOn } from '#model/explain/advice.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
-import { requestBackup } from '#plan/backups/requests.ts';
-import { coverageOf } from '#plan/backups/settings.ts';
-import { dataOf } from '#plan/backups/subject.ts';
 import { planAction } from '#plan/core/cluster/context.ts';
 import { isAbandoned, nextNumber, recordedRevisions, revisionsOfSpec } from '#plan/apps/rollouts/requested-revision.ts';
 import { architecturesIn, questionOf } from '#plan/apps/rollouts/revision-image.ts';
@@ -99,23 +95,11 @@ function updateTo(managed: ManagedService, answer: Extract<ImageAnswer, { digest
   const { base, context, decision, entry, service } = managed;
   const { nowMs, tables } = context.snapshot;
   const { name } = service;
-  const data = dataOf(service, tables).filter((source) => coverageOf(source, service, tables) !== 'excluded');
-  const source = data.find((one) => coverageOf(one, service, tables) === 'undecided');
-  if (source !== undefined)
-    return skip(`the backup before the update to ${digest} would lack ${source}`, adviceOn('bind_mount_no_backup', {}, { source }));
-  const hasData = data.length > 0;
-  const backup = hasData ? requestBackup(context, name, `update-${revision}`, `its tag names ${digest}`) : undefined;
-  const { ended_at: backupAt, results = [] } = backup ?? {};
-  if (hasData) {
-    if (backupAt === undefined) return waits(managed);
-    const { problem } = results.find(({ snapshot }) => snapshot === undefined) ?? {};
-    if (results.length === 0 || results.some(({ snapshot }) => snapshot === undefined))
-      return skip(
-        `the backup before the update to ${digest} failed: ${problem}`,
-        `fix that, and test it: photoncloud-ctl backup run ${name}`,
-      );
-    if (nowMs - (parseTimestamp(backupAt) ?? 0) > backupLastsMs) return 'done';
-  }
+  const backup = managed.backUp(context, service, revision, digest);
+  if (backup === 'waits') return waits(managed);
+  if ('problem' in backup) return skip(backup.problem, backup.advice);
+  const { at: backupAt } = backup;
+  if (backupAt !== undefined && nowMs - (parseTimestamp(backupAt) ?? 0) > backupLastsMs) return 'done';
   const record: ServiceRevision = {
     service: name,
     revision,

@@ -3,7 +3,7 @@
 // nothing. A draining node keeps its slot until only instances of global services are left there.
 import { driverOfRun } from '#model/core/drivers.ts';
 import type { Service, ServiceRevision } from '#model/core/generated.ts';
-import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import { leftOnNodes } from '#plan/placement/drain.ts';
 import { lacksDriver } from '#plan/placement/filters.ts';
 import { allows, excludes, lacksArchitecture } from '#plan/placement/rules.ts';

@@ -6,20 +6,28 @@ import type { Entry } from '#model/store/entry.ts';
 import type { Service } from '#model/core/generated.ts';
 import type { Explained } from '#model/explain/reasons.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import { type PlacementRequest, requestOf } from '#plan/placement/request.ts';
 import { Placer } from '#plan/placement/placer.ts';
 import type { RebalanceStep } from '#plan/volumes/rebalance-step.ts';
 import { hasWritableVolumes, mayWrite, tiesOf } from '#plan/volumes/placement.ts';
 import { type Adoption, adoptManual, withAdopted } from './adopt.ts';
 import { globalSlots } from './global.ts';
-import type { InstanceSpec } from '#plan/apps/services/assignments.ts';
+import type { InstanceSpec } from '#plan/apps/rollouts/spec.ts';
 import { dependencyWait } from '#plan/apps/services/dependencies.ts';
 import { startWait } from '#plan/apps/services/grants.ts';
 import { exists, type InstanceView, partsOf, type ServiceParts } from '#plan/apps/instances/instance-views.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
 import { imageOfRevision, loginWait, type RevisionImage } from '#plan/apps/rollouts/revision-image.ts';
 import { decideRollout, type RolloutDecision } from '#plan/apps/rollouts/rollout.ts';
+
+/** Backs up the data of a service before it gets this revision and image. `at`: the end of the backup; absent if it has no data. */
+export type BackUpBeforeUpdate = (
+  context: PlanContext,
+  service: Service,
+  revision: string,
+  digest: string,
+) => 'waits' | { at?: string } | { problem: string; advice: string };
 
 /** The result of `observeService`. */
 export interface ManagedService {
@@ -52,10 +60,11 @@ export interface ManagedService {
   placer(): Placer;
   /** The grant or the dependencies that new instances wait for; evaluated at most once. */
   dependency(): Explained | undefined;
+  backUp: BackUpBeforeUpdate;
 }
 
 /** Collects what the three steps of `planManaged` read. */
-export function observeService(context: PlanContext, entry: Entry<Service>): ManagedService {
+export function observeService(context: PlanContext, entry: Entry<Service>, backUp: BackUpBeforeUpdate): ManagedService {
   const service = entry.record;
   const found = partsOf(context, service.name, 1000 * updateOf(service).min_ready_s);
   const hasVolumes = ({ assignment, record }: InstanceView): boolean => {
@@ -95,6 +104,7 @@ export function observeService(context: PlanContext, entry: Entry<Service>): Man
   const adoptions = adoptManual(context, decision.target, found);
   const parts = { ...found, instances: withAdopted(found.instances, adoptions) };
   return {
+    backUp,
     context,
     entry,
     service,

@@ -4,7 +4,7 @@
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, Service } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
-import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import type { ServiceReport } from '#plan/core/cluster/status.ts';
 import { actOnSlots } from './act.ts';
 import { writeAdoptions } from './adopt.ts';
@@ -14,14 +14,14 @@ import { deleteEnded } from '#plan/apps/services/ending.ts';
 import { deleteOrphan, fateOf, restoreOrphan } from '#plan/apps/services/orphans.ts';
 import { reportOf } from './report.ts';
 import { recordRevisions } from '#plan/apps/rollouts/revisions.ts';
-import { type ManagedService, observeService } from './managed-service.ts';
+import { type BackUpBeforeUpdate, type ManagedService, observeService } from './managed-service.ts';
 import { classifySlots } from './slots.ts';
 import { type Pass, reportDrain } from './start.ts';
 import { keepUpToDate } from '#plan/apps/services/sync-assignments.ts';
 
 /** Adds the actions for one service to the plan, and returns its status. */
-export function planManaged(context: PlanContext, entry: Entry<Service>): ServiceReport {
-  const managed = observeService(context, entry);
+export function planManaged(context: PlanContext, entry: Entry<Service>, backUp: BackUpBeforeUpdate): ServiceReport {
+  const managed = observeService(context, entry, backUp);
   const { decision, image, login } = managed;
   if (!image && !login) context.blocked.push({ key: entry.key, ...explain('image_pending', { image: entry.record.run?.image ?? '' }) });
   // A login may take days, in which the previous revision needs its instances.

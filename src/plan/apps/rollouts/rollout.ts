@@ -10,7 +10,7 @@ import type { Entry } from '#model/store/entry.ts';
 import type { Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { describeVersions } from '#plan/secrets/versions.ts';
-import { type InstanceSpec, specOf } from '#plan/apps/services/assignments.ts';
+import { type InstanceSpec, specOf } from './spec.ts';
 import { isPromoted } from './requested-revision.ts';
 
 export type RolloutState = NonNullable<ServiceStatus['rollout']>;

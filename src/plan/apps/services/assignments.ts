@@ -4,62 +4,21 @@
 // versions of secrets that are not part of the revision may.
 // Ports that the instances of a service on a node share are allocated once and stay.
 import { backupCommandsOf } from '#model/backups/backups.ts';
-import { reservedService } from '#model/network/rules.ts';
-import { calledName } from '#model/core/address.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import { healthOf, healthOfRevision } from '#model/apps/defaults.ts';
 import { appAddrOf } from '#model/nodes/defaults.ts';
-import {
-  calledProtocolOf,
-  extraPortsOf,
-  fixedPortsOf,
-  hasEveryPort,
-  type PortsSpec,
-  type ResolvedExtraPort,
-} from '#model/network/ports.ts';
+import { calledProtocolOf, extraPortsOf, fixedPortsOf, type PortsSpec, type ResolvedExtraPort } from '#model/network/ports.ts';
 import { drainOf, meshModeOf } from '#model/network/defaults.ts';
 import { resolveRun } from '#model/apps/run.ts';
-import type { Assignment, InstancePort, Run, Service, ServiceInstance, ServiceRevision } from '#model/core/generated.ts';
+import type { Assignment, InstancePort, Run, Service, ServiceInstance } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { withVersionsOf } from '#model/secrets/secrets.ts';
-import { needsSidecars } from '#plan/network/policies/local-calls.ts';
 import { machinePortsOf } from '#model/network/publish.ts';
+import type { InstanceSpec, RevisionSpec } from '#plan/apps/rollouts/spec.ts';
 import { portKeyOf } from '#plan/placement/ports.ts';
-import {
-  heldAddressOf,
-  holdShared,
-  localAddressOf,
-  mayShare,
-  type NodeUse,
-  type SharedPorts,
-  sharedPorts,
-} from '#plan/placement/node-usage.ts';
+import { heldAddressOf, type NodeUse } from '#plan/placement/node-usage.ts';
 import { oncePer } from '#model/core/once-per.ts';
-
-export type RevisionSpec = ServiceRevision['spec'];
-
-/** What a new instance is created from. */
-export interface InstanceSpec {
-  service: Service;
-  revision: string;
-  spec: RevisionSpec;
-  imageDigest: string | undefined;
-}
-
-/** The part of a service that determines its revision; undefined if it is unmanaged. */
-export function specOf(service: Service): RevisionSpec | undefined {
-  if (!service.run) return undefined;
-  const { run, ports, protocol, extra_ports, resources, restart, health } = service;
-  return {
-    run,
-    ports,
-    protocol,
-    ...(extra_ports && { extra_ports }),
-    ...(resources && { resources }),
-    ...(restart && { restart }),
-    ...(health && { health }),
-  };
-}
+import { meshOf } from '#plan/placement/sidecar-ports.ts';
 
 /** How the agent checks an instance. `revision`: the health check of its revision; `protocol`: undefined if it has no port. */
 function healthFor(service: Service, revision: Service['health'], protocol: Assignment['protocol']): Assignment['health'] {
@@ -205,65 +164,6 @@ export function withLocalPorts(instance: ServiceInstance, { mesh, protocol }: Pi
     return instance;
   const { has_no_port: _noPort, local_ports: _ports, mesh_port: _meshPort, ...rest } = instance;
   return { ...rest, ...used };
-}
-
-/** The sidecar of an instance. Allocates the control port and the upstream binds that the service does not have on the node yet. */
-export function meshOf(
-  use: NodeUse,
-  service: Pick<Service, 'name' | 'kind' | 'mesh_mode' | 'mtls_required' | 'run' | 'stack' | 'traffic' | 'upstreams'>,
-  meshPort: number | undefined,
-  run: Run | undefined,
-): Assignment['mesh'] {
-  if (meshModeOf(service) === 'none') return { mode: 'none' };
-  const addr = localAddressOf(use, service.name, run);
-  const shared = sharedPorts(use, service.name);
-  // Caddy calls only the ports of routes; a control port leads to every service.
-  const hasControl = service.name !== reservedService;
-  if (hasControl && (shared.control === undefined || use.ports.isAvoided(shared.control)))
-    shared.control = allocateShared(use, shared, addr) ?? shared.control;
-  const upstreams: NonNullable<Assignment['mesh']['upstreams']> = [];
-  for (const { bind: fixed, port, service: name } of service.upstreams ?? []) {
-    const called = { service: name, ...(port !== undefined && { port }) };
-    const bind = upstreamBind({ use, shared, addr, service: service.name }, calledName(called), fixed);
-    if (bind !== undefined) upstreams.push({ ...called, bind });
-  }
-  return {
-    mode: 'agent',
-    ...(needsSidecars(service) && { needs_sidecars: true }),
-    ...(meshPort !== undefined && { bind: { addr: use.node.ip, port: meshPort } }),
-    ...(run && hasEveryPort({ ...service, run }) && { every_port: true }),
-    ...(hasControl && shared.control !== undefined && { control: shared.control }),
-    upstreams,
-  };
-}
-
-function allocateShared(use: NodeUse, shared: SharedPorts, addr: string): number | undefined {
-  const port = use.ports.allocate(addr, use.range);
-  if (port !== undefined) holdShared(use, shared, addr, port, true);
-  return port;
-}
-
-interface Caller {
-  use: NodeUse;
-  shared: SharedPorts;
-  /** Address of its local ports. */
-  addr: string;
-  service: string;
-}
-
-/** The local port for a called service: the fixed one, else the present one, else a new one; undefined if none is free. */
-function upstreamBind({ use, shared, addr, service }: Caller, called: string, fixed: number | undefined): number | undefined {
-  const has = shared.upstreams.get(called);
-  const stays = has !== undefined && !(fixed === undefined && use.ports.isAvoided(has)) ? has : undefined;
-  const preferred = fixed ?? stays;
-  let bind: number | undefined;
-  if (preferred !== undefined && mayShare(use, service, addr, preferred)) {
-    holdShared(use, shared, addr, preferred);
-    bind = preferred;
-  } else if (fixed === undefined) bind = allocateShared(use, shared, addr);
-  if (bind === undefined) return has;
-  shared.upstreams.set(called, bind);
-  return bind;
 }
 
 /** The current health check of an instance. While a rollout adds or removes the port of its service, it keeps its own. */

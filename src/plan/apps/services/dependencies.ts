@@ -3,7 +3,7 @@
 import { dependenciesOf, dependencyFieldOf, type Dependent, desiredOf } from '#model/apps/defaults.ts';
 import type { JobRun } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
-import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import { isAbsent } from '#plan/nodes/node-health.ts';
 import { isReady } from '#plan/apps/instances/instance-views.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';

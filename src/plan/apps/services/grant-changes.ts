@@ -4,6 +4,7 @@
 import { canonicalJson } from '#model/core/digest.ts';
 import type { Assignment, Grant, JobRun, Service, ServiceRevision } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
+import type { OthersSecret } from '#plan/grants/describe-access.ts';
 import { inPlace } from './assignments.ts';
 import { requestedRevision } from '#plan/apps/rollouts/requested-revision.ts';
 import {
@@ -95,16 +96,6 @@ export interface ServiceChange extends Requested {
   isUndo: boolean;
   /** The versions in `after` whose values another person has chosen. */
   othersSecrets: readonly OthersSecret[];
-}
-
-/** A version of a secret that the operator has not set. */
-export interface OthersSecret {
-  name: string;
-  version: string;
-  /** Absent if the version does not exist, or its record is invalid. */
-  created_by?: string;
-  /** The stored service does not have this version. */
-  is_new: boolean;
 }
 
 /** `keep` the grant as it is, `renew` it without a question, or `ask` an operator. */

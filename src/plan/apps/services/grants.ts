@@ -17,10 +17,11 @@ import {
   workloadOfAssignment,
   workloadOfService,
 } from '#plan/grants/grants.ts';
-import { planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
+import { planAction, replace } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import { invalidReason } from '#plan/core/cluster/status.ts';
 import { isTagged } from '#plan/images/reference.ts';
-import type { InstanceSpec } from './assignments.ts';
+import type { InstanceSpec } from '#plan/apps/rollouts/spec.ts';
 import { drainAssignment, endInstance, mayEnd } from './ending.ts';
 import { partsOf } from '#plan/apps/instances/instance-views.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';

@@ -6,7 +6,8 @@ import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, Service, ServiceInstance } from '#model/core/generated.ts';
 import { reservedService } from '#model/network/rules.ts';
 import { grantedByRegistering } from '#plan/grants/grants.ts';
-import { planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
+import { planAction, replace } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 
 /** Whether an operator has written the instance, and the controller has not recorded yet what that grants. */
 export function awaitsDecision(record: ServiceInstance, assignment: Assignment | undefined): boolean {

@@ -5,7 +5,8 @@ import { specIdOf } from '#model/apps/revision.ts';
 import type { ParsedEntry } from '#model/store/entry.ts';
 import type { Assignment, RunSpec } from '#model/core/generated.ts';
 import { parseKey } from '#model/core/keys.ts';
-import { planAction, type PlanContext } from '#plan/core/cluster/context.ts';
+import { planAction } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 
 /** Call it after all other parts: makes their assignments name run specs, restores lost ones, and deletes unused ones. */

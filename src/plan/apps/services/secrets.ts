@@ -3,7 +3,7 @@
 import type { Service } from '#model/core/generated.ts';
 import { type Explained, explainReason } from '#model/explain/reasons.ts';
 import { secretKey } from '#model/secrets/secrets.ts';
-import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import { invalidReason } from '#plan/core/cluster/status.ts';
 import { secretsOf } from '#plan/secrets/used.ts';
 import { secretMissing } from '#plan/secrets/versions.ts';

@@ -5,21 +5,13 @@ import { hasEveryPort } from '#model/network/ports.ts';
 import { meshModeOf } from '#model/network/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, Service } from '#model/core/generated.ts';
-import {
-  endingOf,
-  healthNow,
-  inPlace,
-  type InstanceSpec,
-  managedAssignment,
-  meshOf,
-  refreshed,
-  specOf,
-  withLocalPorts,
-  withRequestedVersions,
-} from './assignments.ts';
+import { endingOf, healthNow, inPlace, managedAssignment, refreshed, withLocalPorts, withRequestedVersions } from './assignments.ts';
+import { type InstanceSpec, specOf } from '#plan/apps/rollouts/spec.ts';
+import { meshOf } from '#plan/placement/sidecar-ports.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { volumeWrites } from '#plan/volumes/placement.ts';
-import { planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
+import { planAction, replace } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import { sameJson } from '#model/core/json.ts';
 import { workloadOfAssignment } from '#plan/grants/grants.ts';
 import { needsSidecars } from '#plan/network/policies/local-calls.ts';

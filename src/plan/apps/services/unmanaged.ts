@@ -1,24 +1,24 @@
 // Services without a valid `run`: unmanaged ones, whose instances an operator registers; broken and ungranted ones, whose instances
-// stay as they are; deleted ones, whose instances end.
+// stay as they are.
 // Guarantees: only the operator deletes an instance that no agent runs; a broken service ends no instance.
 import { replicasOf } from '#model/apps/defaults.ts';
 import { drainOf, meshModeOf } from '#model/network/defaults.ts';
 import { extraPortsOf } from '#model/network/ports.ts';
 import type { Entry, InvalidRecord } from '#model/store/entry.ts';
 import type { InstancePort, Service, ServiceInstance } from '#model/core/generated.ts';
-import { type Explained, explain, explainedFields, explainReason, readReason } from '#model/explain/reasons.ts';
+import { type Explained, explainedFields, explainReason, readReason } from '#model/explain/reasons.ts';
 import { registeredAccessOf, workloadOfAssignment } from '#plan/grants/grants.ts';
 import { loopbackAccessOf, routeAccessOf } from '#plan/grants/host-access.ts';
 import { neverHadAgent } from '#plan/nodes/node-health.ts';
 import { sharedPorts } from '#plan/placement/node-usage.ts';
 import { grantWait } from './grants.ts';
 import { appAddressOf, unmanagedAssignment, withLocalPorts } from './assignments.ts';
-import { planAction, type PlanContext, remove, replace } from '#plan/core/cluster/context.ts';
+import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import { sameJson } from '#model/core/json.ts';
 import { deleteEnded, endInstance } from './ending.ts';
 import { hasReason, type InstanceView, partsOf, type ServiceParts } from '#plan/apps/instances/instance-views.ts';
 import { endOrphan, fateOf, restoreOrphan } from './orphans.ts';
-import { endRuns, forgetRuns, isHeldForRun } from '#plan/jobs/jobs.ts';
 import { keepUpToDate } from './sync-assignments.ts';
 import { invalidCondition, invalidReason, type ServiceReport } from '#plan/core/cluster/status.ts';
 
@@ -194,33 +194,4 @@ function planFrozen(context: PlanContext, name: string, isKept: (view: InstanceV
     ...(before?.next_run_at !== undefined && { nextRunAt: before.next_run_at }),
     conditions: [],
   };
-}
-
-/**
- * Deletes what is left of a deleted service: first its routes, then its instances, last its status and its revisions. Instances without
- * slot and assignment were registered by an operator, who must delete them.
- */
-export function planRemoved(context: PlanContext, name: string, isRouted: boolean): void {
-  const parts = partsOf(context, name, 0);
-  const { tables } = context.snapshot;
-  if (isRouted) {
-    context.blocked.push({ key: context.key('service', name), ...explain('routed') });
-    return;
-  }
-  for (const view of parts.instances) {
-    const ours = view.assignment !== undefined || view.record.slot !== undefined;
-    if (ours) endInstance(context, view, 'its service is deleted');
-  }
-  for (const orphan of parts.orphans) endOrphan(context, orphan);
-  deleteEnded(context, parts, (view) => (!view.assignment && view.record.slot === undefined) || isHeldForRun(context, view));
-  const left = parts.instances.filter((view) => view.assignment !== undefined || view.record.slot !== undefined);
-  const runs = left.some((view) => !isHeldForRun(context, view)) || parts.orphans.length > 0;
-  if (runs) endRuns(context, name);
-  if (runs || (context.invalid.partsOf.get(name) ?? []).length > 0) return;
-  forgetRuns(context, name, 'its service is deleted');
-  if (left.length > 0) return;
-  const status = tables.statuses.get(name);
-  if (status) planAction(context, 'status_delete', status.key, 'its service is deleted', [remove(status)]);
-  const revisions = [...(tables.revisions.get(name)?.values() ?? [])].sort((a, b) => (a.key < b.key ? -1 : 1));
-  for (const entry of revisions) planAction(context, 'revision_delete', entry.key, 'its service is deleted', [remove(entry)]);
 }

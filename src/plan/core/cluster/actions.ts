@@ -1,6 +1,6 @@
 // The kinds of actions of the controller. The writes of an action are one transaction.
+import type { AuditRecord } from '#model/core/generated.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
-import type { Act } from '#plan/access/audit/chain.ts';
 import type { Action } from '#plan/core/plan.ts';
 
 /** Every kind of action, with a description for the operator. A plan has its actions in this order. */
@@ -77,3 +77,18 @@ export interface ClusterAction extends Action<ClusterActionKind> {
 export function specsOf(actions: readonly ClusterAction[]): RecordWrite[] {
   return [...new Map(actions.flatMap(({ specs = [] }) => specs).map((write) => [write.key, write])).values()];
 }
+
+/** One audited action, successful or refused. */
+export interface Act {
+  actor: string;
+  action: string;
+  subject: string;
+  result: 'done' | 'refused';
+  reason?: string;
+  /** Number of equal actions that this record sums up; absent means one. */
+  count?: number;
+  /** Of a record, by its author. */
+  changed?: AuditedChanges;
+}
+
+export type AuditedChanges = Pick<AuditRecord, 'changes' | 'more_changes'>;

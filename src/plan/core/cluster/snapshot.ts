@@ -9,8 +9,7 @@ import type { Entry, InvalidRecord, ParsedEntry } from '#model/store/entry.ts';
 import type * as t from '#model/core/generated.ts';
 import { isReportedKind, parseKey } from '#model/core/keys.ts';
 import { type Kind, kinds } from '#model/core/kinds.ts';
-import { secretKey } from '#model/secrets/secrets.ts';
-import type { ChosenLogin } from '#plan/secrets/logins.ts';
+import { secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
 import { boundedInstanceReport, boundedNodeReport, boundedOrderStatus } from './report-bounds.ts';
 import { RunSpecs } from './run-specs.ts';
 
@@ -526,4 +525,12 @@ function unnest<R>(table: Map<string, Map<string, R>>, outer: string, inner: str
 /** Returns all entries of a nested table. */
 export function entriesOf<R>(table: ReadonlyMap<string, ReadonlyMap<string, Entry<R>>>): Entry<R>[] {
   return [...table.values()].flatMap((row) => [...row.values()]);
+}
+
+/** The result of `chooseLogin`. */
+export interface ChosenLogin {
+  /** Absent if the cluster has none. */
+  secret?: SecretVersionId;
+  /** For `registry login --stack`: that of the secret, else that of the service. */
+  stack?: string;
 }

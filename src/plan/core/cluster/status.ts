@@ -4,7 +4,7 @@ import type { Entry, InvalidRecord } from '#model/store/entry.ts';
 import type { Condition, ServiceStatus } from '#model/core/generated.ts';
 import { explain, type Explained, explainReason, type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
-import { planAction, type PlanContext } from './context.ts';
+import { planAction, type CoreContext } from './context.ts';
 import { sameJson } from '#model/core/json.ts';
 
 /** With `since` if the condition is known to be older than its first report. */
@@ -35,7 +35,7 @@ export interface ServiceReport {
 export type BlockedSlot = ServiceReport['blocked'][number];
 
 /** Plans the write of a service's status if it has changed. `observed`: the mod_revision of the service that it describes. */
-export function reportStatus(context: PlanContext, name: string, observed: number, report: ServiceReport): void {
+export function reportStatus(context: CoreContext, name: string, observed: number, report: ServiceReport): void {
   const key = context.key('service-status', name);
   const before = context.snapshot.tables.statuses.get(name);
   const since = timestamp(context.snapshot.nowMs);
@@ -150,7 +150,7 @@ export function unknownFieldConditions(entry: Entry<unknown>): ReportedCondition
 }
 
 /** Conditions that do not depend on the service's own record: broken parts, broken nodes, no virtual address, mass loss. */
-export function sharedConditions(context: PlanContext, name: string): ReportedCondition[] {
+export function sharedConditions(context: CoreContext, name: string): ReportedCondition[] {
   const { invalid } = context;
   const conditions: ReportedCondition[] = [];
   const parts = invalid.partsOf.get(name);
@@ -167,7 +167,7 @@ export function sharedConditions(context: PlanContext, name: string): ReportedCo
   return conditions;
 }
 
-function brokenNodeConditions({ invalid, snapshot }: PlanContext, name: string): ReportedCondition[] {
+function brokenNodeConditions({ invalid, snapshot }: CoreContext, name: string): ReportedCondition[] {
   const nodes = new Set<string>();
   for (const { record } of snapshot.tables.instances.get(name)?.values() ?? []) nodes.add(record.node_id);
   const broken = [...invalid.nodes].filter(([id]) => nodes.has(id));
@@ -175,7 +175,7 @@ function brokenNodeConditions({ invalid, snapshot }: PlanContext, name: string):
 }
 
 /** Undefined unless so many nodes are lost that the controller moves nothing. */
-export function massLossCondition(context: PlanContext): ReportedCondition | undefined {
+export function massLossCondition(context: CoreContext): ReportedCondition | undefined {
   if (!context.nodes.massLoss) return undefined;
   return { type: 'mass_loss', ...explain('mass_loss', { nodes: context.nodes.lostCount }) };
 }

@@ -1,6 +1,5 @@
 // What the node planner knows of the packet filter and of virtual addresses. Plain data.
 import type { UnitNetwork } from '#plan/core/unit.ts';
-import type { ByTarget } from '#plan/network/firewall/local-targets.ts';
 import type { Cgroup, FirewallRules } from '#plan/core/node/firewall-rules.ts';
 
 /** The packet filter as the agent read it from the kernel. */
@@ -63,3 +62,6 @@ export interface PacketFilterSnapshot {
   /** The file that containers have as /etc/resolv.conf, and the text of the machine's own. Undefined: missing or unreadable. */
   resolvConf: { path: string; text: string | undefined; machine: string | undefined };
 }
+
+/** Service names or instance ids, by the called service. */
+export type ByTarget = ReadonlyMap<string, readonly string[]>;

@@ -14,17 +14,14 @@ import type {
 } from '#model/core/generated.ts';
 import type { Reason } from '#model/explain/reasons.ts';
 import type { SecretId, SecretVersionId } from '#model/secrets/secrets.ts';
-import type { SecretFile } from '#plan/secrets/contents.ts';
 import type { Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
 import type { Backoff } from '#plan/core/backoff.ts';
-import type { MarkViews } from '#plan/volumes/marks.ts';
 import type { UnusedImage } from './images-view.ts';
 import type { PacketFilterSnapshot } from './network-view.ts';
 import type { Action, Plan } from '#plan/core/plan.ts';
-import type { DiskSpace } from '#plan/explain/usage/usage.ts';
-import type { CopyIds } from '#plan/volumes/copy-ids.ts';
 import type { FirewallRules, Port } from '#plan/core/node/firewall-rules.ts';
 import type { SidecarConfig, SidecarFile, SidecarStore } from '#plan/core/node/sidecar-config.ts';
+import type { MarkState } from '#model/volumes/orders.ts';
 
 /** Present, absent or unknown: the state of an unreachable program is unknown, not absent. */
 export type Observed<T> = { known: true; value: T } | { known: false; reason: string; advice?: string };
@@ -534,3 +531,27 @@ export const downAfterExits = 3;
 export function meshProcessOf(isolation: 'node' | 'service', service: string): string {
   return isolation === 'node' ? 'mesh-agent' : `mesh-agent-${service}`;
 }
+
+/** The space of one file system. */
+export interface DiskSpace {
+  /** A directory on the file system. */
+  path: string;
+  used_bytes: number;
+  free_bytes: number;
+}
+
+export interface SecretFile {
+  /** Its index in the resolved `run.secrets`. */
+  at: number;
+  /** Relative to the directory of the instance. */
+  path: string;
+  target: string;
+  /** A container mounts the file itself, and would not see another file in its place. */
+  isMounted: boolean;
+}
+
+/** Identities by name or path. */
+export type CopyIds = Record<string, string>;
+
+/** The marks of a node by `markName`. `source` is absent if the file of the mark is damaged. */
+export type MarkViews = ReadonlyMap<string, { state: MarkState; source?: string; is_diverged?: true }>;

@@ -6,7 +6,8 @@ import { leafLifetimeMs } from '#plan/certificates/lifetime.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import type { DirectoryFacts, StoreFacts } from './facts.ts';
 import { checkSecrets } from './key-files.ts';
-import { checkFindings, type Finding, isKnown, type Known, notChecked, span, type Trouble, troubleOf, troublesOf } from './finding.ts';
+import { checkFindings, notChecked, span, troubleOf, troublesOf } from './finding.ts';
+import { type Finding, isKnown, type Known, type Trouble } from '#plan/core/finding.ts';
 
 /** Checks each generation of the CA directory, and the permissions of its keys. */
 export function checkDirectory({ authorities }: StoreFacts, directory: Known<DirectoryFacts>): Finding[] {

@@ -2,7 +2,8 @@
 import { reasonOf } from '#model/explain/reasons.ts';
 import { isRemote } from '#plan/backups/repository.ts';
 import type { StoreFacts } from './facts.ts';
-import { checkFindings, type Finding, isKnown, notChecked, troubleOf } from './finding.ts';
+import { checkFindings, notChecked, troubleOf } from './finding.ts';
+import { type Finding, isKnown } from '#plan/core/finding.ts';
 
 /** Checks the targets, which a node may not read. Versioning is advice and no warning: the cluster cannot see whether it is on. */
 export function checkBackupTargets({ backupTargets: targets, controllers, isNode }: StoreFacts): Finding[] {

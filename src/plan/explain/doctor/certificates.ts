@@ -7,7 +7,8 @@ import { certificateInventory, type InventoryEntry } from '#plan/certificates/in
 import { isRefused } from '#plan/certificates/revocation.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import type { AgentFacts, DoctorFacts, StoreFacts } from './facts.ts';
-import { checkFindings, type Finding, isKnown, type Known, notChecked, type Trouble, troubleOf, troublesOf } from './finding.ts';
+import { checkFindings, notChecked, troubleOf, troublesOf } from './finding.ts';
+import { type Finding, isKnown, type Known, type Trouble } from '#plan/core/finding.ts';
 import { ownedCertificates } from './own-certificates.ts';
 
 interface Held {

@@ -5,7 +5,8 @@ import { backdateMs } from '#plan/certificates/lifetime.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { DoctorFacts } from './facts.ts';
-import { checkFindings, fail, type Finding, isKnown, notChecked, span, type Trouble, troubleOf, troublesOf } from './finding.ts';
+import { checkFindings, fail, notChecked, span, troubleOf, troublesOf } from './finding.ts';
+import { type Finding, isKnown, type Trouble } from '#plan/core/finding.ts';
 
 /** Heartbeats may be this late, and clocks may differ by this much. */
 const toleratedMs = 90_000;

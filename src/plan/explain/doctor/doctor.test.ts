@@ -6,7 +6,7 @@ import { timestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { diagnose, topics } from './doctor.ts';
 import type { AgentFacts, DirectoryFacts, DoctorFacts, FileFacts, HolderFacts, OwnCertificate } from './facts.ts';
-import type { Finding, Known } from './finding.ts';
+import type { Finding, Known } from '#plan/core/finding.ts';
 
 const packets = {
   hasBridge: true,

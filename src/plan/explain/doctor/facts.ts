@@ -13,9 +13,9 @@ import type {
 import type { StoreFacts as EtcdFacts } from '#plan/access/etcd-caveats.ts';
 import type { StorePerson } from '#plan/access/user-changes.ts';
 import type { ShareUsage } from '#plan/store/node-share.ts';
-import type { Known } from './finding.ts';
+import type { Known } from '#plan/core/finding.ts';
 import type { IngressFacts } from './ingress.ts';
-import type { OsFacts } from './os.ts';
+import type { OsFacts } from '#plan/reboots/os.ts';
 import type { PairFacts } from './pairs.ts';
 
 /** Everything that `diagnose` reads. */

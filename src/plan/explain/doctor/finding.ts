@@ -3,34 +3,7 @@
 import { type Reason, sentenceOf } from '#model/explain/reasons.ts';
 import { adviceOn, severityOf } from '#model/explain/advice.ts';
 import type { About } from '#model/core/reason-row.ts';
-
-/** One line of `doctor`. */
-export interface Finding {
-  /** Code of the check, in snake_case. */
-  check: string;
-  result: 'pass' | 'warn' | 'fail';
-  message: string;
-  /** What to do next; absent if the check passes. */
-  advice?: string;
-}
-
-/** `cause`: absent if the catalogue has no reason for it. */
-export type Trouble = Omit<Finding, 'check' | 'result'> & { result: 'warn' | 'fail'; advice: string; cause?: Reason };
-
-/** A fact, or why it is unknown. */
-export type Known<T> = { value: T } | Unknown;
-
-/** Why a fact could not be read. */
-export interface Unknown {
-  unknown: string;
-  /** How to find out. */
-  next: string;
-}
-
-/** Whether the fact could be read. */
-export function isKnown<T>(fact: Known<T>): fact is { value: T } {
-  return 'value' in fact;
-}
+import { type Finding, isKnown, type Known, type Trouble, type Unknown } from '#plan/core/finding.ts';
 
 /** Returns a problem with the sentence and advice of its reason. A critical reason makes `doctor` fail. */
 export function troubleOf(reason: Reason, about?: Partial<About>): Trouble {

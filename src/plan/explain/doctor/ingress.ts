@@ -6,7 +6,8 @@ import type { IngressTable, Node } from '#model/core/generated.ts';
 import { installPorts } from '#model/install/installation.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import { noRoute } from '#model/ingress/route-options.ts';
-import { checkFindings, fail, type Finding, isKnown, type Known, notChecked, type Trouble, troubleOf } from './finding.ts';
+import { checkFindings, fail, notChecked, troubleOf } from './finding.ts';
+import { type Finding, isKnown, type Known, type Trouble } from '#plan/core/finding.ts';
 
 /** A GET request to an ingress node. */
 export interface RouteRequest {

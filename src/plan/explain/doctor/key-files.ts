@@ -1,7 +1,8 @@
 // Checks files with keys and the directories above them: only their owner may read or replace them, and only the sidecars may read theirs.
 import { reasonOf } from '#model/explain/reasons.ts';
 import type { FileFacts } from './facts.ts';
-import { checkFindings, type Finding, isKnown, type Known, type Trouble, troubleOf, troublesOf } from './finding.ts';
+import { checkFindings, troubleOf, troublesOf } from './finding.ts';
+import { type Finding, isKnown, type Known, type Trouble } from '#plan/core/finding.ts';
 
 /** `uid`: the expected owner. `renew`: the command that replaces such a key. */
 export function checkSecrets(check: string, secrets: Known<readonly FileFacts[]>, uid: number, renew: string): Finding[] {

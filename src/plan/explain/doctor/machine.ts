@@ -2,7 +2,8 @@
 import { reasonOf } from '#model/explain/reasons.ts';
 import { isRuncFixed } from '#plan/grants/runc.ts';
 import type { MachineFacts } from './facts.ts';
-import { checkFindings, type Finding, isKnown, troubleOf, troublesOf } from './finding.ts';
+import { checkFindings, troubleOf, troublesOf } from './finding.ts';
+import { type Finding, isKnown } from '#plan/core/finding.ts';
 
 /** Checks the data directory, the kernel, Docker's settings and the agent's unit. */
 export function checkMachine({ dockerd, isolation, migrates, unit, volatile }: MachineFacts): Finding[] {

@@ -4,7 +4,8 @@ import type { Node } from '#model/core/generated.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { MachineFacts, Packets } from './facts.ts';
-import { checkFindings, type Finding, isKnown, type Known, notChecked, type Trouble, troubleOf, troublesOf } from './finding.ts';
+import { checkFindings, notChecked, troubleOf, troublesOf } from './finding.ts';
+import { type Finding, isKnown, type Known, type Trouble } from '#plan/core/finding.ts';
 
 /** With what the agent of this machine reports about names. */
 export function checkNetwork({ isolation, trial }: MachineFacts, nodes: Known<readonly Node[]>, nodeId: string): Finding[] {

@@ -3,7 +3,8 @@ import type { CertificateBinding, IssuedCertificate } from '#model/core/generate
 import { reasonOf } from '#model/explain/reasons.ts';
 import { trustedRoots } from '#plan/certificates/ca-record.ts';
 import type { AgentFacts, HolderFacts, OwnCertificate, StoreFacts } from './facts.ts';
-import { checkFindings, type Finding, isKnown, type Known, notChecked, type Trouble, troubleOf, troublesOf } from './finding.ts';
+import { checkFindings, notChecked, troubleOf, troublesOf } from './finding.ts';
+import { type Finding, isKnown, type Known, type Trouble } from '#plan/core/finding.ts';
 
 /** A certificate with its holder: `node/ID` or `service/NAME`. */
 export interface OwnedCertificate {

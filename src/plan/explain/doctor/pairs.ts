@@ -1,7 +1,8 @@
 // Checks the paths between nodes: connections in each direction, and the MTU.
 // Guarantees: a pair passes only after packets have shown it. Beyond 32 nodes, only a sample of the pairs is tried, and a finding says so.
 import { reasonOf } from '#model/explain/reasons.ts';
-import { checkFindings, type Finding, isKnown, type Known, notChecked, type Trouble, troubleOf } from './finding.ts';
+import { checkFindings, notChecked, troubleOf } from './finding.ts';
+import { type Finding, isKnown, type Known, type Trouble } from '#plan/core/finding.ts';
 
 /** Of one agent in one request. */
 export const mostPeers = 31;

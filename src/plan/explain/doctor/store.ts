@@ -7,7 +7,8 @@ import { backupProblems } from '#plan/install/recovery/backups.ts';
 import { keyProblems } from '#plan/secrets/master-keys.ts';
 import { formatRefusal } from '#plan/store/store-trust.ts';
 import type { StoreAccessFacts, StoreFacts } from './facts.ts';
-import { checkFindings, type Finding, isKnown, notChecked, type Trouble, troubleOf, troublesOf } from './finding.ts';
+import { checkFindings, notChecked, troubleOf, troublesOf } from './finding.ts';
+import { type Finding, isKnown, type Trouble } from '#plan/core/finding.ts';
 
 /** Checks whether programs trust the store, its space, and its access control. */
 export function checkStore(store: StoreFacts): Finding[] {

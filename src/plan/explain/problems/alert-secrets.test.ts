@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { alertSecret } from '#model/secrets/secrets.ts';
 import { personRoles } from '#plan/access/access-roles.ts';
-import { secretRefusal } from '#plan/secrets/used.ts';
+import { secretRefusal } from '#plan/access/secrets.ts';
 
 test('only an operator sets the URL of a channel, and no person reads it', () => {
   const allowed = (isChange: boolean) => personRoles.filter((role) => secretRefusal(role, alertSecret('ops'), isChange) === undefined);

@@ -3,7 +3,7 @@ import { explain, explainReason, reasonOf } from '#model/explain/reasons.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { expiryTroubles } from '#plan/explain/doctor/authorities.ts';
 import { renewalTroubles } from '#plan/explain/doctor/certificates.ts';
-import type { Trouble } from '#plan/explain/doctor/finding.ts';
+import type { Trouble } from '#plan/core/finding.ts';
 import { spaceTroubles } from '#plan/explain/doctor/store.ts';
 import { backupProblems } from '#plan/install/recovery/backups.ts';
 import { keyProblems } from '#plan/secrets/master-keys.ts';

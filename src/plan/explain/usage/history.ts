@@ -2,7 +2,8 @@
 // Guarantees: a minute without an instance or a measurement has no value, never zero. No clock of a node counts: only the order of its minutes.
 import type { Resources } from '#model/core/generated.ts';
 import { sumOf } from './rows.ts';
-import { amountsIn, type NodeLoad, resourceNames } from './usage.ts';
+import { amountsIn, type NodeLoad } from './usage.ts';
+import { resourceNames } from '#plan/placement/quotas.ts';
 
 export const historyStepMs = 60_000;
 export const historySteps = 60;

@@ -1,6 +1,8 @@
 // Lists the usage of services, nodes or instances, the busiest first. Pure.
 import type { Resources } from '#model/core/generated.ts';
-import { type DiskSpace, type Load, loadNames, type NodeLoad, resourceNames } from './usage.ts';
+import { type Load, loadNames, type NodeLoad } from './usage.ts';
+import type { DiskSpace } from '#plan/core/node/snapshot.ts';
+import { resourceNames } from '#plan/placement/quotas.ts';
 
 export const subjects = ['services', 'nodes', 'instances'] as const;
 export type Subject = (typeof subjects)[number];

@@ -1,6 +1,8 @@
 // The usage of instances and nodes: processor time, memory, network and disks. Pure.
 // Guarantees: an unknown value is absent, never zero.
 import type { Resources } from '#model/core/generated.ts';
+import type { DiskSpace } from '#plan/core/node/snapshot.ts';
+import { resourceNames } from '#plan/placement/quotas.ts';
 
 const counters = ['cpuS', 'receivedBytes', 'sentBytes', 'readBytes', 'writtenBytes'] as const;
 type Counter = (typeof counters)[number];
@@ -22,14 +24,6 @@ export interface InstanceReading extends Reading {
   service: string;
   instanceId: string;
   resources: Resources;
-}
-
-/** The space of one file system. */
-export interface DiskSpace {
-  /** A directory on the file system. */
-  path: string;
-  used_bytes: number;
-  free_bytes: number;
 }
 
 /** The usage of a node at one moment. */
@@ -65,7 +59,6 @@ type Rate = keyof typeof rates;
 /** Memory now, and the average of the last seconds. */
 export type Load = Partial<Record<Rate | 'memory_bytes', number>>;
 
-export const resourceNames = ['cpu_millicores', 'memory_bytes'] as const satisfies (keyof Resources)[];
 export const loadNames = [...(Object.keys(rates) as Rate[]), 'memory_bytes'] as const;
 
 /** The usage of one instance between two samples. */

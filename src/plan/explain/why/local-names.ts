@@ -3,7 +3,7 @@
 import type { Node } from '#model/core/generated.ts';
 import { isLocalName, localNamesOf } from '#model/ingress/local-names.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
-import { ingressRole } from '#plan/ingress/cluster/ingress.ts';
+import { ingressRole } from '#model/ingress/routes.ts';
 
 /** Why no node can announce a host, if it is the name of a node that serves no routes. */
 export function reservedLocalName(host: string, nodes: readonly Node[]): Explained | undefined {

@@ -1,6 +1,7 @@
 // Explains a node.
 import { emptyText, holderOf, leftOnNodes } from '#plan/placement/drain.ts';
-import { type NodeView, whyNotPlaceable } from '#plan/nodes/node-health.ts';
+import { whyNotPlaceable } from '#plan/nodes/node-health.ts';
+import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { hasEnded, movesOf } from '#plan/volumes/move-record.ts';
 import { whyNoNode } from './placement.ts';
 import { isRebooting } from '#plan/reboots/record.ts';

@@ -7,7 +7,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { clusterActionKinds } from '#plan/core/cluster/actions.ts';
 import type { ClusterPlan } from '#plan/loops/cluster/cluster.ts';
-import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import { cycleConditions, dependencyWait } from '#plan/apps/services/dependencies.ts';
 import { failedUpdateOf, recordedRevisions } from '#plan/apps/rollouts/requested-revision.ts';
 import { previousRevision } from '#plan/apps/rollouts/rollback-target.ts';

@@ -3,7 +3,7 @@ import type { Service, ServiceInstance, ServiceStatus } from '#model/core/genera
 import { age } from '#model/core/duration.ts';
 import { explain, readReason } from '#model/explain/reasons.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import { specOf } from '#plan/apps/services/assignments.ts';
+import { specOf } from '#plan/apps/rollouts/spec.ts';
 import { dependencyWait } from '#plan/apps/services/dependencies.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
 import { lackText } from '#plan/placement/explain.ts';

@@ -2,7 +2,8 @@
 // Guarantees: the named change alone makes a node fit; if no single change does, the advice says so.
 import type { NodeUse } from '#plan/placement/node-usage.ts';
 import { portUser } from '#plan/placement/explain.ts';
-import { isPlaceable, type NodeView, whyNotPlaceable } from '#plan/nodes/node-health.ts';
+import { isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
+import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { filters, missingPort, type PlacementFilter, refusalBy, type Search, unmetAffinity } from '#plan/placement/filters.ts';
 import type { PlacementRequest } from '#plan/placement/request.ts';
 import { Placer } from '#plan/placement/placer.ts';

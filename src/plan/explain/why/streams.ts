@@ -2,8 +2,7 @@
 // Guarantees: a route counts as served only on nodes whose agents report that.
 import type { Condition, Node, Service } from '#model/core/generated.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
-import { placeOfStream, type Stream, streamName, streamsOf } from '#model/ingress/routes.ts';
-import { ingressRole } from '#plan/ingress/cluster/ingress.ts';
+import { ingressRole, placeOfStream, type Stream, streamName, streamsOf } from '#model/ingress/routes.ts';
 import { hostPort } from '#plan/network/addresses/service-addresses.ts';
 
 /** Whether a condition says that a service does not get this route. */

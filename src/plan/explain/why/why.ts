@@ -7,7 +7,7 @@ import type { Event } from '#model/core/generated.ts';
 import { timingsOf } from '#model/nodes/defaults.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { type ClusterPlan, planCluster } from '#plan/loops/cluster/cluster.ts';
-import { createContext } from '#plan/core/cluster/context.ts';
+import { createContext } from '#plan/placement/context.ts';
 import { eventId } from '#plan/core/event.ts';
 import { machineOf } from '#plan/nodes/node-health.ts';
 import { avoidPortMs, portsTaken, routePortsTaken } from '#plan/placement/ports.ts';

@@ -3,22 +3,14 @@
 // published routes decide.
 import { calledName, type CalledPort } from '#model/core/address.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
-import type { RouteOptions } from '#model/ingress/route-options.ts';
+import type { ForwardAuth } from '#model/ingress/route-options.ts';
 import { accessOf, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-
-type ForwardAuth = NonNullable<RouteOptions['forward_auth']>;
+import { publishedAuth } from '#plan/network/sidecars/call-targets.ts';
 
 /** The port of the service that is asked. */
 export function authPortOf({ port, service }: ForwardAuth): CalledPort {
   return { service, ...(port !== undefined && { port }) };
-}
-
-/** What the published routes ask, each with the service of its route. */
-export function publishedAuth(tables: ClusterTables): { source: string; auth: ForwardAuth }[] {
-  return [...tables.ingress.values()].flatMap(({ record }) =>
-    record.routes.flatMap(({ auth_addr: addr, forward_auth: auth, service }) => (auth && addr ? [{ source: service, auth }] : [])),
-  );
 }
 
 /** Why a route of `source` may not ask this service; undefined if it may. */

@@ -5,7 +5,7 @@ import { isNumericHost } from '#model/core/address.ts';
 import type { ClusterMeta, IngressTable, Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { explain } from '#model/explain/reasons.ts';
-import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 import { internalCa, scopeOf } from '#model/secrets/secrets.ts';
 import { currentVersion } from './route-secrets.ts';

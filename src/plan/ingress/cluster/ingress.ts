@@ -12,8 +12,9 @@ import type { Assignment, IngressTable, Node, Service, ServiceStatus } from '#mo
 import { explain, type Explained } from '#model/explain/reasons.ts';
 import { reservedService } from '#model/network/rules.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
-import { meshOf } from '#plan/apps/services/assignments.ts';
-import { planAction, type PlanContext, remove } from '#plan/core/cluster/context.ts';
+import { meshOf } from '#plan/placement/sidecar-ports.ts';
+import { planAction, remove } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import { dashboardHostOf, settleDashboard } from './dashboard.ts';
 import { settleSecrets } from './route-secrets.ts';
 import { servicesBeyondSpace } from './route-space.ts';
@@ -23,12 +24,10 @@ import { sameJson } from '#model/core/json.ts';
 import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/ingress/route-options.ts';
 import { authPortOf, authRefusal } from './forward-auth.ts';
 import { type HostOwner, settleHosts, type Statuses } from './host-owners.ts';
-import { isHttpRoute, wildcardOf } from '#model/ingress/routes.ts';
-import type { NodeView } from '#plan/nodes/node-health.ts';
+import { ingressRole, isHttpRoute, wildcardOf } from '#model/ingress/routes.ts';
+import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 import { planStreams, type StreamsOfNode, withStreams } from './streams.ts';
-
-export const ingressRole = 'ingress';
 
 /** A route that a service requests. */
 export interface Claim extends CalledPort {

@@ -2,8 +2,9 @@
 // Guarantees: one node for each site and subnet. It keeps the task while it is fit, and while no other node is. A report of a node counts
 // only at its own site. No node announces the name of another node.
 import { isLocalName, localNamesOf } from '#model/ingress/local-names.ts';
-import { planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
-import type { NodeView } from '#plan/nodes/node-health.ts';
+import { planAction, replace } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
+import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { siteOf } from '#plan/network/sidecars/sites.ts';
 
 /** Each is in the record of the announcing node, and takes a second to probe. */

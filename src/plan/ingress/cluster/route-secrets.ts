@@ -4,7 +4,7 @@ import type { IngressTable } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { type SecretId, secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
 import { routeSecretsOf } from '#plan/secrets/used.ts';
-import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 
 /** Undefined if the secret does not exist. */

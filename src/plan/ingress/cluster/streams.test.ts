@@ -5,7 +5,7 @@ import { streamName } from '#model/ingress/routes.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
-import { createContext } from '#plan/core/cluster/context.ts';
+import { createContext } from '#plan/placement/context.ts';
 import { portUser } from '#plan/placement/explain.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 

@@ -8,7 +8,7 @@ import { mostStreams, placeOfStream, type Stream, streamName, streamsOf } from '
 import { reservedService } from '#model/network/rules.ts';
 import { runGap, workloadWithRoute } from '#plan/grants/grants.ts';
 import { accessBeyond, streamAccessOf } from '#plan/grants/host-access.ts';
-import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import { portUser } from '#plan/placement/explain.ts';
 import { machinePortOf, portKeyOf } from '#plan/placement/ports.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';

@@ -4,7 +4,7 @@
 // listens there, but 10 s at most. A managed Caddy gets its routes and the configured ACME server in one write, so no other CA learns the
 // host names.
 import { explain } from '#model/explain/reasons.ts';
-import type { Steps } from '#plan/apps/instances/local-instances.ts';
+import type { Steps } from '#plan/core/node/local-instance.ts';
 import type { IngressTable } from '#model/core/generated.ts';
 import { noRoute, routeErrorHeader } from '#model/ingress/route-options.ts';
 import type { AccountSource } from './basic-auth.ts';
@@ -16,6 +16,7 @@ import { type CaddySnapshot, type CaddyServer, type CaddyWrite, meshProcessOf, t
 import { type LoadedPem, loadedPems, planRouteSecrets } from './route-secrets.ts';
 import { loadedConfigOf, localAddressesIn } from '#plan/core/node/sidecar-config.ts';
 import { sameJson } from '#model/core/json.ts';
+import { caddyAddressesOf } from '#model/ingress/routes.ts';
 
 /** Path of the server `photoncloud` in Caddy's configuration. */
 export const caddyServerPath = 'apps/http/servers/photoncloud';
@@ -34,20 +35,12 @@ function pathMatcher(path: string): { path: string[] } | object {
   return { path: path.endsWith('/') ? [`${path}*`] : [path, `${path}/*`] };
 }
 
-type Serving = Pick<CaddySnapshot, 'features' | 'files' | 'listen' | 'rootsPem'> & AccountSource;
-
-/** Where Caddy listens. Without a route it leaves its ports to apps. */
-export function addressesOf(table: IngressTable, { listen }: Pick<Serving, 'listen'>): string[] {
-  if (table.routes.length === 0 && !table.dashboard) return [];
-  return table.listen.length > 0 ? table.listen : [...listen];
-}
-
 /**
  * The desired server, with HTTPS if it listens on port 443. `taken`: addresses where another process listens instead of the sidecar;
  * requests to their routes get a 503 response.
  */
 export function desiredServer(table: IngressTable, caddy: Serving, taken: readonly string[]): CaddyServer {
-  const listen = addressesOf(table, caddy);
+  const listen = caddyAddressesOf(table, caddy);
   const handlersOf = routeHandlers(table, caddy, taken);
   const routes = table.routes.map((route) => ({
     '@id': `photoncloud-${route.id}`,
@@ -191,3 +184,5 @@ function planWithoutTable(snapshot: NodeSnapshot, steps: Steps): void {
     steps.actions.push({ kind: 'remove_routes', key, reason: 'this node serves no routes' });
   }
 }
+
+export type Serving = Pick<CaddySnapshot, 'features' | 'files' | 'listen' | 'rootsPem'> & AccountSource;

@@ -10,7 +10,8 @@ import { explain } from '#model/explain/reasons.ts';
 import { reservedService } from '#model/network/rules.ts';
 import { type ClusterAction, clusterActionKinds } from '#plan/core/cluster/actions.ts';
 import { planAuthorities } from '#plan/certificates/ca-rotation.ts';
-import { createContext, planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
+import { planAction, replace } from '#plan/core/cluster/context.ts';
+import { createContext, type PlanContext } from '#plan/placement/context.ts';
 import { cycleConditions } from '#plan/apps/services/dependencies.ts';
 import { admitRequest, endUngranted } from '#plan/apps/services/grants.ts';
 import { planRunSpecs } from '#plan/apps/services/run-specs.ts';
@@ -18,6 +19,7 @@ import { sizeWait } from '#plan/placement/sizes.ts';
 import { type IngressPlan, planIngress } from '#plan/ingress/cluster/ingress.ts';
 import { hasRuns, planPreviousJob, planJob } from '#plan/jobs/jobs.ts';
 import { planManaged } from '#plan/apps/replicas/reconcile.ts';
+import { backUpBeforeUpdate } from '#plan/backups/before-update.ts';
 import { planNodes } from './node-status.ts';
 import { forgetPeers } from '#plan/network/wireguard/peers.ts';
 import { placementConditions } from '#plan/placement/conditions.ts';
@@ -28,7 +30,8 @@ import { advanceRebalance } from '#plan/moves/rebalance/advance.ts';
 import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
 import { reportStatus, type ServiceReport, sharedConditions, unknownFieldConditions } from '#plan/core/cluster/status.ts';
 import { decideRegistrations } from '#plan/apps/services/registrations.ts';
-import { planBroken, planRemoved, planUngranted, planUnmanaged, withdrawUngranted } from '#plan/apps/services/unmanaged.ts';
+import { planBroken, planUngranted, planUnmanaged, withdrawUngranted } from '#plan/apps/services/unmanaged.ts';
+import { planRemoved } from './deleted-services.ts';
 import { hasHeldInstance } from '#plan/volumes/holds.ts';
 import { planMoves } from '#plan/moves/moves.ts';
 import { planBackups } from '#plan/backups/plan.ts';
@@ -50,7 +53,8 @@ export interface ClusterPlan extends Plan<ClusterAction> {
 
 /** `cache`: from previous plans of the same tables. It saves time and does not change the plan. */
 export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): ClusterPlan {
-  const context = createContext(snapshot, cache);
+  const context = createContext(snapshot, cache?.fleet);
+  cache?.begin(context.nodes, snapshot, context.reserved);
   const { meta } = snapshot.tables;
   if (!meta && !context.invalid.meta) {
     const blocked = [{ key: context.key('cluster'), ...explain('no_meta') }];
@@ -62,14 +66,14 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
   planAuthorities(context);
   planMoves(context);
   advanceRebalance(context);
-  planNodes(context);
+  planNodes(context, cache);
   advanceRollingReboot(context);
   forgetPeers(context);
   const ingress = planIngress(context);
   for (const name of serviceNames(context)) {
     const [actionsBefore, blockedBefore] = [context.actions.length, context.blocked.length];
     try {
-      planService(context, ingress, name);
+      planService(context, cache, ingress, name);
     } catch (thrown) {
       context.actions.length = actionsBefore;
       context.blocked.length = blockedBefore;
@@ -105,18 +109,17 @@ function serviceNames(context: PlanContext): string[] {
   return [...names].sort();
 }
 
-function planService(context: PlanContext, ingress: IngressPlan, name: string): void {
+function planService(context: PlanContext, cache: PlanCache | undefined, ingress: IngressPlan, name: string): void {
   const dependsOnOthers = ingress.conflicts.has(name) || context.unaddressed.has(name) || context.joinedWith(name).length > 0;
   const isDirected = hasHeldInstance(context, name) || context.rebalancing.has(name);
-  if (!dependsOnOthers && !isDirected && context.cache?.isServiceSettled(context.snapshot.tables, name)) return;
+  if (!dependsOnOthers && !isDirected && cache?.isServiceSettled(context.snapshot.tables, name)) return;
   const { actions, blocked } = context;
   const before = actions.length + blocked.length;
   // The next plan does the rest, so that no two actions write the same instance.
   if (endUngranted(context, name) || decideRegistrations(context, name) || withdrawUngranted(context, name)) return;
   const report = planOne(context, ingress, name);
   const hasFindings = report === undefined || report.blocked.length > 0 || report.conditions.length > 0;
-  if (!hasFindings && actions.length + blocked.length === before && isSimple(context, name))
-    context.cache?.noteService(context.snapshot, name);
+  if (!hasFindings && actions.length + blocked.length === before && isSimple(context, name)) cache?.noteService(context.snapshot, name);
 }
 
 function reportFault(context: PlanContext, name: string, thrown: unknown): void {
@@ -173,5 +176,5 @@ function planByKind(context: PlanContext, entry: Entry<Service>): ServiceReport 
   if (hasRuns(context, name)) return planPreviousJob(context, entry);
   if (!run) return planUnmanaged(context, entry);
   const wait = sizeWait(context.snapshot.tables, entry.record) ?? admitRequest(context, entry);
-  return wait ? planUngranted(context, entry, wait) : planManaged(context, entry);
+  return wait ? planUngranted(context, entry, wait) : planManaged(context, entry, backUpBeforeUpdate);
 }

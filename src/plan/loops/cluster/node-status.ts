@@ -9,37 +9,30 @@ import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { mergeConditions } from '#plan/core/conditions.ts';
 import { advanceReboot } from '#plan/reboots/record.ts';
 import { clockCondition } from '#plan/nodes/clock-skew.ts';
-import { absent, planAction, type PlanContext, replace } from '#plan/core/cluster/context.ts';
+import { absent, planAction, replace } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import { leftOnNodes } from '#plan/placement/drain.ts';
-import { suspended, suspensionOf } from '#plan/store/suspension.ts';
+import { controllerConditions } from '#plan/reports/copy.ts';
+import { suspensionOf } from '#plan/store/suspension.ts';
 import { sameJson } from '#model/core/json.ts';
 import { dataOn } from '#plan/volumes/placement.ts';
-import { isAbsent, lostAtMs, type NodeView } from '#plan/nodes/node-health.ts';
+import { isAbsent, lostAtMs } from '#plan/nodes/node-health.ts';
+import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { keepSince, massLossCondition, type ReportedCondition, unknownFieldConditions } from '#plan/core/cluster/status.ts';
-
-/** Conditions that the controller writes; all others belong to the agent and stay. */
-export const controllerConditions: ReadonlySet<string> = new Set([
-  'mass_loss',
-  'node_lost',
-  'unknown_field',
-  'draining',
-  'clock_off',
-  'in_service_range',
-  suspended,
-]);
+import type { PlanCache } from './plan-cache.ts';
 
 /** Marks within this time belong to the same loss: a leader may have written the first one late. */
 const sameLossMs = 10_000;
 
 /** Adds the changes of node records to the plan. Skips nodes that the cache knows as settled. */
-export function planNodes(context: PlanContext): void {
+export function planNodes(context: PlanContext, cache: PlanCache | undefined): void {
   const draining = new Set(context.nodes.known.filter((node) => node.intent === 'draining').map((node) => node.id));
   const left = draining.size > 0 ? leftOnNodes(context.snapshot.tables, draining) : undefined;
   for (const node of context.nodes.known) {
-    if (node.entry && !context.cache?.isNodeSettled(node.id)) {
+    if (node.entry && !cache?.isNodeSettled(node.id)) {
       const before = context.actions.length;
       planNodeRecord(context, node, node.entry, left?.get(node.id)?.length ?? 0);
-      if (context.actions.length === before) context.cache?.noteNode(node);
+      if (context.actions.length === before) cache?.noteNode(node);
     }
     if (node.changesAtMs !== undefined && node.health !== 'failed') waitFor(context, node, node.changesAtMs);
   }

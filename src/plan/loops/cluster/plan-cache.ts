@@ -7,7 +7,7 @@
 import type { Entry } from '#model/store/entry.ts';
 import type { ClusterMeta, Node } from '#model/core/generated.ts';
 import { UsageCache } from '#plan/placement/usage-cache.ts';
-import type { NodeView, NodeViews } from '#plan/nodes/node-health.ts';
+import type { NodeView, NodeViews } from '#plan/core/cluster/node-view.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { Reserved } from '#plan/grants/reserved.ts';
 import { isUnfit } from '#plan/nodes/faults.ts';

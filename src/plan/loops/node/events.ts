@@ -2,7 +2,7 @@
 // Guarantees: pure. A failure that may pass within seconds creates no event. The number of events per subject is limited by the number of
 // codes.
 import type { ErrorFacts } from '#model/core/errors.ts';
-import { isLeaving, type LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import { isLeaving, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { NodeReport, ServiceInstance } from '#model/core/generated.ts';
 import {
   explain,

@@ -2,7 +2,8 @@
 // Guarantees: the same snapshot gives the same plan, regardless of the order of its parts. Nothing unknown is deleted or stopped. After a
 // plan is applied, the next plan is empty. Actions in backoff, or whose key is busy, are left out.
 import { explainReason, reasonOfFailure } from '#model/explain/reasons.ts';
-import { type LocalInstance, localInstancesOf, type Steps } from '#plan/apps/instances/local-instances.ts';
+import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
+import type { LocalInstance, Steps } from '#plan/core/node/local-instance.ts';
 import { planImages } from '#plan/images/unused-images.ts';
 import { inBootOrder } from '#plan/apps/instances/boot.ts';
 import { planSecretRemovals, withSecrets } from '#plan/apps/instances/secrets.ts';

@@ -2,7 +2,7 @@
 // Guarantees: each step takes a unit to a node that the placer prefers for one of its services, or to an equally good node that then has
 // fewer instances than the previous one had. No unit returns to a node, so the search ends. In their order, all steps have room.
 import type { Move } from '#model/core/generated.ts';
-import { createContext, type PlanContext } from '#plan/core/cluster/context.ts';
+import { createContext, type PlanContext } from '#plan/placement/context.ts';
 import type { NodeUse } from '#plan/placement/node-usage.ts';
 import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
 import { type Group, groupsOn } from '#plan/moves/group.ts';

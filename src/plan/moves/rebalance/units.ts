@@ -5,7 +5,7 @@ import { replicasOf, updateOf } from '#model/apps/defaults.ts';
 import { claimedPortsOf } from '#model/network/ports.ts';
 import { serviceKindOf } from '#model/jobs/defaults.ts';
 import type { Move, Service, ServiceRevision } from '#model/core/generated.ts';
-import type { PlanContext } from '#plan/core/cluster/context.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import type { NodeUse } from '#plan/placement/node-usage.ts';
 import { Placer } from '#plan/placement/placer.ts';
 import { type PlacementRequest, requestOf } from '#plan/placement/request.ts';

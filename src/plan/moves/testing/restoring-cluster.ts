@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import type { Move, Service, VolumeOrder } from '#model/core/generated.ts';
 import { statusOfStep } from '#model/volumes/orders.ts';
 import { timestamp } from '#model/core/time.ts';
-import { createContext } from '#plan/core/cluster/context.ts';
+import { createContext } from '#plan/placement/context.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import type { Obstacle } from '#plan/moves/group.ts';
 import { hasEnded, movesOf } from '#plan/volumes/move-record.ts';

@@ -6,7 +6,7 @@ import { appAbilitiesOf } from '#model/core/drivers.ts';
 import { knownUnits, networkDriverOf } from '#plan/core/node/engines.ts';
 import type { Assignment, InstancePort } from '#model/core/generated.ts';
 import { sha256Hex } from '#model/core/digest.ts';
-import { isLeaving, type LocalInstance } from '#plan/apps/instances/local-instances.ts';
+import { isLeaving, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import { containerNetworkOf, needsMesh } from './service-addresses.ts';
 import { instanceKey, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { parseSubnet, sizeOf } from '#plan/core/subnet.ts';

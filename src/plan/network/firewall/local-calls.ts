@@ -3,7 +3,8 @@
 // if its target drains or gets instances elsewhere.
 import { driversThat, appAbilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment } from '#model/core/generated.ts';
-import { isEnding, type LocalInstance, localInstancesOf } from '#plan/apps/instances/local-instances.ts';
+import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
+import { isEnding, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import { needsMesh } from '#plan/network/addresses/service-addresses.ts';
 import { type NodeAction, type NodeSnapshot, writtenRulesOf } from '#plan/core/node/snapshot.ts';
 import { type LocalConnection, networkAt } from './local-connections.ts';

@@ -2,6 +2,7 @@
 // Guarantees: while a record is unknown, the last decision stays. An unreadable record allows no new caller, and no instance.
 import { appAbilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment, ServiceInstance } from '#model/core/generated.ts';
+import type { ByTarget } from '#plan/core/node/network-view.ts';
 import type { AccessQuery } from '#plan/network/policies/access-policy.ts';
 import { mayCallLocally, readyOnOneNode } from '#plan/network/policies/local-calls.ts';
 import { anyService } from '#plan/network/policies/policy-order.ts';
@@ -11,9 +12,6 @@ export interface CallRules extends Pick<AccessQuery, 'environment' | 'meshAccess
   /** Set if a policy was never readable: it may deny any call. */
   hasUnknown: boolean;
 }
-
-/** Service names or instance ids, by the called service. */
-export type ByTarget = ReadonlyMap<string, readonly string[]>;
 
 /** The services whose containers have a bridge and a sidecar, in order. */
 export function bridgedServices(assignments: readonly Assignment[]): string[] {

@@ -6,7 +6,7 @@ import { parseCalledName } from '#model/core/address.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { dnsAddressOf } from '#model/network/service-range.ts';
-import type { Steps } from '#plan/apps/instances/local-instances.ts';
+import type { Steps } from '#plan/core/node/local-instance.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
 import { containerNetworkOf } from '#plan/network/addresses/service-addresses.ts';
 import { downAfterExits, meshKey, meshProcessOf, type NodeAction, type NodeSnapshot, writtenRulesOf } from '#plan/core/node/snapshot.ts';

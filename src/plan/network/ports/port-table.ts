@@ -8,7 +8,7 @@ import type { Assignment } from '#model/core/generated.ts';
 import { reservedService } from '#model/network/rules.ts';
 import type { Port } from '#plan/core/node/firewall-rules.ts';
 import { localAddressesIn } from '#plan/core/node/sidecar-config.ts';
-import { listens } from '#plan/apps/instances/task.ts';
+import { listens } from '#plan/core/node/local-instance.ts';
 import {
   controlAddress,
   hostPort,

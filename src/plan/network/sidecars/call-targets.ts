@@ -7,7 +7,7 @@ import type { CallTarget, Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { reservedService } from '#model/network/rules.ts';
-import { publishedAuth } from '#plan/ingress/cluster/forward-auth.ts';
+import type { ForwardAuth } from '#model/ingress/route-options.ts';
 import { sitePartOf, sitesOf } from './sites.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import { indexInvalid, type InvalidIndex } from '#plan/core/cluster/invalid-records.ts';
@@ -92,4 +92,11 @@ function planTarget({ invalid, sites, tables }: Facts, name: string, isAsked: bo
   // A newer service must not hold back its record: the instances of this plan are placed anyway.
   const guards = service ? [] : [source];
   return [{ kind: 'target_write', key, reason: record ? 'its service changed' : 'its service is deleted', writes, guards }];
+}
+
+/** What the published routes ask, each with the service of its route. */
+export function publishedAuth(tables: ClusterTables): { source: string; auth: ForwardAuth }[] {
+  return [...tables.ingress.values()].flatMap(({ record }) =>
+    record.routes.flatMap(({ auth_addr: addr, forward_auth: auth, service }) => (auth && addr ? [{ source: service, auth }] : [])),
+  );
 }

@@ -4,7 +4,7 @@
 // requested only for services with an assignment. A job keeps a valid certificate for its next run, so that its runs do not add up to many
 // valid certificates.
 import { appEndpoint, extraEndpoint } from '#plan/network/addresses/container-addresses.ts';
-import { isEnding, isLeaving, type LocalInstance, type Steps } from '#plan/apps/instances/local-instances.ts';
+import { isEnding, isLeaving, type LocalInstance, type Steps, drainEndsAt, phaseOf, listens } from '#plan/core/node/local-instance.ts';
 import { calledName, parseCalledName } from '#model/core/address.ts';
 import { appAbilitiesOf } from '#model/core/drivers.ts';
 import { networkDriverOf } from '#plan/core/node/engines.ts';
@@ -14,9 +14,7 @@ import { timestamp } from '#model/core/time.ts';
 import { isOnTrial } from '#model/network/trial.ts';
 import type { Blocked } from '#plan/core/plan.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
-import { drainEndsAt, phaseOf } from '#plan/apps/instances/instance.ts';
 import { arePortsPending, isTablePending } from '#plan/network/firewall/packet-filter.ts';
-import { listens } from '#plan/apps/instances/task.ts';
 import { addressesInUse, takenAddresses } from '#plan/network/ports/port-table.ts';
 import {
   controlAddress,

@@ -1,8 +1,7 @@
 // Finds where a person's tunnel reaches an app. Pure.
 // Guarantees: the address belongs to the instance. On loopback, so does the port.
 import { appEndpoint, extraEndpoint, type ReachedApp } from '#plan/network/addresses/container-addresses.ts';
-import type { Listener } from '#plan/apps/health/probing.ts';
-import { listens } from '#plan/apps/instances/task.ts';
+import { listens } from '#plan/core/node/local-instance.ts';
 
 /** The address that the agent connects to. */
 export interface TunnelTarget {
@@ -26,4 +25,10 @@ export function tunnelTarget(work: ReachedApp, port: number | undefined, listene
   if (container !== undefined && container !== 'host') return container === 'own' ? { host, port } : undefined;
   const found = listeners().find((one) => one.port === port);
   return found && { host: wildcards.includes(found.address) ? host : found.address, port };
+}
+
+/** A socket at which an app listens. */
+export interface Listener {
+  address: string;
+  port: number;
 }

@@ -1,6 +1,6 @@
 // Decides which ports of a node the devices in its WireGuard network reach. Pure.
 import type { IngressTable, StreamRoute } from '#model/core/generated.ts';
-import { addressesOf } from '#plan/ingress/node/caddy.ts';
+import { caddyAddressesOf } from '#model/ingress/routes.ts';
 import type { WireguardState } from './interface.ts';
 
 /** What a node serves to people. */
@@ -18,7 +18,7 @@ export interface Served {
 
 /** Returns the ports of routes, and that of a controller on this node. */
 export function openPorts({ address, apis, listen, streams, table }: Served): WireguardState['open'] {
-  const ofCaddy = (table ? addressesOf(table, { listen }) : []).map((one) => Number(one.slice(one.lastIndexOf(':') + 1)));
+  const ofCaddy = (table ? caddyAddressesOf(table, { listen }) : []).map((one) => Number(one.slice(one.lastIndexOf(':') + 1)));
   const ofApi = apis.flatMap((api) => URL.parse(api) ?? []).flatMap((url) => (url.hostname === address ? [Number(url.port || 443)] : []));
   const ofStreams = (protocol: string): number[] => streams.flatMap((route) => (route.protocol === protocol ? [route.listen] : []));
   const sorted = (ports: number[]): number[] => [...new Set(ports)].filter((port) => port > 0 && port < 65_536).sort((a, b) => a - b);

@@ -1,9 +1,9 @@
 // Removes deleted nodes from the WireGuard mesh.
 // Guarantees: a machine stays while its controller runs, as all nodes may need it to reach the store.
-import { planAction, type PlanContext, remove } from '#plan/core/cluster/context.ts';
+import { planAction, type CoreContext, remove } from '#plan/core/cluster/context.ts';
 import { hostsOf } from './addresses.ts';
 
-export function forgetPeers(context: PlanContext): void {
+export function forgetPeers(context: CoreContext): void {
   const { controllers, nodes, peers } = context.snapshot.tables;
   const left = [...peers.values()].filter(({ record: { name, type } }) => type === 'node' && !nodes.has(name));
   for (const entry of left.sort((a, b) => (a.key < b.key ? -1 : 1))) {

@@ -1,0 +1,12 @@
+// What the agent's loop is built from.
+import type { AgentInterfaces } from '#agent/core/interfaces.ts';
+import type { PushedImages } from '#agent/images/pushed-images.ts';
+import type { OrderHandlers, OrderTools } from '#agent/volumes/orders/handler.ts';
+
+/** The interfaces to the outside, and the parts that the agent's API shares with the loop. */
+export interface LoopInterfaces extends AgentInterfaces {
+  /** The handlers of orders; without them, each order fails. */
+  openHandlers?: (tools: OrderTools) => OrderHandlers;
+  /** Absent without a controller, which writes each push to the audit. */
+  pushed?: Pick<PushedImages, 'ids' | 'part'>;
+}

@@ -1,0 +1,25 @@
+// Decides what a user may do with a secret. Pure.
+import { isTargetSecret, repositoryPathIn } from '#model/backups/backups.ts';
+import { clusterScope, isAlertSecret, isOidcSecret, type SecretId } from '#model/secrets/secrets.ts';
+import { loginIn } from '#plan/secrets/logins.ts';
+import type { PersonRole } from './access-roles.ts';
+
+/** Why the person may not read, compare or change a secret; undefined if that is allowed. */
+export function secretRefusal(role: PersonRole, { name, scope }: SecretId, isChange: boolean): string | undefined {
+  if (isOidcSecret({ name, scope }))
+    return role === 'admin' ? undefined : `the client secret for OIDC needs the role admin, and you have ${role}`;
+  if (isAlertSecret({ name, scope })) {
+    if (!isChange) return 'the URL of an alert channel is only for controllers';
+    return role === 'viewer' || role === 'deployer' ? `an alert channel needs the role operator, and you have ${role}` : undefined;
+  }
+  const isTarget = isTargetSecret({ name, scope });
+  if (isTarget && !isChange) return 'the keys of a backup target are only for controllers and nodes';
+  if (isTarget || (!isChange && repositoryPathIn({ name, scope }) !== undefined))
+    return role === 'viewer' || role === 'deployer' ? `the keys of backups need the role operator, and you have ${role}` : undefined;
+  if (scope === clusterScope) return "the cluster's own keys are only for controllers";
+  const login = loginIn({ name, scope });
+  if (login && !isChange) return 'a registry login is only for controllers and nodes';
+  if (login && login.stack === undefined && (role === 'viewer' || role === 'deployer'))
+    return `a login for all stacks needs the role operator, and you have ${role}; a deployer can use --stack`;
+  return role === 'viewer' ? 'this needs the role deployer, and you have viewer' : undefined;
+}

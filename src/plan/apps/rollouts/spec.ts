@@ -1,0 +1,27 @@
+// The part of a service from which instances are created.
+import type { Service, ServiceRevision } from '#model/core/generated.ts';
+
+/** What a new instance is created from. */
+export interface InstanceSpec {
+  service: Service;
+  revision: string;
+  spec: RevisionSpec;
+  imageDigest: string | undefined;
+}
+
+/** The part of a service that determines its revision; undefined if it is unmanaged. */
+export function specOf(service: Service): RevisionSpec | undefined {
+  if (!service.run) return undefined;
+  const { run, ports, protocol, extra_ports, resources, restart, health } = service;
+  return {
+    run,
+    ports,
+    protocol,
+    ...(extra_ports && { extra_ports }),
+    ...(resources && { resources }),
+    ...(restart && { restart }),
+    ...(health && { health }),
+  };
+}
+
+export type RevisionSpec = ServiceRevision['spec'];

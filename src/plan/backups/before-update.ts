@@ -1,0 +1,22 @@
+// Backs up the data of a service before `update.follow` replaces its image.
+import { adviceOn } from '#model/explain/advice.ts';
+import type { BackUpBeforeUpdate } from '#plan/apps/replicas/managed-service.ts';
+import { requestBackup } from './requests.ts';
+import { coverageOf } from './settings.ts';
+import { dataOf } from './subject.ts';
+
+/** Requests the backup, and returns how far it is. */
+export const backUpBeforeUpdate: BackUpBeforeUpdate = (context, service, revision, digest) => {
+  const { tables } = context.snapshot;
+  const { name } = service;
+  const data = dataOf(service, tables).filter((source) => coverageOf(source, service, tables) !== 'excluded');
+  if (data.length === 0) return {};
+  const backup = `the backup before the update to ${digest}`;
+  const source = data.find((one) => coverageOf(one, service, tables) === 'undecided');
+  if (source !== undefined) return { problem: `${backup} would lack ${source}`, advice: adviceOn('bind_mount_no_backup', {}, { source }) };
+  const { ended_at: at, results = [] } = requestBackup(context, name, `update-${revision}`, `its tag names ${digest}`) ?? {};
+  if (at === undefined) return 'waits';
+  const failed = results.find(({ snapshot }) => snapshot === undefined);
+  if (results.length > 0 && !failed) return { at };
+  return { problem: `${backup} failed: ${failed?.problem}`, advice: `fix that, and test it: photoncloud-ctl backup run ${name}` };
+};

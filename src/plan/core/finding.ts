@@ -1,0 +1,30 @@
+// The result of a check of a machine or the cluster, and facts that may be unknown.
+import type { Reason } from '#model/explain/reasons.ts';
+
+/** One line of `doctor`. */
+export interface Finding {
+  /** Code of the check, in snake_case. */
+  check: string;
+  result: 'pass' | 'warn' | 'fail';
+  message: string;
+  /** What to do next; absent if the check passes. */
+  advice?: string;
+}
+
+/** `cause`: absent if the catalogue has no reason for it. */
+export type Trouble = Omit<Finding, 'check' | 'result'> & { result: 'warn' | 'fail'; advice: string; cause?: Reason };
+
+/** Why a fact could not be read. */
+export interface Unknown {
+  unknown: string;
+  /** How to find out. */
+  next: string;
+}
+
+/** A fact, or why it is unknown. */
+export type Known<T> = { value: T } | Unknown;
+
+/** Whether the fact could be read. */
+export function isKnown<T>(fact: Known<T>): fact is { value: T } {
+  return 'value' in fact;
+}

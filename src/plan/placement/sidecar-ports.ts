@@ -1,0 +1,67 @@
+// Allocates the ports of an instance's sidecar on its node.
+import { calledName } from '#model/core/address.ts';
+import type { Assignment, Run, Service } from '#model/core/generated.ts';
+import { meshModeOf } from '#model/network/defaults.ts';
+import { hasEveryPort } from '#model/network/ports.ts';
+import { reservedService } from '#model/network/rules.ts';
+import { needsSidecars } from '#plan/network/policies/local-calls.ts';
+import { holdShared, localAddressOf, mayShare, type NodeUse, type SharedPorts, sharedPorts } from './node-usage.ts';
+
+/** The sidecar of an instance. Allocates the control port and the upstream binds that the service does not have on the node yet. */
+export function meshOf(
+  use: NodeUse,
+  service: Pick<Service, 'name' | 'kind' | 'mesh_mode' | 'mtls_required' | 'run' | 'stack' | 'traffic' | 'upstreams'>,
+  meshPort: number | undefined,
+  run: Run | undefined,
+): Assignment['mesh'] {
+  if (meshModeOf(service) === 'none') return { mode: 'none' };
+  const addr = localAddressOf(use, service.name, run);
+  const shared = sharedPorts(use, service.name);
+  // Caddy calls only the ports of routes; a control port leads to every service.
+  const hasControl = service.name !== reservedService;
+  if (hasControl && (shared.control === undefined || use.ports.isAvoided(shared.control)))
+    shared.control = allocateShared(use, shared, addr) ?? shared.control;
+  const upstreams: NonNullable<Assignment['mesh']['upstreams']> = [];
+  for (const { bind: fixed, port, service: name } of service.upstreams ?? []) {
+    const called = { service: name, ...(port !== undefined && { port }) };
+    const bind = upstreamBind({ use, shared, addr, service: service.name }, calledName(called), fixed);
+    if (bind !== undefined) upstreams.push({ ...called, bind });
+  }
+  return {
+    mode: 'agent',
+    ...(needsSidecars(service) && { needs_sidecars: true }),
+    ...(meshPort !== undefined && { bind: { addr: use.node.ip, port: meshPort } }),
+    ...(run && hasEveryPort({ ...service, run }) && { every_port: true }),
+    ...(hasControl && shared.control !== undefined && { control: shared.control }),
+    upstreams,
+  };
+}
+
+function allocateShared(use: NodeUse, shared: SharedPorts, addr: string): number | undefined {
+  const port = use.ports.allocate(addr, use.range);
+  if (port !== undefined) holdShared(use, shared, addr, port, true);
+  return port;
+}
+
+interface Caller {
+  use: NodeUse;
+  shared: SharedPorts;
+  /** Address of its local ports. */
+  addr: string;
+  service: string;
+}
+
+/** The local port for a called service: the fixed one, else the present one, else a new one; undefined if none is free. */
+function upstreamBind({ use, shared, addr, service }: Caller, called: string, fixed: number | undefined): number | undefined {
+  const has = shared.upstreams.get(called);
+  const stays = has !== undefined && !(fixed === undefined && use.ports.isAvoided(has)) ? has : undefined;
+  const preferred = fixed ?? stays;
+  let bind: number | undefined;
+  if (preferred !== undefined && mayShare(use, service, addr, preferred)) {
+    holdShared(use, shared, addr, preferred);
+    bind = preferred;
+  } else if (fixed === undefined) bind = allocateShared(use, shared, addr);
+  if (bind === undefined) return has;
+  shared.upstreams.set(called, bind);
+  return bind;
+}

@@ -1,0 +1,63 @@
+// Recognizes database servers by their images, commands and volumes. Pure.
+import type { Run, Service } from '#model/core/generated.ts';
+import { dataVolumes } from '#model/volumes/mounts.ts';
+import { referenceOf } from '#plan/images/reference.ts';
+
+/** A kind of database server. `mysql` includes MariaDB, and `redis` Valkey. */
+export type DatabaseKind = 'mongo' | 'mysql' | 'postgres' | 'redis';
+
+/** The images on which `db create` builds servers, by the last part of their names. */
+const serverImages = {
+  postgres: 'postgres',
+  pgvector: 'postgres',
+  postgis: 'postgres',
+  mariadb: 'mysql',
+  valkey: 'redis',
+  redis: 'redis',
+} as const satisfies Record<string, DatabaseKind>;
+
+/** Returns the name and the version of one of `serverImages`, or undefined. pgvector has tags such as `0.8.0-pg17`. */
+export function parseServerImage(image: string): { name: keyof typeof serverImages; version: number[] } | undefined {
+  const [, name = '', tag = ''] = /(?:^|\/)([a-z]+):(?:(?:[\d.]+-)?pg)?(\d+(?:\.\d+)*)[^/]*$/.exec(image) ?? [];
+  return Object.hasOwn(serverImages, name) ? { name: name as keyof typeof serverImages, version: tag.split('.').map(Number) } : undefined;
+}
+
+/** By the path of the image in any registry. A new server has no files yet, and Redis may never have any. */
+const officialImages = new Map<string, DatabaseKind>(
+  Object.entries({
+    postgres: 'postgres',
+    'pgvector/pgvector': 'postgres',
+    'postgis/postgis': 'postgres',
+    mariadb: 'mysql',
+    mysql: 'mysql',
+    mongo: 'mongo',
+    redis: 'redis',
+    'valkey/valkey': 'redis',
+  } as const),
+);
+
+/** Returns the kind of database of an official image. */
+export function kindOfImage({ image = '' }: Pick<Run, 'image'> = {}): DatabaseKind | undefined {
+  return officialImages.get(referenceOf(image).path.replace(/^(.*\/)?library\//, ''));
+}
+
+const serverCommand =
+  /^$|^-|(^|sh -\w*c |entrypoint\.sh |exec |[;&\n]\s*)(\S*bin\/)?(postgres|mysqld|mariadbd|mongod|(redis|valkey)-server)(\s|$)/;
+
+export const commandOf = ({ args = [], command = [] }: Run): string => [...command, ...args].join(' ');
+
+/** The image of a database also runs its clients, and Redis without a volume is a cache. */
+export function runsDatabase(run: Run): boolean {
+  const server = parseServerImage(run.image ?? '');
+  const kind = kindOfImage(run) ?? (server && serverImages[server.name]);
+  return kind !== undefined && serverCommand.test(commandOf(run)) && (kind !== 'redis' || dataVolumes(run).length > 0);
+}
+
+/** Where the images of database servers keep their data, whatever their names are. */
+const dataDirectory = /^\/(var\/lib\/(postgresql|mysql)|data\/db|bitnami\/(postgresql|mysql|mariadb|mongodb))(\/|$)/;
+
+/** Whether the record of a service shows that it is a database server. */
+export function holdsDatabase({ backup, kind, run }: Service): boolean {
+  if (!run || kind === 'job') return false;
+  return runsDatabase(run) || !!backup?.dump?.length || dataVolumes(run).some(({ target }) => dataDirectory.test(target));
+}

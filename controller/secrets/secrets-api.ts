@@ -174,7 +174,11 @@ export class SecretsApi {
     if (action === 'root') return { value: (await this.#internalCa()).certPem };
     const content = { scope, name, value: Buffer.from(value, 'base64'), isEncrypted };
     const [user, isOperator] = [person.name, hasRole(person, 'operator')];
-    const refusal = refusalOf(person, { type: 'secret', id: { scope, name }, isChange: ['create', 'set', 'delete'].includes(action) });
+    const refusal = refusalOf(person, {
+      type: 'secret',
+      id: { scope, name },
+      isChange: ['create', 'set', 'stage', 'delete'].includes(action),
+    });
     if (refusal !== undefined) {
       refusals.note({ actor: user, action: 'secret_refused', subject: secretTitle(content), reason: action });
       throw new PhotonError('api_denied', refusal, { where: secretTitle(content) });
@@ -194,6 +198,11 @@ export class SecretsApi {
         const unchecked = login && (await checkLogin(isOperator, login.registry, plain.value));
         return { ...(await vault.put(plain, user, action === 'create')), ...(unchecked !== undefined && { unchecked }) };
       }
+      case 'stage':
+        await keepReserve(this.#options.inspector, person);
+        // Only `set` checks a login, and a secret without a version would get this one as its current.
+        if (loginIn(content)) throw denied('a registry login has no staged versions');
+        return { version: await vault.stage(await decryptContent(vault, content), user) };
       case 'read': {
         const found = await vault.read({ scope, name }, version, user);
         return { version: found.version, value: found.value.toString('base64') };

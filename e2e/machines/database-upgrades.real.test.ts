@@ -62,8 +62,13 @@ CMD ["postgres"]`,
     printf 'FROM localhost/earlier\\nRUN find ${prefix} -name citext.control -exec rm {} +\\n' | docker build --quiet --tag ${postgres(16)} -
     docker tag localhost/mariadb:10 localhost/mariadb:11; docker tag localhost/redis:7 localhost/redis:8`);
   await on.createApps();
-  // An upgrade must also keep a login that a rotation has created.
-  await on.ctl('db', 'rotate', 'main', '-d', 'app_writer');
+  // An upgrade must also keep a login that a rotation has created. That one completes after its command is killed.
+  await first.must(
+    'systemd-run --unit=rotate --setenv=PHOTONCLOUD_CONFIG=/etc/photoncloud/config.toml photoncloud-ctl db rotate main -d app_writer',
+  );
+  await waitFor('the request', () => readRecord(cluster, 'databases/main'));
+  await first.must('systemctl kill --signal=KILL rotate');
+  await waitFor('the end of the rotation', async () => (await readRecord<DatabaseChange>(cluster, 'databases/main'))?.outcome === 'done');
   await asAdministrator(`CREATE ROLE reporter; ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO reporter;
     CREATE TABLE reports (); ALTER TABLE reports OWNER TO reporter; CREATE PUBLICATION news FOR TABLE reports;
     SELECT lo_from_bytea(77, 'large'); CREATE FUNCTION noted() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END';

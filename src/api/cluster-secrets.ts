@@ -74,6 +74,11 @@ export class ClusterSecrets {
     return { version, changed, ...(unchecked !== undefined && { unchecked }) };
   }
 
+  async stage(content: SecretContent): Promise<string> {
+    const [{ version = '' } = {}] = await this.#ask(requestOf('stage', content));
+    return version;
+  }
+
   async read({ name, scope }: SecretId, asked?: string): Promise<{ version: string; value: Buffer }> {
     const [{ value = '', version = '' } = {}] = await this.#ask({
       action: 'read',

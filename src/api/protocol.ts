@@ -211,7 +211,7 @@ export interface RouteSecretAnswer {
  * certificate of the internal CA.
  */
 export interface SecretsRequest {
-  action: 'version' | 'fingerprints' | 'create' | 'set' | 'read' | 'delete' | 'root';
+  action: 'version' | 'fingerprints' | 'create' | 'set' | 'stage' | 'read' | 'delete' | 'root';
   scope: string;
   name: string;
   value?: string;

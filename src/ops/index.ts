@@ -80,7 +80,7 @@ export { deployStack, diffStack, pullStack, waitDeployed } from './stacks/deploy
 export { listServices, listStacks, stackStatus } from './stacks/list.ts';
 
 // Databases
-export { rotateDatabases } from './databases/rotate.ts';
+export { startDatabaseRotation } from './databases/rotate.ts';
 export { allowDatabases, createDatabaseServer, listDatabases } from './databases/servers.ts';
 export { startDatabaseUpgrade } from './databases/upgrade.ts';
 export { cancelDatabaseChange, waitDatabaseChange } from './databases/change.ts';

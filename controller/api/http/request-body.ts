@@ -111,7 +111,7 @@ export function readBackupKeysRequest(body: unknown): BackupKeysRequest {
 }
 
 const secretFields: Record<keyof SecretsRequest, Check> = {
-  action: text(16, /^(version|fingerprints|create|set|read|delete|root)$/),
+  action: text(16, /^(version|fingerprints|create|set|stage|read|delete|root)$/),
   scope: text(63, /^(_|_cluster|[a-z0-9]([a-z0-9-]*[a-z0-9])?)$/),
   name: text(300, /^\w[\w.:-]*$/),
   value: text(4 * Math.ceil(largestSecretBytes / 3), /^[A-Za-z0-9+/]*={0,2}$/),

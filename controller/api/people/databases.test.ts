@@ -105,11 +105,23 @@ test("a stack's deployer cannot write a change that names another stack, or the 
   };
   const [shop, data] = [await pipelineOf('shop'), await pipelineOf('data')];
   const upgrade = { image: 'postgres:18' };
+  const versions = { adding: '1'.repeat(16), switching: '2'.repeat(16), removing: '3'.repeat(16) };
   for (const [caller, fields] of [
     [shop, { stack: 'data', upgrade }],
     [shop, { stack: 'shop', upgrade }],
     [data, { upgrade }],
+    [data, { stack: 'data', rotation: { done: 0, databases: [{ name: 'web', stack: 'shop', ...versions }] } }],
   ] as const)
     assert.match((await write(caller, fields)).text, /you may not write/);
   assert.match((await write(data, { stack: 'data', upgrade })).text, /"created"/);
+});
+
+test("a stack's deployer rotates a password of its stack, unless an app has a grant for its present one", async (t) => {
+  const { app, operator, pipeline, server } = await start(t, 'shop');
+  assert.equal((await pipeline('applyDocuments', documentsOf(app('web'), app('agent')))).status, 200);
+  const agent = documentsOf({ ...app('agent'), run: { image: 'app:1', network: 'host' } });
+  const { requests } = JSON.parse((await operator('applyDocuments', agent)).text).grant_needed as { requests: { id: string }[] };
+  assert.equal((await operator('applyDocuments', { ...agent, confirmed: requests.map(({ id }) => id) })).status, 200);
+  assert.match((await pipeline('startDatabaseRotation', { server })).text, /shop-agent is not granted .* only an operator/);
+  assert.match((await pipeline('startDatabaseRotation', { server, database: 'app_shop_web' })).text, /"under_way":false/);
 });

@@ -6,18 +6,18 @@ import { forEverMs } from '#ops/jobs/runs.ts';
 import type { Wait } from '#ops/store/wait-rows.ts';
 import { showWait } from '#cli/output/wait.ts';
 import type { ListedServer } from '#ops/databases/servers.ts';
-import type { MessageEvent } from '#ops/core/stream.ts';
 import { parseImage } from '#plan/databases/engines.ts';
 import { type Action, onService, positiveNumber, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, withConsent } from '#cli/output/host-access.ts';
 import type { Environment } from '#cli/core/options.ts';
-import { follow, printResult, progressContext } from '#cli/output/result.ts';
+import { printResult, progressContext } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { visible } from '#platform/terminal.ts';
 import { printWritten } from '#cli/output/written.ts';
 import { finishWrite } from '#cli/records/apply.ts';
 import { attach, type Streams, terminalOf } from '#cli/apps/debug.ts';
+import type { RequestedChange } from '#ops/databases/change.ts';
 
 export function addDatabaseCommands(program: Command, action: Action, { env, streams }: { env: Environment; streams: Streams }): void {
   const db = program.command('db').description('run database servers, on which apps get databases of their own');
@@ -96,9 +96,12 @@ function addChanges(db: Command, action: Action): void {
     .addOption(allowFlag())
     .action(
       onService(action)(async (context, server, { allowHostAccess, database }) => {
-        const rotated = await withConsent(context, { allowHostAccess, isStored: true }, (consent) =>
-          follow(context.ops.rotateDatabases({ server, database, ...consent }), printStep(context)),
+        const started = await withConsent(context, { allowHostAccess, isStored: true }, (consent) =>
+          context.ops.startDatabaseRotation({ server, database, ...consent }),
         );
+        const { code = exitCodes.done } = await showChange(context, server, started);
+        if (code !== exitCodes.done) return code;
+        const rotated = started.databases;
         printResult(context, rotated, () => context.terminal.out(rotated.map((name) => `${name} has a new password\n`).join('')));
         return exitCodes.done;
       }),
@@ -109,7 +112,7 @@ function addChanges(db: Command, action: Action): void {
       onService(action)(async (context, server, image) => {
         const { request_id: id, ...started } = await context.ops.startDatabaseUpgrade({ server, image });
         if (id !== undefined) progressContext(context).terminal.out(`${server} stops until its data is dumped and loaded\n`);
-        const { change, code = exitCodes.done } = id === undefined ? {} : await showChange(context, server, id);
+        const { change, code = exitCodes.done } = id === undefined ? {} : await showChange(context, server, { ...started, request_id: id });
         if (code !== exitCodes.done) return code;
         const volume = change?.upgrade?.previous_volume;
         const kept = volume === undefined ? ' already' : `; the volume ${volume} keeps its previous data`;
@@ -132,7 +135,12 @@ function addChanges(db: Command, action: Action): void {
 }
 
 /** Shows a change until its end, and returns the exit code and its last record. */
-async function showChange(context: Context, server: string, id: string): Promise<{ code?: number; change?: DatabaseChange | undefined }> {
+async function showChange(
+  context: Context,
+  server: string,
+  { request_id: id, under_way: isUnderWay }: RequestedChange,
+): Promise<{ code?: number; change?: DatabaseChange | undefined }> {
+  if (isUnderWay) progressContext(context).terminal.out('it is under way already\n');
   const last: { change?: DatabaseChange | undefined } = {};
   async function* wait(): Wait {
     const result = yield* context.ops.waitDatabaseChange({ server, request_id: id });
@@ -143,11 +151,6 @@ async function showChange(context: Context, server: string, id: string): Promise
   for (const line of last.change?.output ?? []) context.terminal.err(`${visible(line)}\n`);
   if (code === exitCodes.interrupted) context.terminal.err(`To cancel it: photoncloud-ctl db cancel ${server}\n`);
   return { code, ...last };
-}
-
-function printStep(context: Context): (event: MessageEvent) => void {
-  const { terminal } = progressContext(context);
-  return ({ message, type }) => terminal[type === 'note' ? 'out' : 'err'](`${visible(message)}\n`);
 }
 
 function tableOf(servers: readonly ListedServer[], colour: boolean): string {

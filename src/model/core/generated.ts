@@ -154,6 +154,13 @@ export type BackupCommand4 = string[];
  */
 export type MasterKeyId = string;
 /**
+ * Version of a secret: a keyed hash of its scope, name and value.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "secret_version".
+ */
+export type SecretVersion = string;
+/**
  * A host name, lower case.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -174,13 +181,6 @@ export type SecretScope = string;
  * via the `definition` "route_secret".
  */
 export type RouteSecret = string;
-/**
- * Version of a secret: a keyed hash of its scope, name and value.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "secret_version".
- */
-export type SecretVersion = string;
 /**
  * Remove `path` from the path of the request, and send it in X-Forwarded-Prefix.
  *
@@ -2597,13 +2597,59 @@ export interface DatabaseChange {
     previous_volume?: string;
   };
   /**
+   * A rotation. Each phase makes one stored version of a secret current.
+   */
+  rotation?: {
+    /**
+     * In their order.
+     *
+     * @maxItems 2000
+     *
+     * Items: A database of the server.
+     */
+    databases: {
+      /**
+       * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+       */
+      name: string;
+      /**
+       * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+       */
+      stack?: string;
+      /**
+       * The logins with both passwords.
+       */
+      adding: string;
+      /**
+       * The URL with the new password.
+       */
+      switching: string;
+      /**
+       * The logins with only the new password.
+       */
+      removing: string;
+    }[];
+    /**
+     * Number of the databases that have only their new password.
+     */
+    done: number;
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    written_to?: string;
+    /**
+     * The revision of the store at which all services had it.
+     */
+    written_at?: number;
+  };
+  /**
    * A user has cancelled it, or acknowledged its failure.
    */
   cancelled?: boolean;
   /**
-   * Absent until a controller has seen it.
+   * The first four are those of an upgrade. Absent until a controller has seen it.
    */
-  phase?: 'stopping' | 'loading' | 'returning' | 'settling';
+  phase?: 'stopping' | 'loading' | 'returning' | 'settling' | 'adding' | 'switching' | 'removing';
   /**
    * When it was requested, entered its phase, or ended.
    */
@@ -2735,6 +2781,12 @@ export interface Grant {
     image?: string;
   }[];
   /**
+   * Versions of secrets that an operator's `db rotate` has stored. The controller renews the grant when it gives the service one of them.
+   *
+   * @maxItems 256
+   */
+  next_versions?: SecretVersion[];
+  /**
    * The operator.
    */
   granted_by?: string;
@@ -2801,7 +2853,7 @@ export interface IngressTable {
     peers: Ip[];
     acme?: Acme;
     /**
-     * Version of the internal CA. After a change, the node replaces its certificates.
+     * Version of a secret: a keyed hash of its scope, name and value.
      */
     internal_ca?: string;
   };

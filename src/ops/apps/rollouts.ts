@@ -10,7 +10,7 @@ import { withVersionsOf } from '#model/secrets/secrets.ts';
 import { isPromoted, nextNumber, requestedRevision, withPromotion } from '#plan/apps/rollouts/requested-revision.ts';
 import { previousRevision } from '#plan/apps/rollouts/rollback-target.ts';
 import { secretsOf } from '#plan/secrets/used.ts';
-import { withKeptImage, withPin } from '#plan/stacks/pulls.ts';
+import { withKeptImage, withPin } from '#plan/databases/kept-image.ts';
 import type { UpdateOptions } from '#store/update.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { checkGranted } from '#ops/write/grants.ts';

@@ -15,6 +15,8 @@ export interface Secrets {
    * tried first, or `unchecked` says why not.
    */
   put(content: SecretContent, isNew?: boolean): Promise<{ version: string; changed: boolean; unchecked?: string }>;
+  /** Stores a value for a rotation, and returns its version. The current version stays. Throws `too_large`. */
+  stage(content: SecretContent): Promise<string>;
   /** By default the current version. It is audited. Throws `not_found`. */
   read(id: SecretId, version?: string): Promise<{ version: string; value: Buffer }>;
   /** Throws `not_found`, and `conflict` if the secret is in use. */

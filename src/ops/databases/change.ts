@@ -44,7 +44,7 @@ export async function requestChange(
   context: OpContext,
   { name, stack }: Service,
   { modRevision }: LastChange,
-  request: Pick<DatabaseChange, 'request_id' | 'upgrade'>,
+  request: Pick<DatabaseChange, 'request_id' | 'upgrade' | 'rotation'>,
 ): Promise<RequestedChange> {
   const since = timestamp(context.clock.now());
   const record = validated('database-change', { service: name, ...(stack !== undefined && { stack }), ...request, since });

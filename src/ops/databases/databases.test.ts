@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
+import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import * as ops from '#ops/index.ts';
 import { readValid } from '#ops/store/change.ts';
 import { readServices } from '#ops/store/read.ts';
@@ -129,16 +130,52 @@ test('a server and its jobs satisfy a quota, and deployments of their stack leav
   await assert.rejects(deploy('db', []), /is a database server/);
 });
 
+async function rotate(context: TestOpContext, failing?: RegExp) {
+  const { request_id } = await ops.startDatabaseRotation(context, { server });
+  return withController(context, ops.waitDatabaseChange(context, { server, request_id }), failing);
+}
+
+test('a rotation changes no current version itself, completes after its command is interrupted, and stores no password as text', async () => {
+  const context = await start();
+  await apply(context, appOf('web'));
+  const both = () => Promise.all(['database.main.web.url', 'database.main.app_web.logins'].map((name) => show(context, name)));
+  const before = await both();
+  const { request_id } = await ops.startDatabaseRotation(context, { server });
+  const interrupted = await collect(ops.waitDatabaseChange({ ...context, signal: AbortSignal.abort() }, { server, request_id }));
+  assert.deepEqual([interrupted.result.outcome, await both()], ['interrupted', before]);
+  assert.partialDeepStrictEqual(await ops.startDatabaseRotation(context, { server }), { request_id, under_way: true });
+  await assert.rejects(ops.startDatabaseUpgrade(context, { server, image: 'postgres:18' }), { code: 'conflict' });
+  assert.equal((await withController(context, ops.waitDatabaseChange(context, { server, request_id }))).outcome, 'done');
+  const [url = '', login = ''] = await both();
+  const [, password = assert.fail()] = /^app_web\.b (\w+)\n$/.exec(login) ?? [];
+  assert.ok(url.includes(password));
+  assert.ok((await context.store.list('')).kvs.every(({ value }) => !value.includes(password)));
+});
+
+test("an operator's rotation keeps an app with host access within its grant", async () => {
+  const context = await start();
+  await apply(context, appOf('web'));
+  const sources = sourcesOf(appOf('web', { run: { image: 'app:1', network: 'host' } }));
+  const needed = await ops.applyDocuments(context, { sources }).catch((thrown: unknown) => thrown);
+  assert.ok(needed instanceof GrantNeeded);
+  await ops.applyDocuments(context, { sources, confirmed: needed.requests.map(({ id }) => id) });
+  const [before] = await ops.listGrants(context);
+  assert.equal((await rotate(context)).outcome, 'done');
+  const [after] = await ops.listGrants(context);
+  assert.notEqual(after?.spec_sha256, before?.spec_sha256);
+  assert.deepEqual([after?.state, after?.granted_by, after?.next_versions], ['covers', context.operator, undefined]);
+});
+
 test('a rotation whose job fails keeps the URL, and the next one continues with the same password', async () => {
   const context = await start();
   await apply(context, appOf('web'));
   const [url, logins] = [() => show(context, 'database.main.web.url'), () => show(context, 'database.main.app_web.logins')];
   const before = await url();
-  await assert.rejects(withController(context, ops.rotateDatabases(context, { server }), /^main-web/), /has failed/);
+  assert.match((await rotate(context, /^main-web/)).change?.problem ?? '', /has failed/);
   assert.equal(await url(), before);
   const [next = '', previous = ''] = (await logins()).split('\n');
   assert.ok(before.includes(previous.replace(' ', ':')));
-  await withController(context, ops.rotateDatabases(context, { server }));
+  await rotate(context);
   assert.equal(await logins(), `${next}\n`);
   assert.ok((await url()).includes(next.replace(' ', ':')));
 });
@@ -147,7 +184,7 @@ test('a rotation restarts an app with the image that its deployment has pinned',
   const context = await start();
   const pin = `app:1@sha256:${'1'.repeat(64)}`;
   await apply(context, appOf('web', { run: { image: 'app:1', pinned_image: pin } }));
-  await withController(context, ops.rotateDatabases(context, { server }));
+  await rotate(context);
   const { restart, run } = await read(context, 'web');
   assert.deepEqual([restart, run?.pinned_image], [1, pin]);
 });

@@ -1,98 +1,122 @@
-// Replaces the passwords of databases.
-// Guarantees: the server accepts the previous password until no instance has it. The same call again completes an interrupted one.
+// Requests new passwords for the databases of a server.
+// Guarantees: the user stores every value and allows it in each grant, so the controller only switches between versions. No version
+// becomes current here. If a previous rotation has added a password, this one continues with it.
+import { updateOf } from '#model/apps/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { prefixOf } from '#model/core/keys.ts';
-import { count } from '#model/core/count.ts';
-import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
-import { type SecretId, stackOfScope } from '#model/secrets/secrets.ts';
+import type { DatabaseChange, Service } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { type SecretId, secretKey } from '#model/secrets/secrets.ts';
+import { pausedError } from '#ops/apps/rollouts.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { addGrant } from '#ops/grants/grants.ts';
+import { GrantRecords } from '#ops/write/grant-records.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
-import { isOver } from '#plan/jobs/progress.ts';
-import { ensureRun, runRows, runsOf } from '#ops/jobs/runs.ts';
-import { readValid } from '#ops/store/change.ts';
+import { changeRecord } from '#ops/store/change.ts';
 import { readServices } from '#ops/store/read.ts';
-import { restartService } from '#ops/apps/rollouts.ts';
-import type { SecretsContext } from '#ops/core/secret-values.ts';
-import { setSecret } from '#ops/secrets/secrets.ts';
-import type { Rows } from '#ops/store/wait-rows.ts';
-import { serviceRows } from '#ops/apps/wait/services.ts';
-import {
-  type Database,
-  databasesOn,
-  jobOf,
-  loginsSecretOf,
-  newLogin,
-  type Server,
-  sqlNameOf,
-  urlOf,
-  urlSecretOf,
-  usersOf,
-} from '#plan/databases/records.ts';
+import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
+import { type Database, databasesOn, jobOf, newLogin, type Server, sqlNameOf, urlOf, usersOf } from '#plan/databases/records.ts';
+import { restartsForPassword, type RotationPhase, rotationPhases, secretOfPhase } from '#plan/databases/rotation-steps.ts';
+import { isGrantedAsItIs } from '#plan/grants/grants.ts';
+import { isOneOff } from '#plan/jobs/one-off.ts';
+import { secretsOf } from '#plan/secrets/used.ts';
+import { readLastChange, requestChange, type RequestedChange } from './change.ts';
 import { newPassword, readLogins } from './provide.ts';
 import { readServer } from './servers.ts';
-import { checkWritten, type Steps, toContinue, waitFor, writeJobs } from './steps.ts';
+import { checkWritten, writeJobs } from './steps.ts';
+
+type Staged = NonNullable<DatabaseChange['rotation']>['databases'][number];
+
+/** The result of `startDatabaseRotation`. */
+export interface StartedRotation extends RequestedChange {
+  /** As `db list` names them. */
+  databases: string[];
+}
 
 /**
- * Without `database`, all of the server. Returns their names. Throws `not_found`, `process_failed`, `aborted`, and as `setSecret`.
+ * Makes the controller replace the password of a database; without `database`, of all on the server. Throws `not_found`, `conflict`,
+ * `invalid_argument`, `GrantNeeded`, and as `Secrets`.
  * @role deployer for stacks, changes
  */
-export async function* rotateDatabases(
+export async function startDatabaseRotation(
   context: SecretsContext,
   { database: only, server: name, ...consent }: Consent & { server: string; database?: string | undefined },
-): Steps<string[]> {
+): Promise<StartedRotation> {
   const server = await readServer(context, name);
-  const databases = databasesOn(server.service, await readServices(context)).filter((one) => (only ?? sqlNameOf(one)) === sqlNameOf(one));
+  const services = await readServices(context);
+  const databases = databasesOn(server.service, services).filter((one) => (only ?? sqlNameOf(one)) === sqlNameOf(one));
   if (databases.length === 0)
     throw new PhotonError('not_found', `has no database${only === undefined ? '' : ` ${only}`}`, {
       where: `service/${name}`,
       next: 'To list them: photoncloud-ctl db list',
     });
-  for (const database of databases) yield* rotate(context, server, database, consent);
-  return databases.map(sqlNameOf);
+  const names = databases.map(sqlNameOf);
+  const namesIn = ({ rotation }: DatabaseChange) => rotation?.databases.map((one) => sqlNameOf({ ...one, server: name }));
+  const last = await readLastChange(context, name, (open) => sameJson(namesIn(open), names));
+  if (last.change && last.change.outcome === undefined) return { request_id: last.change.request_id, under_way: true, databases: names };
+  const paused = databases.flatMap((one) => usersOf(one, services)).find((one) => restartsForPassword(one) && updateOf(one).paused);
+  if (paused) throw pausedError(paused.name);
+  const secrets = databases.flatMap((one) => rotationPhases.map((phase) => secretOfPhase(server, one, phase)));
+  const consumers = services.filter((one) => !isOneOff(one) && secrets.some((id) => uses(one, id))).map((one) => one.name);
+  checkWritten(await addGrant(context, { services: consumers, ...consent }));
+  await checkMayRenew(context, consumers);
+  // After an upgrade, the jobs still have the previous image.
+  await writeJobs(
+    context,
+    databases.map((one) => jobOf(server, one)),
+  );
+  const staged: Staged[] = [];
+  for (const database of databases) staged.push(await stageVersions(context, server, database));
+  for (const service of await grantedAsTheyAre(context, consumers)) await allowVersions(context, server, service, staged);
+  const request = { request_id: context.random.hex(3), rotation: { databases: staged, done: 0 } };
+  return { ...(await requestChange(context, server.service, last, request)), databases: names };
 }
 
-async function* rotate(context: SecretsContext, server: Server, database: Database, consent: Consent): Steps<void> {
-  const set = async ({ name, scope }: SecretId, text: string): Promise<void> =>
-    checkWritten(await setSecret(context, { ...consent, name, stack: stackOfScope(scope), value: Buffer.from(text).toString('base64') }));
-  async function* mustReach(...rows: Rows[]): Steps<void> {
-    const failed = yield* waitFor(context, ...rows);
-    if (failed === undefined) return;
-    throw new PhotonError('process_failed', `could not replace the password of ${sqlNameOf(database)}: ${failed} has failed`, {
-      next: `Its apps can still log in. For details: photoncloud-ctl why ${failed}. ${toContinue}`,
-    });
-  }
-  const id = loginsSecretOf(server, database);
-  async function* accept(logins: readonly string[]): Steps<void> {
-    const desired = jobOf(server, database);
-    // An earlier run could set its passwords after this one.
-    const active = (await runsOf(context, desired.name)).filter((run) => !isOver(run));
-    for (const run of active) yield* waitFor(context, runRows(context, [run]));
-    await set(id, logins.join(''));
-    await writeJobs(context, [desired]);
-    const { record: job } = await readValid(context, 'service', [desired.name]);
-    const [, runId = ''] = (await ensureRun(context, job)).id.split('/');
-    yield* mustReach(runRows(context, [{ service: job.name, run_id: runId }]));
-  }
-  const stored = await readLogins(context, id);
+function uses(service: Service, id: SecretId): boolean {
+  return secretsOf(service).some((used) => secretKey(used) === secretKey(id));
+}
+
+/** Returns those of the services whose grants hold only for the present versions of their secrets. */
+async function grantedAsTheyAre(context: OpContext, names: readonly string[]): Promise<Service[]> {
+  const records = new GrantRecords(context);
+  const grants = new Map((await records.valid('grant')).map((grant) => [grant.service, grant]));
+  return (await records.valid('service')).filter((one) => names.includes(one.name) && isGrantedAsItIs(one, grants.get(one.name)));
+}
+
+async function checkMayRenew(context: OpContext, consumers: readonly string[]): Promise<void> {
+  const granted = (await grantedAsTheyAre(context, consumers)).map(({ name }) => name);
+  if (granted.length === 0 || (await new GrantRecords(context).mayGrant())) return;
+  const problem = `the host access of ${granted.join(', ')} is not granted for a new password, and only an operator can grant it`;
+  throw new PhotonError('invalid_argument', `${problem}; nothing was written`, { next: 'Ask an operator to run this command' });
+}
+
+/** Stores the value that each phase makes current. */
+async function stageVersions(context: SecretsContext, server: Server, database: Database): Promise<Staged> {
+  const stored = await readLogins(context, secretOfPhase(server, database, 'adding'));
   const logins = stored.length > 1 ? stored : [newLogin(server, database, newPassword(context), stored[0]), ...stored];
   const [current = ''] = logins;
-  yield* accept(logins);
-  await set(urlSecretOf(database), urlOf(server, database, current));
-  const users = usersOf(database, await readServices(context));
-  const { revision } = await context.store.get(prefixOf(context.clusterId, 'service'));
-  const targets = [];
-  for (const { name } of users.filter((one) => one.kind !== 'job' && !one.stopped && (isGlobal(one) || replicasOf(one) > 0)))
-    targets.push({ service: name, modRevision: (await restartService(context, { service: name, keepsPin: true })).mod_revision });
-  const jobs = users.filter(({ kind }) => kind === 'job').map(({ name }) => earlierTasks(context, name, revision));
-  if (targets.length + jobs.length > 0) yield* mustReach(serviceRows(context, targets), ...jobs);
-  yield* accept([current]);
+  return withSecrets(context, async (secrets) => {
+    const stage = (phase: RotationPhase, text: string) =>
+      secrets.stage({ ...secretOfPhase(server, database, phase), value: Buffer.from(text) });
+    return {
+      name: database.name,
+      ...(database.stack !== undefined && { stack: database.stack }),
+      adding: await stage('adding', logins.join('')),
+      switching: await stage('switching', urlOf(server, database, current)),
+      removing: await stage('removing', current),
+    };
+  });
 }
 
-/** Done when the tasks that have started up to `revision` have ended. */
-function earlierTasks({ clusterId }: SecretsContext, job: string, revision: number): Rows {
-  const prefix = prefixOf(clusterId, 'instance', job);
-  const evaluate: Rows['rows'][number]['evaluate'] = (mirror) => {
-    const left = [...mirror.entries(prefix)].filter(({ createRevision }) => createRevision <= revision).length;
-    return { state: left === 0 ? 'done' : 'waiting', text: `${count(left, 'task')} with the previous password` };
-  };
-  return { rows: [{ name: job, evaluate }], watched: [prefix] };
+/** Lets the controller renew the grant of a service for the versions that the service will get. */
+async function allowVersions(context: OpContext, server: Server, service: Service, staged: readonly Staged[]): Promise<void> {
+  const versions = staged.flatMap((one) =>
+    rotationPhases.flatMap((phase) =>
+      uses(service, secretOfPhase(server, { ...one, server: server.service.name }, phase)) ? one[phase] : [],
+    ),
+  );
+  // A rotation on another server may be under way.
+  await changeRecord(context, 'grant', [service.name], (grant) => ({
+    ...grant,
+    next_versions: [...new Set([...(grant.next_versions ?? []), ...versions])].slice(-256),
+  }));
 }

@@ -9,7 +9,8 @@ import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceTag } from '#plan/secrets/logins.ts';
-import { decidePull, type PullFacts, type PullPolicy, registryTagOf, tagToAsk } from '#plan/stacks/pulls.ts';
+import { decidePull, type PullFacts, type PullPolicy, tagToAsk } from '#plan/stacks/pulls.ts';
+import { registryTagOf } from '#plan/databases/kept-image.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 
 /** The input of `planPulls`. */

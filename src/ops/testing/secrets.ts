@@ -24,6 +24,7 @@ export function memorySecrets(
       versionsOf: async (contents) => vault.versionsOf(await Promise.all(contents.map((content) => decryptContent(vault, content)))),
       fingerprintsOf: (content) => vault.fingerprintsOf(content),
       put: async (content, isNew) => vault.put(await decryptContent(vault, content), context.operator, isNew),
+      stage: (content) => vault.stage(content, context.operator),
       read: (id, version) => vault.read(id, version, context.operator),
       delete: (id) => vault.delete(id, context.operator),
       digestsOf: (_stack, tags) => Promise.resolve(tags.map(({ image }) => registry(image))),

@@ -1,6 +1,7 @@
 // What the API adds to the roles of the store (access-roles.ts), for each kind of record. Pure.
 // Guarantees: a kind without a row does not compile. A role for stacks reads and writes only what a row allows.
 import type * as t from '#model/core/generated.ts';
+import { isObject } from '#model/core/json.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { reservedService } from '#model/network/rules.ts';
 import { servicesOf } from '#plan/volumes/rebalance-step.ts';
@@ -150,8 +151,10 @@ function isAbout(scope: StackScope, subject: unknown): boolean {
   );
 }
 
-function hasStacksOf(scope: StackScope, { stack }: { stack?: unknown }): boolean {
-  return scope.hasStack(stack);
+/** Returns whether the stacks include those of a server and of the rotated databases. The record may be invalid. */
+function hasStacksOf(scope: StackScope, { rotation, stack }: { stack?: unknown; rotation?: unknown }): boolean {
+  const databases = isObject(rotation) && Array.isArray(rotation['databases']) ? rotation['databases'] : [];
+  return scope.hasStack(stack) && databases.every((one) => isObject(one) && scope.hasStack(one['stack']));
 }
 
 function hasHost(scope: StackScope): (one: { host: string }) => boolean {

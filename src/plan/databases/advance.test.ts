@@ -2,10 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { DatabaseChange, Service } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
-import { ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { workloadOfService } from '#plan/grants/grants.ts';
+import { nothingReserved } from '#plan/grants/reserved.ts';
 import { explain } from '#plan/explain/why/why.ts';
 import { withVersions } from '#plan/secrets/versions.ts';
-import { newServer, type Server, serverOf } from './records.ts';
+import { jobNameOf, jobOf, newServer, type Server, serverOf, withDatabases } from './records.ts';
 import { planUpgrade } from './upgrade.ts';
 
 const versionOf = (digit: number): string => String(digit).repeat(16);
@@ -131,4 +133,81 @@ test('a request without the jobs that its writer may write, or for another stack
     cluster.settle();
     assert.deepEqual([changeIn(cluster).outcome, cluster.tables.services.get('main'), cluster.tables.jobRuns.size], ['failed', before, 0]);
   }
+});
+
+const database = { server: 'main', name: 'web' };
+const job = jobNameOf(database);
+const [logins, url] = ['database.main.app_web.logins', 'database.main.web.url'];
+
+/** The apps run with version 1 of each secret. The rotation has the logins 2 and 4, and the URL 3. */
+function clusterWithApps(apps: Service[], grants = false): ModelCluster {
+  const cluster = clusterWithServer();
+  putSecret(cluster, logins, 1, 4, 2);
+  putSecret(cluster, url, 1, 3);
+  putService(cluster, jobOf(serverIn(cluster), database));
+  cluster.put('job-run', { service: job, run_id: 'first', trigger: 'operator', created_at: timestamp(cluster.nowMs) }, job, 'first');
+  for (const app of apps) {
+    putService(cluster, withDatabases({ ...app, databases: [{ ...database, env: 'URL' }] }));
+    const { access, spec = '' } = workloadOfService(serviceIn(cluster, app.name), nothingReserved);
+    if (grants) cluster.put('grant', { service: app.name, access, spec_sha256: spec });
+  }
+  cluster.settle();
+  return cluster;
+}
+
+function requestRotation(cluster: ModelCluster, more = {}): void {
+  const versions = { adding: versionOf(2), switching: versionOf(3), removing: versionOf(4) };
+  request(cluster, { rotation: { databases: [{ name: 'web', ...versions, ...more }], done: 0 } });
+}
+
+/** Returns the current versions of the logins and the URL. */
+const currentIn = (cluster: ModelCluster): string =>
+  [logins, url].map((name) => cluster.tables.secrets.get(`_/${name}`)?.record.versions[0]?.version[0]).join(' ');
+
+test('a rotation adds a password, restarts each app once, and removes the previous password only when no instance has it', () => {
+  const cluster = clusterWithApps(Array.from({ length: 22 }, (_, at) => serviceOf(`web${at}`)));
+  const previous = cluster.instances('web9')[0]?.instance_id;
+  requestRotation(cluster);
+  cluster.endsWith = () => undefined;
+  cluster.settle();
+  assert.equal(currentIn(cluster), '2 1');
+  cluster.endsWith = () => 0;
+  cluster.becomesReady = ({ instance_id: id, service }) => service !== 'web9' || id === previous;
+  cluster.settle();
+  assert.equal(currentIn(cluster), '2 3');
+  assert.match(changeIn(cluster).message ?? '', /^app_web: web9: /);
+  cluster.becomesReady = () => true;
+  cluster.settle();
+  assert.deepEqual([currentIn(cluster), changeIn(cluster).outcome], ['4 3', 'done']);
+  const apps = [...cluster.tables.services.values()].filter(({ record }) => record.name.startsWith('web'));
+  assert.deepEqual(new Set(apps.map(({ record }) => `${record.restart} ${record.run?.secrets?.[0]?.version?.[0]}`)), new Set(['1 3']));
+});
+
+test('a failed rollout or a cancellation ends a rotation while the server accepts both passwords', () => {
+  for (const end of [cancel, (cluster: ModelCluster) => cluster.pass(86_400)]) {
+    const cluster = clusterWithApps([serviceOf('web')]);
+    const previous = cluster.instances('web')[0]?.instance_id;
+    cluster.becomesReady = ({ instance_id: id, service }) => service !== 'web' || id === previous;
+    requestRotation(cluster);
+    cluster.settle();
+    end(cluster);
+    cluster.settle();
+    assert.deepEqual([currentIn(cluster), changeIn(cluster).outcome], ['2 3', 'failed']);
+  }
+});
+
+test('the controller renews a grant only for a version that the grant names, and rotates no database that the server lacks', () => {
+  const cluster = clusterWithApps([serviceOf('web', { run: { image: 'app:1', network: 'host' } })], true);
+  const grant = cluster.tables.grants.get('web') ?? assert.fail();
+  requestRotation(cluster, { stack: 'shop' });
+  cluster.settle();
+  assert.deepEqual([changeIn(cluster).outcome, currentIn(cluster)], ['failed', '1 1']);
+  requestRotation(cluster);
+  cluster.settle();
+  assert.match(changeIn(cluster).problem ?? '', /the grant of web does not cover the new password/);
+  assert.deepEqual([currentIn(cluster), cluster.tables.grants.get('web')], ['2 1', grant]);
+  cluster.put('grant', { ...grant.record, next_versions: [versionOf(3)] });
+  requestRotation(cluster);
+  cluster.settle();
+  assert.deepEqual([changeIn(cluster).outcome, cluster.instances('web').map(({ state }) => state)], ['done', ['ready']]);
 });

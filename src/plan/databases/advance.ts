@@ -11,6 +11,7 @@ import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { ending, explainChange, type Step } from './change.ts';
 import { serverOf } from './records.ts';
+import { nextOfRotation } from './rotation-steps.ts';
 import { jobsOfUpgrades, nextOfUpgrade } from './upgrade-steps.ts';
 
 const longestText = 1024;
@@ -47,13 +48,14 @@ function advance(context: PlanContext, entry: Entry<DatabaseChange>): void {
 
 function nextStep(context: PlanContext, change: DatabaseChange): Step {
   const { invalid, snapshot } = context;
-  const { service: name, stack, upgrade } = change;
+  const { rotation, service: name, stack, upgrade } = change;
   const entry = snapshot.tables.services.get(name);
   const server = serverOf(entry?.record);
   if (!entry || !server || entry.record.stack !== stack) return ending(change, `${name} is no longer a database server of the same stack`);
   const broken = [...invalid.services.keys(), ...invalid.partsOf.keys()].find((one) => one === name || isJobOf(one, change));
   if (broken !== undefined) return { change: { ...change, message: `a record of ${broken} is invalid: fix it to continue` } };
-  return upgrade ? nextOfUpgrade(context, { change, upgrade, entry, server }) : ending(change, 'its record names no work');
+  if (upgrade) return nextOfUpgrade(context, { change, upgrade, entry, server });
+  return rotation ? nextOfRotation(context, change, rotation, server) : ending(change, 'its record names no work');
 }
 
 /** Returns whether a name has the form of a job of the server. An invalid record shows no more than its name. */

@@ -4,12 +4,10 @@
 import { revisionOf } from '#model/apps/revision.ts';
 import type { Grant, Service, ServiceRevision } from '#model/core/generated.ts';
 import { isGrantedAsItIs } from '#plan/grants/grants.ts';
-import { isLoopbackRegistry, loopbackPortOf } from '#plan/images/registry-addresses.ts';
-import { requestedRevision } from '#plan/apps/rollouts/requested-revision.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import { holdsDatabase } from '#plan/volumes/databases.ts';
-import { isOfDatabase } from '#plan/databases/records.ts';
-import { isTagged, pinnedDigestOf, referenceOf, registryHostOf } from '#plan/images/reference.ts';
+import { isTagged, pinnedDigestOf, referenceOf } from '#plan/images/reference.ts';
+import { registryTagOf, requestedRecordOf, withPin } from '#plan/databases/kept-image.ts';
 
 /** `always`: runs what the tag names now. `missing`: keeps its image. `never`: keeps it, and does not ask the registry. */
 export type PullPolicy = 'always' | 'missing' | 'never';
@@ -34,44 +32,16 @@ export interface Pull {
   unchecked?: { problem: string; advice: string | undefined; isFatal: boolean };
 }
 
-/** The tag of a service; undefined if its image is a digest or an id, or one that only the machines have. */
-export function registryTagOf(service: Service): string | undefined {
-  const image = service.run?.image;
-  // The jobs of a managed database follow its server, and other commands write them too.
-  if (image === undefined || !isTagged(image) || (service.kind === 'job' && isOfDatabase(service))) return undefined;
-  const host = registryHostOf(image);
-  return isLoopbackRegistry(host) && loopbackPortOf(host) === undefined ? undefined : image;
-}
-
-/** The service, pinned to this digest of its tag; without one, unpinned. */
-export function withPin(service: Service, digest: string | undefined): Service {
-  if (!service.run) return service;
-  const { pinned_image: _pin, ...run } = service.run;
-  return { ...service, run: { ...run, ...(digest !== undefined && { pinned_image: `${run.image}@${referenceOf(digest).digest}` }) } };
-}
-
 /** The service with the pin of its stored record, if that is for the same tag. */
 export function withStoredPin(service: Service, stored: Service | undefined): Service {
   const pin = stored?.run?.pinned_image;
   return pin === undefined ? service : withPin(service, pinnedDigestOf({ ...service.run, pinned_image: pin }));
 }
 
-function recordOf(service: Service, revisions: readonly ServiceRevision[]): ServiceRevision | undefined {
-  const requested = requestedRevision(service, revisions);
-  return revisions.find(({ revision }) => revision === requested);
-}
-
-/** Returns the service for a restart that changes no image. A database of a stack may lack a pin, as after `rollout restart`. */
-export function withKeptImage(service: Service, revisions: readonly ServiceRevision[]): Service {
-  const isKept = service.stack !== undefined && holdsDatabase(service) && registryTagOf(service) !== undefined;
-  const digest = isKept ? recordOf(service, revisions)?.image_digest : undefined;
-  return digest === undefined ? service : withPin(service, digest);
-}
-
 /** The image that the service has for its tag. Undefined if it has none yet; without `digest` if each node has chosen one. */
 function currentOf({ desired, grant, revisions, stored }: PullFacts): { digest: string | undefined } | undefined {
   if (!stored?.run || stored.run.image !== desired.run?.image) return undefined;
-  const recorded = recordOf(stored, revisions);
+  const recorded = requestedRecordOf(stored, revisions);
   if (recorded) return { digest: recorded.image_digest };
   // A job has no revision before its first run.
   const chosen = pinnedDigestOf(stored.run) ?? (isGrantedAsItIs(stored, grant) ? grant?.image : undefined);
@@ -134,7 +104,7 @@ function running(facts: PullFacts, digest: string | undefined): Service {
   const isHeld = isSameRevision(facts) || (facts.needsGrant && grant?.image === digest);
   if (isHeld && currentOf(facts)?.digest === digest) return desired;
   const pinned = withPin(desired, digest);
-  const recorded = recordOf(pinned, revisions);
+  const recorded = requestedRecordOf(pinned, revisions);
   if (!recorded?.followed || recorded.image_digest === digest) return pinned;
   // `update.follow` has led from this pin to another image.
   return { ...pinned, restart: 1 + Math.max(...revisions.map(({ spec }) => spec.restart ?? 0)) };

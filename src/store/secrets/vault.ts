@@ -85,7 +85,14 @@ export class Vault {
     // From the first target on, each backup of the cluster has the key of all passwords.
     if (isTargetSecret(content)) await this.repositoryPassword('');
     const [version = ''] = await this.versionsOf([content]);
-    return { version, changed: await this.#puts.add(() => this.#put({ ...content, version }, actor, isNew)) };
+    return { version, changed: await this.#puts.add(() => this.#put({ ...content, version }, actor, isNew ? 'create' : 'set')) };
+  }
+
+  /** Stores a value beside the current version, which stays current, and returns its version. Throws as `spaceRefusal`. */
+  async stage(content: SecretContent, actor: string): Promise<string> {
+    const [version = ''] = await this.versionsOf([content]);
+    await this.#puts.add(() => this.#put({ ...content, version }, actor, 'stage'));
+    return version;
   }
 
   /** Throws `not_found`, and `invalid_record` if the value can't be decrypted. Leaves no audit record. */
@@ -150,7 +157,7 @@ export class Vault {
   async own(name: string, create: () => Buffer | Promise<Buffer>): Promise<Buffer> {
     const id = { scope: clusterScope, name };
     if ((await this.current(id)) === undefined)
-      await this.#put({ ...id, version: randomBytes(8).toString('hex'), value: await create() }, 'controller', true).catch(
+      await this.#put({ ...id, version: randomBytes(8).toString('hex'), value: await create() }, 'controller', 'create').catch(
         (thrown: unknown) => {
           if (!(thrown instanceof PhotonError && thrown.code === 'already_exists')) throw thrown;
         },
@@ -158,13 +165,13 @@ export class Vault {
     return this.value({ ...id, version: (await this.current(id)) ?? 'none' });
   }
 
-  async #put(content: SecretContent & SecretVersionId, actor: string, isNew: boolean): Promise<boolean> {
+  async #put(content: SecretContent & SecretVersionId, actor: string, mode: 'create' | 'set' | 'stage'): Promise<boolean> {
     const { clock, clusterId, keys, store } = this.#options;
     const { name, scope, version } = content;
     let isChanged = true;
     await this.#retry(content, async () => {
       const { expect, key, versions } = await this.#record(content);
-      if (isNew && expect !== 0) throw new PhotonError('already_exists', 'exists already', { where: secretTitle(content) });
+      if (mode === 'create' && expect !== 0) throw new PhotonError('already_exists', 'exists already', { where: secretTitle(content) });
       // Setting the same value again repairs a damaged record.
       isChanged =
         versions[0]?.version !== version ||
@@ -177,7 +184,8 @@ export class Vault {
       const blocks = blocksOf(content.value.length);
       const next = { version, created_at: timestamp(clock.now()), created_by: actor, ...(blocks > 1 && { blocks }) };
       const { dropped, kept } = nextVersions(versions, next, users);
-      const record: Secret = { scope, name, versions: kept };
+      const first = mode === 'stage' ? kept.filter((one) => one === versions[0]) : [];
+      const record: Secret = { scope, name, versions: [...new Set([...first, ...kept])] };
       const { kvs } = await store.list(prefixOf(clusterId, 'secret-value'), { keysOnly: true });
       const refusal = spaceRefusal(await this.#space(kvs), record);
       if (refusal) throw refusal;

@@ -13,7 +13,9 @@ export const tour: Tour = async (ops, context) => {
   const text = 'kind: Service\nname: web\nrun: {image: web:1}\ndatabases: [{server: main, env: URL}]';
   await ops.applyDocuments(context, { sources: [{ file: 'web.yaml', text }] });
   assert.deepEqual((await ops.listDatabases(context))[0]?.databases[0]?.services, ['web']);
-  assert.deepEqual(await withController(context, ops.rotateDatabases(context, { server })), ['app_web']);
+  const { databases, request_id } = await ops.startDatabaseRotation(context, { server });
+  const { outcome } = await withController(context, ops.waitDatabaseChange(context, { server, request_id }));
+  assert.deepEqual([databases, outcome], [['app_web'], 'done']);
   await putAs(context, keyOf('demo', 'volume', server, '0'), {
     service: server,
     slot: '0',

@@ -1,0 +1,36 @@
+// Pins a service to the image of its tag, so that a restart gives a database no other version. Pure.
+import type { Service, ServiceRevision } from '#model/core/generated.ts';
+import { requestedRevision } from '#plan/apps/rollouts/requested-revision.ts';
+import { isTagged, referenceOf, registryHostOf } from '#plan/images/reference.ts';
+import { isLoopbackRegistry, loopbackPortOf } from '#plan/images/registry-addresses.ts';
+import { holdsDatabase } from '#plan/volumes/databases.ts';
+import { isOfDatabase } from './records.ts';
+
+/** The tag of a service; undefined if its image is a digest or an id, or one that only the machines have. */
+export function registryTagOf(service: Service): string | undefined {
+  const image = service.run?.image;
+  // The jobs of a managed database follow its server, and other commands write them too.
+  if (image === undefined || !isTagged(image) || (service.kind === 'job' && isOfDatabase(service))) return undefined;
+  const host = registryHostOf(image);
+  return isLoopbackRegistry(host) && loopbackPortOf(host) === undefined ? undefined : image;
+}
+
+/** The service, pinned to this digest of its tag; without one, unpinned. */
+export function withPin(service: Service, digest: string | undefined): Service {
+  if (!service.run) return service;
+  const { pinned_image: _pin, ...run } = service.run;
+  return { ...service, run: { ...run, ...(digest !== undefined && { pinned_image: `${run.image}@${referenceOf(digest).digest}` }) } };
+}
+
+/** Returns the record of the revision that a service requests. */
+export function requestedRecordOf(service: Service, revisions: readonly ServiceRevision[]): ServiceRevision | undefined {
+  const requested = requestedRevision(service, revisions);
+  return revisions.find(({ revision }) => revision === requested);
+}
+
+/** Returns the service for a restart that changes no image. A database of a stack may lack a pin, as after `rollout restart`. */
+export function withKeptImage(service: Service, revisions: readonly ServiceRevision[]): Service {
+  const isKept = service.stack !== undefined && holdsDatabase(service) && registryTagOf(service) !== undefined;
+  const digest = isKept ? requestedRecordOf(service, revisions)?.image_digest : undefined;
+  return digest === undefined ? service : withPin(service, digest);
+}

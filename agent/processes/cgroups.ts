@@ -1,4 +1,4 @@
-// Limits CPU and memory with cgroups, version 1 or 2, and puts a process below the cgroup by which the packet filter knows it.
+// Limits CPU and memory with cgroups, version 1 or 2.
 // Guarantees: if requested limits can't be set, the process does not start. All processes of a group can be found and stopped. No process
 // stays in the cgroup of the agent's unit, if the agent may move it.
 import { type ChildProcess, spawn, type SpawnOptions } from 'node:child_process';
@@ -13,8 +13,6 @@ import { inheritableDescriptors } from '#platform/system/procfs.ts';
 export interface Limits {
   cpuMillicores?: number;
   memoryBytes?: number;
-  /** As in `ProcessSpec`. */
-  cgroup?: string;
 }
 
 const parent = 'photoncloud';
@@ -80,9 +78,8 @@ export class Cgroups {
   /** Creates the group with its limits. Returns its `cgroup.procs` files, for `spawnIn`. */
   prepare(name: string, limits: Limits): string[] {
     this.requireControllers(name, limits);
-    const known = limits.cgroup === undefined ? [] : [this.#below(limits.cgroup, name)];
     // The order matters: in each hierarchy, the last group that a process enters is its own.
-    return [...new Set([...this.#outsideUnit(), ...known, ...this.#limited(name, limits)])].map((group) => join(group, 'cgroup.procs'));
+    return [...this.#outsideUnit(), ...this.#limited(name, limits)].map((group) => join(group, 'cgroup.procs'));
   }
 
   /** Throws `process_failed` if this machine lacks the controller for one of the limits. */
@@ -118,17 +115,6 @@ export class Cgroups {
           return [];
         }
       });
-  }
-
-  /** Never creates `cgroup` itself: the packet filter would not know a new one. */
-  #below(cgroup: string, name: string): string {
-    const group = join(this.#unified, cgroup, name);
-    try {
-      if (!existsSync(group)) mkdirSync(group);
-      return group;
-    } catch (error) {
-      throw new PhotonError('process_failed', `could not create the cgroup of ${name}: ${(error as Error).message}`, { cause: error });
-    }
   }
 
   #limited(name: string, limits: Limits): string[] {
@@ -184,7 +170,7 @@ export class Cgroups {
     const found: Record<string, string> = {};
     for (const controller of controllersOf(limits)) {
       const root = this.#rootOf(controller) ?? this.#root;
-      const directory = join(root, isV2 ? (limits.cgroup ?? parent) : parent);
+      const directory = join(root, parent);
       try {
         mkdirSync(directory, { recursive: true });
         if (isV2) for (const place of [root, directory]) enable(place, controller);
@@ -199,10 +185,8 @@ export class Cgroups {
   /** Existing directories of a group. */
   #groups(name: string): string[] {
     const layout = this.#layout;
-    const roots = layout?.version === 1 ? [layout.cpu, layout.memory].filter((root) => root !== undefined) : [];
-    const unified = existsSync(this.#unified) ? readdirSync(this.#unified).filter((one) => one.startsWith(parent)) : [];
-    const parents = [...roots.map((root) => join(root, parent)), ...unified.map((one) => join(this.#unified, one))];
-    return parents.map((one) => join(one, name)).filter((group) => existsSync(group));
+    const roots = layout?.version === 1 ? [layout.cpu, layout.memory] : [layout?.root];
+    return roots.flatMap((root) => (root === undefined ? [] : [join(root, parent, name)])).filter((group) => existsSync(group));
   }
 
   /** The `cgroup.procs` files of an existing group, for more processes. */

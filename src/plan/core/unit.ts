@@ -149,7 +149,7 @@ export interface UnitSpec {
   network?: string;
   /** The id of the container that `container.join` means. */
   joined?: string;
-  /** The cgroup by which the packet filter knows a confined process, or a container on the machine's network. */
+  /** The cgroup by which the packet filter knows a container on the machine's network. */
   cgroup?: string;
   /** Fixed address on that network; the engine chooses one if it is absent. */
   address?: string;

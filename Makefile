@@ -31,7 +31,7 @@ node_modules/.setup: package-lock.json
 	npm ci --no-fund --no-audit
 	@touch $@
 
-$(validators): node_modules/.setup schemas/generators/validators.ts src/model/core/drivers.ts $(wildcard schemas/*.json schemas/api/* schemas/generators/api/* controller/api/openapi/document.ts */config/config-schema.ts src/cli/core/config-schema.ts)
+$(validators): node_modules/.setup schemas/generators/validators.ts src/model/core/drivers.ts src/model/access/policy-switches.ts $(wildcard schemas/*.json schemas/api/* schemas/generators/api/* controller/api/openapi/document.ts */config/config-schema.ts src/cli/core/config-schema.ts)
 	node schemas/generators/validators.ts
 	@touch $@
 

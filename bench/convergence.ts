@@ -32,7 +32,7 @@ export async function convergence(isTraced = false): Promise<Figure[]> {
     await ensureImages(engine);
     const docker = dockerClient({ socketPath: engine.socketPath });
     await docker.swarmInit({ ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' });
-    const cluster = await startCluster({ name: 'bench', nodes: 3, docker: withoutProxy(engine), caddy: false });
+    const cluster = await startCluster({ name: 'bench', nodes: 3, docker: withoutProxy(engine), caddy: false, isDirect: true });
     try {
       await addNodes(cluster);
       return await withNomad(engine.socketPath, async (nomad) => {

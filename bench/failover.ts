@@ -55,7 +55,7 @@ export async function failover(): Promise<Figure[]> {
 }
 
 async function failed(engine: DockerEngineHandle, kind: keyof typeof kinds): Promise<number> {
-  const cluster = await startCluster({ name: 'failover', nodes: 3, docker: withoutProxy(engine), caddy: false, timings });
+  const cluster = await startCluster({ name: 'failover', nodes: 3, docker: withoutProxy(engine), caddy: false, timings, isDirect: true });
   try {
     await addNodes(cluster);
     return await kill(cluster, kind);

@@ -44,7 +44,7 @@ export async function rolling(): Promise<Figure[]> {
   try {
     await ensureBenchImage(engine);
     const docker = dockerClient({ socketPath: engine.socketPath });
-    const cluster = await startCluster({ name: 'rolling', nodes: 1, docker: withoutProxy(engine), caddy: false });
+    const cluster = await startCluster({ name: 'rolling', nodes: 1, docker: withoutProxy(engine), caddy: false, isDirect: true });
     try {
       await addNodes(cluster);
       return await compare(cluster, docker);

@@ -10,14 +10,12 @@ import { filesOf } from './runner/tiers.ts';
 const root = join(import.meta.dirname, '..');
 const record = new TestRecord(root);
 const settings = settingsOf(process.env);
-const steps = [{ tier: 'npm' }, { tier: 'api', env: { VIA: 'api' } }, { tier: 'real' }].map(({ tier, env: added }) => {
-  const env = { ...process.env, ...added };
-  return { env, tasks: (): Task[] => filesOf([tier], root).map((file) => ({ file, settings: settingsOf(env) })) };
-});
+const tiers = ['npm', 'real'];
+const tasksOf = (tier: string): Task[] => filesOf([tier], root).map((file) => ({ file, settings }));
 const checkTask = { file: checks, settings };
 
-function run(command: string, args: readonly string[], env = process.env): boolean {
-  return spawnSync(command, args, { cwd: root, env, stdio: 'inherit' }).status === 0;
+function run(command: string, args: readonly string[]): boolean {
+  return spawnSync(command, args, { cwd: root, stdio: 'inherit' }).status === 0;
 }
 
 function runChecks(): void {
@@ -41,13 +39,13 @@ function main(mode: string | undefined): number {
   }
   if (mode !== 'status') {
     if (leftOf([checkTask], trees, mode).length > 0) runChecks();
-    for (const { env, tasks } of steps) {
-      const files = leftOf(tasks(), trees, mode).map(({ file }) => file);
-      if (files.length > 0) run(process.execPath, ['e2e/run.ts', ...files], env);
+    for (const tier of tiers) {
+      const files = leftOf(tasksOf(tier), trees, mode).map(({ file }) => file);
+      if (files.length > 0) run(process.execPath, ['e2e/run.ts', ...files]);
     }
   }
   const end = record.history();
-  const [tasks, counted] = [[checkTask, ...steps.flatMap((step) => step.tasks())], sinceStart(end.trees, settings)];
+  const [tasks, counted] = [[checkTask, ...tiers.flatMap(tasksOf)], sinceStart(end.trees, settings)];
   process.stdout.write(`\n${settings && `with ${settings}:\n`}${summaryOf(tasks, counted, end.isCommitted)}\n`);
   return leftOf(tasks, counted, 'failed').length === 0 ? 0 : 1;
 }

@@ -5,8 +5,7 @@ import type { Archives } from '#agent/volumes/archives.ts';
 import type { ArchiveAnswer, VolumeArchive } from '#api/agent-protocol.ts';
 import { refuse } from '#api/clients/gate.ts';
 import { asPhotonError } from '#model/core/errors.ts';
-import type { ClientCertificate } from '#model/core/generated.ts';
-import { functionRefusal } from '#plan/access/api-access.ts';
+import { functionRefusal } from '#plan/grants/node-policy.ts';
 import { grantChannel } from '#agent/core/channel.ts';
 import type { VolumeSource } from './volumes.ts';
 
@@ -17,12 +16,11 @@ export interface ArchiveSink {
 /** Asks for the archive unless the node has it, or has its volume already. */
 export async function answerArchive(
   { archives, policy, volumes }: ArchiveSink & VolumeSource,
-  client: ClientCertificate,
   archive: VolumeArchive,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
-  const refusal = functionRefusal('archives', client, policy());
+  const refusal = functionRefusal('volumes', policy());
   if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
   const isNeeded = (await archives.find(archive)) === undefined && !(await volumes.has(archive.volume));
   await receiveArchive(request, async (chunks) => {

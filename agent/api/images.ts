@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { refuse } from '#api/clients/gate.ts';
 import type { PushRequest } from '#api/image-protocol.ts';
 import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
-import { functionRefusal } from '#plan/access/api-access.ts';
+import { functionRefusal } from '#plan/grants/node-policy.ts';
 import type { PushedImages } from '#agent/images/pushed-images.ts';
 import { receiveArchive } from './archives.ts';
 
@@ -19,7 +19,7 @@ export async function answerImages(
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
-  const refusal = functionRefusal('push', client, policy());
+  const refusal = functionRefusal('push', policy());
   if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
   if (!('sizes' in asked)) {
     if (await images.keep(asked.id)) return void response.writeHead(200, { connection: 'close' }).end();

@@ -4,10 +4,10 @@
 import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { Slices } from '#platform/time/time-slices.ts';
-import { type GoneInstance, type LogItem, type LogLine, type LogQuery, ownPrograms } from '#api/agent-protocol.ts';
+import type { GoneInstance, LogItem, LogLine, LogQuery } from '#api/agent-protocol.ts';
 import { refuse } from '#api/clients/gate.ts';
-import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
-import { functionRefusal } from '#plan/access/api-access.ts';
+import type { NodePolicy } from '#model/core/generated.ts';
+import { functionRefusal } from '#plan/grants/node-policy.ts';
 
 export interface LogRequest {
   service: string;
@@ -35,13 +35,8 @@ interface LogOptions {
   policy: () => NodePolicy;
 }
 
-export async function answerGone(
-  { logs, policy }: LogOptions,
-  client: ClientCertificate,
-  name: string,
-  response: ServerResponse,
-): Promise<void> {
-  const refusal = logsRefusal(name, client, policy());
+export async function answerGone({ logs, policy }: LogOptions, name: string, response: ServerResponse): Promise<void> {
+  const refusal = functionRefusal('logs', policy());
   if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
   const text = (await logs.gone(name)).map((one) => `${JSON.stringify(one)}\n`).join('');
   response.writeHead(200, { 'content-type': 'application/x-ndjson', connection: 'close' }).end(text);
@@ -49,18 +44,13 @@ export async function answerGone(
 
 export async function answerLogs(
   { logs, policy }: LogOptions,
-  client: ClientCertificate,
   asked: LogRequest & { problem: string | undefined },
   response: ServerResponse,
 ): Promise<void> {
   if (asked.problem !== undefined) return refuse(response, 400, 'invalid_argument', `${asked.problem} is invalid`);
-  const refusal = logsRefusal(asked.service, client, policy());
+  const refusal = functionRefusal('logs', policy());
   if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
   if (!(await sendLogs(response, logs, asked))) refuse(response, 404, 'not_found', 'this node has no output of the instance');
-}
-
-function logsRefusal(service: string, client: ClientCertificate, policy: NodePolicy): string | undefined {
-  return functionRefusal(service === ownPrograms ? 'program_logs' : 'logs', client, policy);
 }
 
 /** Returns whether there is any output. */

@@ -1,12 +1,12 @@
 // Reports the system of this machine, and tries its paths to other nodes.
 // Guarantees: a person names only nodes; their addresses come from a controller. All requests together try a few paths at a time.
 import type { ServerResponse } from 'node:http';
-import PQueue from 'p-queue';
 import { readOs } from '#agent/nodes/os.ts';
 import { tryPath } from '#agent/nodes/paths.ts';
 import type { NodeAddress } from '#api/protocol.ts';
-import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
+import type { NodePolicy } from '#model/core/generated.ts';
 import { answerLines } from './usage.ts';
+import PQueue from 'p-queue';
 
 export interface MachineSource {
   addressesOf: (peers: readonly string[]) => Promise<NodeAddress[]>;
@@ -15,12 +15,12 @@ export interface MachineSource {
 
 const tries = new PQueue({ concurrency: 16 });
 
-export async function answerSystem(source: MachineSource, client: ClientCertificate, response: ServerResponse): Promise<void> {
-  return answerLines(source, client, response, async () => [await readOs()]);
+export async function answerSystem(source: MachineSource, response: ServerResponse): Promise<void> {
+  return answerLines(source, response, async () => [await readOs()]);
 }
 
-export function answerPaths(source: MachineSource, client: ClientCertificate, peers: string[], response: ServerResponse): Promise<void> {
-  return answerLines(source, client, response, async () => {
+export function answerPaths(source: MachineSource, peers: string[], response: ServerResponse): Promise<void> {
+  return answerLines(source, response, async () => {
     const addresses = await source.addressesOf(peers);
     // Proves to the client that the agent answers: lost packets take seconds.
     response.flushHeaders();

@@ -42,7 +42,7 @@ function identity(change: Partial<ClientCertificate> = {}) {
   const record = {
     fingerprint_sha256: fingerprintSha256,
     user: 'anna',
-    role: 'viewer' as const,
+    role: 'operator' as const,
     expires_at: timestamp(Date.now() + 3_600_000),
   };
   return { certPem, keyPem, fingerprint: fingerprintSha256, record: { ...record, ...change } };
@@ -185,7 +185,7 @@ test('the policy of the node switches logs off; unknown instances and invalid re
   assert.ok((await first(own, 1)).length > 0);
 });
 
-test('a viewer gets the usage of the node, unless the policy of the node switches it off', async () => {
+test('a client gets the usage of the node, unless the policy of the node switches it off', async () => {
   const own = await listed();
   const read = async () => (await readUsage({ server, own, path: usagePath, signal }).next()).value;
   assert.deepEqual(await read(), load);
@@ -227,13 +227,9 @@ test('an open request ends when the certificate is no longer listed, as after th
   await assert.rejects(first(own, 1), refused('api_denied', /401/));
 });
 
-test('an open request ends when the person gets another role', async () => {
-  const own = await listed({ role: 'operator' });
-  const reading = readItems({ server, own, path: '/v1/logs/silent/x?follow=true', signal });
-  await reading.next();
-  const value = encodeRecord({ ...own.record, role: 'viewer' });
-  await store.transact([], [{ type: 'put', key: keyOf('demo', 'client-certificate', own.fingerprint), value }]);
-  await assert.rejects(reading.next(), refused('api_unreachable', /no answer/));
+test('a certificate that is listed with a role below operator gets nothing', async () => {
+  for (const role of ['viewer', 'deployer'])
+    await assert.rejects(first(await listed({ role: role as never }), 1), refused('api_denied', /401/));
 });
 
 test('an unknown client gets 401 whatever it asks, and a known one learns the routes', async () => {
@@ -291,15 +287,14 @@ test('a client that disappears while the store is asked about it leaves no reade
   assert.equal(silentReads, before);
 });
 
-test('a viewer sees the volumes; only an operator deletes one, if the policy of the node allows it', async () => {
+test('a client sees the volumes, and deletes one only if the policy of the node allows it', async () => {
   const ask = async (own: { certPem: string; keyPem: string }, path: string, method?: 'DELETE') => {
     const found = [];
     for await (const some of readVolumes({ server, own, path, signal, method })) found.push(...some);
     return found;
   };
-  const [viewer, operator] = [await listed(), await listed({ role: 'operator' })];
-  assert.deepEqual(await ask(viewer, volumesPath), [{ source: 'data', is_own: true, size_bytes: 5 }]);
-  await assert.rejects(ask(viewer, volumePath('data'), 'DELETE'), refused('policy_refused', /needs the role operator/));
+  const operator = await listed();
+  assert.deepEqual(await ask(operator, volumesPath), [{ source: 'data', is_own: true, size_bytes: 5 }]);
   policy.volumes = false;
   await assert.rejects(ask(operator, volumePath('data'), 'DELETE'), refused('policy_refused', /policy\.volumes/));
   delete policy.volumes;
@@ -311,20 +306,20 @@ test('a viewer sees the volumes; only an operator deletes one, if the policy of 
   assert.deepEqual(deleted, ['anna: data', 'anna: other']);
 });
 
-test('only an operator searches for data, and a deployer asks only for a project', async () => {
-  const ask = async (role: 'viewer' | 'deployer' | 'operator', path: string) => {
+test('a client searches for data and projects only if the policy of the node allows it', async (t) => {
+  const ask = async (path: string) => {
     const found = [];
-    for await (const lines of readLines({ server, own: await listed({ role }), path, signal })) found.push(...lines);
+    for await (const lines of readLines({ server, own: await listed(), path, signal })) found.push(...lines);
     return found;
   };
-  const search = dataPath({ sources: ['/srv/a b?'], projects: ['shop'], directory: '/' });
-  assert.deepEqual(await ask('operator', search), [{ found: [] }]);
-  await assert.rejects(ask('deployer', search), refused('policy_refused', /needs the role operator/));
-  assert.deepEqual(await ask('deployer', projectPath('shop')), [{ found: false }]);
-  await assert.rejects(ask('viewer', projectPath('shop')), refused('policy_refused', /needs the role deployer/));
+  const paths = [dataPath({ sources: ['/srv/a b?'], projects: ['shop'], directory: '/' }), projectPath('shop')];
+  assert.deepEqual(await Promise.all(paths.map(ask)), [[{ found: [] }], [{ found: false }]]);
+  t.after(() => delete policy.volumes);
+  policy.volumes = false;
+  for (const path of paths) await assert.rejects(ask(path), refused('policy_refused', /policy\.volumes/));
 });
 
-test('an image needs the role deployer, a policy without registries and signatures, a record in the audit, and its id', async (t) => {
+test('an image needs a policy without registries and signatures, a record in the audit, and its id', async (t) => {
   const digestOf = (part: Buffer): string => `sha256:${createHash('sha256').update(part).digest('hex')}`;
   const layer = Buffer.alloc(500_000);
   const config = Buffer.from(JSON.stringify({ rootfs: { diff_ids: [digestOf(layer)] } }));
@@ -336,21 +331,20 @@ test('an image needs the role deployer, a policy without registries and signatur
     }
     await sendArchive(await openChannel({ server, own, path: pushPath({ id, name: 'app', sizes }), signal }), read);
   };
-  const deployer = await listed({ role: 'deployer' });
-  await assert.rejects(push(await listed()), refused('policy_refused', /needs the role deployer/));
+  const client = await listed();
   for (const rule of ['registries', 'signed_by'] as const) {
     t.after(() => delete policy[rule]);
     policy[rule] = [];
-    await assert.rejects(push(deployer), refused('policy_refused', new RegExp(`policy.${rule}`)));
+    await assert.rejects(push(client), refused('policy_refused', new RegExp(`policy.${rule}`)));
     delete policy[rule];
   }
-  await assert.rejects(push(deployer, { size: 2 ** 40 }), refused('policy_refused', /too large/));
+  await assert.rejects(push(client, { size: 2 ** 40 }), refused('policy_refused', /too large/));
   pushes.isAuditDown = true;
-  await assert.rejects(push(deployer), /no controller answers/);
+  await assert.rejects(push(client), /no controller answers/);
   pushes.isAuditDown = false;
   // The refusal reaches a client that still has gigabytes to send.
-  await assert.rejects(push(deployer, { id: digestOf(layer), size: 2 ** 34 }), /its configuration has another id/);
+  await assert.rejects(push(client, { id: digestOf(layer), size: 2 ** 34 }), /its configuration has another id/);
   assert.deepEqual(pushes.loaded, []);
-  await push(deployer);
+  await push(client);
   assert.deepEqual([images.ids(), pushes.audited], [[digestOf(config)], ['anna: app', 'anna: app']]);
 });

@@ -14,7 +14,7 @@ import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import type { TunnelRequest } from '#api/tunnel-protocol.ts';
 import { refuse } from '#api/clients/gate.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
-import { functionRefusal } from '#plan/access/api-access.ts';
+import { functionRefusal } from '#plan/grants/node-policy.ts';
 import { type TunnelTarget, tunnelTarget } from '#plan/network/tunnels/target.ts';
 import { grantChannel } from '#agent/core/channel.ts';
 import { PeopleAccess } from './people-access.ts';
@@ -58,7 +58,7 @@ export class Tunnels {
     const { log, policy } = this.#options;
     const { instanceId: instance, service } = asked;
     const { user } = client;
-    const forbidden = functionRefusal('tunnel', client, policy());
+    const forbidden = functionRefusal('tunnel', policy());
     if (forbidden === undefined) await this.#access.ready();
     const refusal = forbidden ?? this.#access.refusal(service);
     if (refusal !== undefined) {

@@ -2,7 +2,7 @@
 import type { ServerResponse } from 'node:http';
 import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { refuse } from '#api/clients/gate.ts';
-import { functionRefusal } from '#plan/access/api-access.ts';
+import { functionRefusal } from '#plan/grants/node-policy.ts';
 import type { DataQuery } from '#plan/volumes/foreign.ts';
 import type { Driver } from '#agent/core/driver.ts';
 import type { NodeVolumes } from '#agent/explain/usage/volumes.ts';
@@ -15,8 +15,8 @@ export interface VolumeSource {
 
 const head = { 'content-type': 'application/x-ndjson', 'cache-control': 'no-store', connection: 'close' };
 
-export async function answerVolumes({ policy, volumes }: VolumeSource, client: ClientCertificate, response: ServerResponse): Promise<void> {
-  const refusal = functionRefusal('usage', client, policy());
+export async function answerVolumes({ policy, volumes }: VolumeSource, response: ServerResponse): Promise<void> {
+  const refusal = functionRefusal('usage', policy());
   if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
   // Proves to the client that the agent answers: measurements take seconds.
   response.writeHead(200, head).flushHeaders();
@@ -29,20 +29,15 @@ export async function answerDeletion(
   name: string,
   response: ServerResponse,
 ): Promise<void> {
-  const refusal = functionRefusal('volumes', client, policy());
+  const refusal = functionRefusal('volumes', policy());
   if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
   if (await volumes.remove(client.user, name)) response.writeHead(200, head).end();
   else refuse(response, 404, 'not_found', `this node has no volume ${name}`);
 }
 
 /** Answers a query, or whether Docker Compose has a project with the name of a stack. */
-export async function answerFound(
-  { foreign, policy }: VolumeSource,
-  client: ClientCertificate,
-  asked: DataQuery | string,
-  response: ServerResponse,
-): Promise<void> {
-  const refusal = functionRefusal(typeof asked === 'string' ? 'project' : 'data', client, policy());
+export async function answerFound({ foreign, policy }: VolumeSource, asked: DataQuery | string, response: ServerResponse): Promise<void> {
+  const refusal = functionRefusal('volumes', policy());
   if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
   // Proves to the client that the agent answers: a disk may have to spin up.
   response.writeHead(200, head).flushHeaders();

@@ -4,6 +4,7 @@ import { defaultNetworkPool } from '#model/network/defaults.ts';
 import { driverNames } from '#model/core/drivers.ts';
 import type { DriverName } from '#model/core/generated.ts';
 import { clusterSection, type ConfigSchema, healthSection, listenAddress, logSection } from '#platform/config.ts';
+import { policySwitches } from '#model/access/policy-switches.ts';
 
 const path = { type: 'string', pattern: '^/', description: 'a path that begins with /' } as const;
 const command = { type: 'array', minItems: 1, items: { type: 'string', minLength: 1 } } as const;
@@ -96,14 +97,7 @@ export const schema: ConfigSchema = {
       low_ports: flag,
       local_calls: flag,
       keep_secrets: flag,
-      logs: flag,
-      tunnel: flag,
-      usage: flag,
-      debug: flag,
-      exec: flag,
-      volumes: flag,
-      // Without a default, which controllers of 1.0.0 would report as an unknown field of each node.
-      reboot: { type: 'boolean' },
+      ...Object.fromEntries(policySwitches.map((name) => [name, flag])),
     }),
     pools: {
       type: 'object',

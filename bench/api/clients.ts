@@ -24,7 +24,7 @@ const clusterId = 'bench';
 const backlog = 2000;
 const store = openEtcd({ endpoints });
 const ports = { store, clock: systemClock, random: systemRandom, log: silentLog, clusterId };
-const own = await registerClient({ ...ports, user: 'bench', role: 'viewer' });
+const own = await registerClient({ ...ports, user: 'bench' });
 const put = (key: string, record: object) => store.transact([], [{ type: 'put', key, value: JSON.stringify(record) }]);
 
 const outputEnds: Promise<unknown>[] = [];

@@ -11,7 +11,7 @@ import { type Figure, median } from '#bench/harness/report.ts';
 const rounds = 5;
 
 export async function revocation(): Promise<Figure[]> {
-  const cluster = await startCluster({ name: 'revocation', nodes: 1, caddy: false });
+  const cluster = await startCluster({ name: 'revocation', nodes: 1, caddy: false, isDirect: true });
   try {
     const run = { driver: 'process', command: [process.execPath, demoAppPath] };
     const services = ['caller', 'callee'].map((name) => serviceOf(name, { run }));

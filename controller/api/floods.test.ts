@@ -119,7 +119,7 @@ test('silent connections from hundreds of addresses end no request of a person',
   const binding = { subject: 'spiffe://photoncloud/demo/node/n', ca_id: '0123456789abcdef', last_rotated_at: timestamp(0) };
   await put(keyOf(clusterId, 'node', 'n'), { node_id: 'n', ip: '127.0.0.1', api_port: agent.address.port });
   await put(keyOf(clusterId, 'node-certificate', 'n'), { ...binding, expires_at, fingerprint_sha256 });
-  await put(keyOf(clusterId, 'client-certificate', fingerprint_sha256), { fingerprint_sha256, user: 'anna', role: 'viewer', expires_at });
+  await put(keyOf(clusterId, 'client-certificate', fingerprint_sha256), { fingerprint_sha256, user: 'anna', role: 'operator', expires_at });
   const server = { name: 'a controller', host: '127.0.0.1', port: api.address.port, certificates: { rootPem: authorities.root.certPem } };
   const path = relayPath('n', '/v1/logs/web/web-0?follow=true');
   const gone = new AbortController();

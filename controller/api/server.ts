@@ -42,6 +42,7 @@ export interface Api {
   address: { host: string; port: number };
   /** For the logins of registries. */
   vault: Vault;
+  secrets: SecretsApi;
   repositories: Repositories;
   /** Those for people, each as `METHOD PATH`. */
   routes: readonly string[];
@@ -103,6 +104,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   return {
     address: listener.address,
     vault,
+    secrets,
     repositories,
     routes: people.routes,
     noteTrust: (refusal) => {

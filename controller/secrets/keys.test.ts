@@ -5,7 +5,6 @@ import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { callApi } from '#api/client.ts';
-import { registerClient } from '#api/clients/register.ts';
 import { askAboutKey, ClusterSecrets } from '#api/cluster-secrets.ts';
 import { paths } from '#api/protocol.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
@@ -22,7 +21,6 @@ import { openCaDirectory } from '#pki/ca/ca-directory.ts';
 import { issueLeaf, issueStoreCertificate } from '#pki/ca/issue.ts';
 import { MasterKeyFiles, masterKeyOf } from '#pki/ca/master-keys.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import type { PersonRole } from '#plan/access/access-roles.ts';
 import { parseShare, shareText } from '#plan/secrets/shares.ts';
 import type { Operation } from '#platform/ports.ts';
 import { systemRandom } from '#platform/random.ts';
@@ -33,6 +31,7 @@ import { addMasterKey } from '#store/testing/master-key.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { withTransact } from '#store/overriding.ts';
 import { createApi } from '#controller/api/server.ts';
+import { refusalOf } from '#plan/access/authorize.ts';
 
 const clusterId = 'demo';
 const passphrase = 'correct horse';
@@ -180,7 +179,7 @@ test('a controller that has missed a rotation writes nothing, keeps its key, and
 });
 
 test('only a controller of this cluster gets the key, and only an operator rotates, seals or unseals', async (t) => {
-  const { all, dirs, ports, record, running } = await bed(t);
+  const { all, dirs, record, running } = await bed(t);
   const { current: id } = await record();
   const { privateKey: publicKey, privateKeyPem: keyPem } = generateKey();
   const request = { clusterId, publicKey, now: Date.now(), lifetimeMs: 3_600_000 };
@@ -204,12 +203,8 @@ test('only a controller of this cluster gets the key, and only an operator rotat
   ];
   assert.deepEqual(await Promise.all(certificates.map(statusOf)), [200, 401, 401, 401, 401]);
   assert.match((await all(prefixOf(clusterId, 'audit-record'))).join(), /master_key_sent/);
-  for (const role of ['viewer', 'deployer'] satisfies PersonRole[]) {
-    const certificate = await registerClient({ ...ports, user: role, role });
-    for (const action of ['split', 'rotate', 'unseal'] as const)
-      await assert.rejects(askAboutKey({ ...ports, user: role, certificate }, { action }), /needs the role operator/);
-    await certificate.close();
-  }
+  for (const roles of [[{ role: 'viewer' }], [{ role: 'deployer' }], [{ role: 'admin', stack: 'shop' }]] as const)
+    assert.match(refusalOf({ name: 'ben', roles }, { type: 'master-key' }) ?? '', /needs the role operator/);
 });
 
 test('a sealed key is on no disk, and only three different, genuine shares of it unseal the cluster', async (t) => {

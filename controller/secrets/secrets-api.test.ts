@@ -23,7 +23,7 @@ import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { type CaDirectory, openCaDirectory } from '#pki/ca/ca-directory.ts';
 import { issueLeaf } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import type { PersonRole } from '#plan/access/access-roles.ts';
+import type { PersonRole } from '#plan/access/person.ts';
 import { systemRandom } from '#platform/random.ts';
 import { loginId } from '#plan/secrets/logins.ts';
 import { blocksOf, deployerRate } from '#plan/secrets/space.ts';
@@ -34,6 +34,7 @@ import { addMasterKey } from '#store/testing/master-key.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { type Api, createApi } from '#controller/api/server.ts';
 import { createCsr } from '#pki/x509/csr.ts';
+import { readSecretsRequest } from '#controller/api/http/request-body.ts';
 
 const clusterId = 'demo';
 const store = new MemoryStore(systemClock).client('controller');
@@ -73,7 +74,13 @@ after(async () => {
   await rm(dir, { recursive: true, force: true });
 });
 
+/** Asks as an operation in the controller does, or for an operator as photoncloud-ctl with direct access does. */
 async function as<R>(role: PersonRole, use: (secrets: Secrets) => Promise<R>): Promise<R> {
+  if (role === 'viewer' || role === 'deployer') {
+    const person = { name: role, roles: [{ role }] };
+    const secrets = ClusterSecrets.inController((request) => api.secrets.answer(person, readSecretsRequest(request)));
+    return withSecrets({ ...opContext(), openSecrets: () => Promise.resolve(secrets) }, use);
+  }
   const certificate = await registerClient({ ...ports, user: role, role });
   const openSecrets = () => ClusterSecrets.open({ ...ports, user: role, certificate });
   try {
@@ -100,10 +107,12 @@ function fetchAs(nodeId: string, body: object, path: string = paths.instanceSecr
   });
 }
 
-test("a deployer writes and reads the largest value; a viewer gets nothing, and no person gets the cluster's keys", async () => {
+test("a deployer and an operator write and read the largest value; a viewer gets nothing, and no person gets the cluster's keys", async () => {
   const content = { scope: 'shop', name: 'large', value: randomBytes(largestSecretBytes) };
-  await as('deployer', (secrets) => secrets.put(content));
-  assert.deepEqual((await as('deployer', (secrets) => secrets.read(content))).value, content.value);
+  for (const role of ['deployer', 'operator'] as const) {
+    await as(role, (secrets) => secrets.put(content));
+    assert.deepEqual((await as(role, (secrets) => secrets.read(content))).value, content.value);
+  }
   await assert.rejects(
     as('viewer', (secrets) => secrets.read(content)),
     /needs the role deployer/,

@@ -177,7 +177,16 @@ async function main(): Promise<number> {
     const startSecured = async (files: string): Promise<void> => {
       if (docker && net) etcd = await startMembers(docker, net, files);
     };
-    cluster = await startCluster({ name: 'demo', nodes: 3, https: true, timings, docker, endpoints: securedEndpoints(net), startSecured });
+    cluster = await startCluster({
+      name: 'demo',
+      nodes: 3,
+      https: true,
+      timings,
+      docker,
+      endpoints: securedEndpoints(net),
+      startSecured,
+      isDirect: true,
+    });
     await show(cluster, docker);
   } catch (error) {
     failed = error instanceof Error ? error : new Error(String(error));

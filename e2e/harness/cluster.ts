@@ -17,13 +17,12 @@ import { createScratch, freePort, patienceMs, type Program, processesNaming, typ
 import { isObject } from '#model/core/json.ts';
 import { presentedRoot } from '#api/find-root.ts';
 import { readLogin } from '#cli/api/logins.ts';
-import { resolveSettings } from '#cli/core/options.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import type { PersonRole } from '#plan/access/access-roles.ts';
+import type { PersonRole } from '#plan/access/person.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 
 /** The longest lease that a controller accepts. */
@@ -32,8 +31,8 @@ export const longLeaseS = 300;
 /** The user of all processes. e2e/machines tests the users that an agent chooses. */
 export const processUser = '65533:65533';
 
-/** Whether photoncloud-ctl uses the API in all scenarios. */
-export const viaApi = process.env['VIA'] === 'api';
+/** The flags of a command that uses the store itself, for example while no controller runs. */
+export const direct = ['--context', 'direct'];
 
 export interface ClusterOptions {
   name: string;
@@ -62,8 +61,11 @@ export interface ClusterOptions {
   policy?: NodePolicy;
   /** Lifetime of certificates; default 90 days. */
   leafS?: number;
-  /** Once the cluster runs, photoncloud-ctl uses its API. Default: if the environment has VIA=api. */
-  viaApi?: boolean;
+  /**
+   * photoncloud-ctl uses the store itself, as it does without controllers. By default it uses the API once the cluster runs, as the
+   * dashboard does; then a single command can take the flags `direct`.
+   */
+  isDirect?: boolean;
 }
 
 /** The sockets for the harness, and for the agents. */
@@ -150,7 +152,8 @@ export const ctlEnvironment = (dir: string) => ({
   PHOTONCLOUD_CONFIG: join(dir, 'ctl.toml'),
   PHOTONCLOUD_TIMEOUT: `${patienceMs / 1000}s`,
   XDG_STATE_HOME: join(dir, 'state'),
-  ...(existsSync(join(dir, 'logins')) && { XDG_CONFIG_HOME: join(dir, 'logins'), PHOTONCLOUD_CONTEXT: 'admin' }),
+  XDG_CONFIG_HOME: join(dir, 'logins'),
+  ...(existsSync(join(dir, 'logins/photoncloud/contexts/admin.json')) && { PHOTONCLOUD_CONTEXT: 'admin' }),
 });
 
 async function runCtl(args: readonly string[], { env, input }: { env: Record<string, string>; input?: string }): Promise<Output> {
@@ -221,7 +224,7 @@ async function build(scratch: Scratch, options: ClusterOptions): Promise<Cluster
   for (let at = 0; at < options.nodes; at++) agents.push(await agentOf(parts, at, joinArgs));
 
   await Promise.all(agents.map(hasJoined));
-  if (options.viaApi ?? viaApi) await logIn({ dir: scratch.dir, controllers }, 'admin');
+  if (!options.isDirect && controllers.length > 0) await logInAsAdmin({ dir: scratch.dir, controllers }, stored);
 
   return {
     clusterId,
@@ -257,31 +260,42 @@ async function build(scratch: Scratch, options: ClusterOptions): Promise<Cluster
   };
 }
 
-/** Adds a context with the name of the role, whose certificate the store lists. From then on, photoncloud-ctl uses the context `admin`. */
-export async function logIn({ controllers, dir }: Pick<Cluster, 'controllers' | 'dir'>, role: PersonRole): Promise<void> {
+/** Logs in with a new token of this role for the cluster. Returns the flags of a command that uses it. */
+export async function logIn(cluster: Cluster, role: PersonRole): Promise<string[]> {
+  const { token } = await cluster.ctlJson<{ token: string }>(['token', 'create', '--role', role, '--name', role]);
+  await addContext(cluster, role, ['--token-file', '-'], token);
+  return ['--context', role];
+}
+
+/** Lists a certificate for the user `admin`. From then on, photoncloud-ctl uses the API with it. */
+async function logInAsAdmin(cluster: Pick<Cluster, 'controllers' | 'dir'>, { clusterId, endpoints }: Stored): Promise<void> {
   const { privateKey, privateKeyPem } = generateKey();
-  const { certPem, fingerprintSha256, notAfter } = selfSigned(role, { privateKey, now: Date.now(), lifetimeMs: 86_400_000 });
-  const [cert, key] = [join(dir, `${role}.crt`), join(dir, `${role}.key`)];
+  const { certPem, fingerprintSha256, notAfter } = selfSigned('admin', { privateKey, now: Date.now(), lifetimeMs: 86_400_000 });
+  const [cert, key] = [join(cluster.dir, 'admin.crt'), join(cluster.dir, 'admin.key')];
   writeFileSync(cert, certPem);
   writeFileSync(key, privateKeyPem);
-  const env = { ...ctlEnvironment(dir), XDG_CONFIG_HOME: join(dir, 'logins') };
-  const { cluster_id: clusterId, endpoints } = await resolveSettings({}, env);
   const store = openEtcd({ endpoints });
-  const value = encodeRecord({ fingerprint_sha256: fingerprintSha256, user: role, role, expires_at: timestamp(notAfter) });
-  const listed = keyOf(clusterId ?? '', 'client-certificate', fingerprintSha256);
+  const value = encodeRecord({ fingerprint_sha256: fingerprintSha256, user: 'admin', role: 'admin', expires_at: timestamp(notAfter) });
   try {
-    await store.transact([], [{ type: 'put', key: listed, value }]);
+    await store.transact([], [{ type: 'put', key: keyOf(clusterId, 'client-certificate', fingerprintSha256), value }]);
   } finally {
     await store.close();
   }
-  const url = controllers[0]?.apiUrl ?? '';
+  await addContext(cluster, 'admin', ['--cert-file', cert, '--key-file', key]);
+}
+
+async function addContext(
+  { controllers, dir }: Pick<Cluster, 'controllers' | 'dir'>,
+  name: string,
+  credential: string[],
+  input = '',
+): Promise<void> {
+  const [env, url] = [ctlEnvironment(dir), controllers[0]?.apiUrl ?? ''];
   await waitFor('a login that knows all controllers', async () => {
     const { fingerprint } = await presentedRoot(url, patienceMs);
-    const out = await runCtl(['login', url, '--context', role, '--ca-fingerprint', fingerprint, '--cert-file', cert, '--key-file', key], {
-      env,
-    });
+    const out = await runCtl(['login', url, '--context', name, '--ca-fingerprint', fingerprint, ...credential], { env, input });
     if (out.code !== 0) throw new Error(out.stderr);
-    return (await readLogin(env, role)).controllers.length >= controllers.length;
+    return (await readLogin(env, name)).controllers.length >= controllers.length;
   });
 }
 

@@ -42,7 +42,14 @@ before(async () => {
   engine = await ensureDocker();
   await ensureImages(engine);
   store = await (process.env['STORE'] === 'chainfire' ? alone() : replicated());
-  ({ cluster } = await startScene(engine, { name: 'load', nodes: 3, controllers: 2, firstHost: 111, endpoints: store.endpoints }));
+  ({ cluster } = await startScene(engine, {
+    name: 'load',
+    nodes: 3,
+    controllers: 2,
+    firstHost: 111,
+    endpoints: store.endpoints,
+    isDirect: true,
+  }));
   collector = await startCollector();
   await apply(cluster, policyOf('*', 'back', 'strict', true), policyOf('*', 'front', 'strict', true), ...services(1, 2));
   await settled(2);

@@ -75,15 +75,15 @@ test('stack deploy --build runs the built image on another machine; an unchanged
   assert.deepEqual([await containers(), await pushes(), await readRecord(cluster, 'services/shop-web')], before);
 });
 
-test("a changed source updates the service, also for a deployer that reaches agents only through the controller's relay", async () => {
+test("a changed source updates the service, also for a deployer, which connects to no agent itself", async () => {
   await cluster.first.must(`echo two >/srv/shop/web/page
     nft 'add table inet test; add chain inet test out { type filter hook output priority 0; }'
     nft add rule inet test out meta skuid deployer tcp dport 9102 counter reject with tcp reset`);
   assert.match(await deploy(deployer, '--build'), /^sent localhost\/shop-web:latest to node-2: /m);
   assert.equal(await page(), 'hello\ntwo\n');
-  assert.match(await cluster.first.must('nft list table inet test'), /counter packets [1-9]/);
+  assert.match(await cluster.first.must('nft list table inet test'), /counter packets 0 /);
   const id = await idOn(1, 'localhost/shop-web');
-  assert.match((await pushes()).find((line) => line.includes(id)) ?? '', /on node-2 .*deployer.*: localhost\/shop-web:latest/);
+  assert.match((await pushes()).find((line) => line.includes(id)) ?? '', /on node-2 .*api-token.*: localhost\/shop-web:latest/);
 });
 
 test('an instance waits for its image, why names the command that sends it, and the push replaces no image of the node', async () => {

@@ -18,6 +18,7 @@ import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import type { Manifest } from '#e2e/scenarios/support.ts';
 import { addBusyboxImage } from './images.ts';
 import { quote } from '#install/ssh/shell.ts';
+import { installPorts } from '#model/install/installation.ts';
 import { bootMachines, type Machine, onAll, type Site } from './machine.ts';
 import { installPackage } from './packages.ts';
 import type { SystemName } from './systems.ts';
@@ -51,9 +52,8 @@ export interface InstallOptions {
   system?: SystemName;
 }
 
-/** A person with a certificate, and an account on the first machine. */
-export interface Person extends Stored {
-  readonly identity: Identity;
+/** A user with an account on the first machine. */
+export interface Person {
   /** The account, for `machine.run`. */
   readonly user: string;
   /** Runs photoncloud-ctl, with any exit code. */
@@ -64,14 +64,20 @@ export interface Person extends Stored {
   apply(records: readonly Manifest[], ...flags: string[]): Promise<void>;
 }
 
+/** A user with direct access to the store. */
+export type Operator = Person & Stored & { readonly identity: Identity };
+
 export interface InstalledCluster extends Stored, Site {
   /** Runs the store and the controller. */
   readonly first: Machine;
   /** The machine with this number, from 1. */
   machine(number: number): Machine;
   /** Root on the first machine, with the certificate of `init`. */
-  readonly admin: Person;
-  /** Creates a certificate as docs/store.md says, and an account without privileges. Both are named after the role. */
+  readonly admin: Operator;
+  /**
+   * Creates an account without privileges, which is named after the role. An operator gets a certificate as docs/store.md says; others log in
+   * to the API with a token.
+   */
   addPerson(role: 'viewer' | 'deployer' | 'operator'): Promise<Person>;
   /** Changes the agent's settings, and restarts it. */
   configureAgent(machine: Machine, settings: AgentSettings): Promise<void>;
@@ -152,7 +158,7 @@ export async function joinCommand(admin: Person, ...flags: string[]): Promise<st
   });
 }
 
-async function joinNode(machine: Machine, setup: MachineSetup, admin: Person): Promise<void> {
+async function joinNode(machine: Machine, setup: MachineSetup, admin: Operator): Promise<void> {
   const flags = (['roles', 'labels'] as const).flatMap((flag) => (setup[flag] === undefined ? [] : [`--${flag}=${setup[flag]}`]));
   await machine.must(`${await joinCommand(admin, ...flags)} --no-start`);
   if (setup.agent) await changeSettings(machine, setup.agent);
@@ -171,13 +177,23 @@ async function changeSettings(machine: Machine, settings: AgentSettings): Promis
   await machine.must(`cat >${agentFile}`, { input: stringify(config) });
 }
 
-async function addPerson(first: Machine, role: string): Promise<Person> {
+export async function addPerson(first: Machine, role: string): Promise<Person> {
   const dir = `/home/${role}/access`;
   // Debian has a group `operator` already.
-  await first.must(`useradd --create-home --no-user-group ${role}
-    photoncloud-ctl store credentials --name ${role} --role ${role} --out ${dir}
-    chown -R ${role} ${dir}`);
-  return personOf(first, role, `${dir}/config.toml`);
+  await first.must(`useradd --create-home --no-user-group ${role}`);
+  if (role === 'operator') {
+    await first.must(`photoncloud-ctl store credentials --name ${role} --out ${dir}; chown -R ${role} ${dir}`);
+    return personOf(first, role, `${dir}/config.toml`);
+  }
+  const token = await first.must(`photoncloud-ctl token create --role ${role} --name ${role}`);
+  await first.write(`${dir}/ca.crt`, await first.must('photoncloud-ctl cert root'));
+  const person = accountOf(first, role, '');
+  const { code, stderr } = await person.ctl(
+    ['login', `${first.ip}:${installPorts.controller}`, '--ca-file', `${dir}/ca.crt`, '--token-file', '-'],
+    token,
+  );
+  assert.equal(code, 0, stderr);
+  return person;
 }
 
 async function grantProcesses(first: Machine, records: readonly Manifest[]): Promise<void> {
@@ -191,18 +207,25 @@ interface CtlConfig {
   cluster: { cluster_id: string; endpoints: string[]; ca_file: string; cert_file: string; key_file: string };
 }
 
-export async function personOf(first: Machine, user: string, configFile: string): Promise<Person> {
+export async function personOf(first: Machine, user: string, configFile: string): Promise<Operator> {
   const { cluster } = parse(await first.read(configFile)) as unknown as CtlConfig;
   const read = async (file: string): Promise<Buffer> => Buffer.from(await first.read(posix.resolve(configFile, '..', file)));
+  return {
+    ...accountOf(first, user, `PHOTONCLOUD_CONFIG=${configFile}`),
+    clusterId: cluster.cluster_id,
+    endpoints: cluster.endpoints,
+    identity: { ca: await read(cluster.ca_file), cert: await read(cluster.cert_file), key: await read(cluster.key_file) },
+  };
+}
+
+/** `variables`: more environment variables of photoncloud-ctl. */
+function accountOf(first: Machine, user: string, variables: string): Person {
   // Compilation takes most of the time of a command.
-  const env = `NODE_COMPILE_CACHE=~/.cache/node PHOTONCLOUD_CONFIG=${configFile} PHOTONCLOUD_TIMEOUT=${patienceMs / 1000}s`;
+  const env = `NODE_COMPILE_CACHE=~/.cache/node ${variables} PHOTONCLOUD_TIMEOUT=${patienceMs / 1000}s`;
   const ctl: Person['ctl'] = (args, input = '') => first.run(`${env} photoncloud-ctl ${args.map(quote).join(' ')}`, { input, user });
   const tryApply: Person['tryApply'] = (records, ...flags) =>
     ctl(['apply', '-f', '-', ...flags], records.map((record) => JSON.stringify({ kind: 'Service', ...record })).join('\n---\n'));
   return {
-    clusterId: cluster.cluster_id,
-    endpoints: cluster.endpoints,
-    identity: { ca: await read(cluster.ca_file), cert: await read(cluster.cert_file), key: await read(cluster.key_file) },
     user,
     ctl,
     tryApply,

@@ -10,8 +10,6 @@ import { type InstalledCluster, installCluster } from './cluster.ts';
 import type { Machine } from './machine.ts';
 import { etcdProgram } from './systems.ts';
 
-type Role = 'operator' | 'deployer';
-
 let cluster: InstalledCluster;
 let credit: Machine;
 let gateway: Machine;
@@ -26,8 +24,7 @@ async function startApp(machine: Machine, name: string, port: number): Promise<v
 before(async () => {
   cluster = await installCluster({ name: 'etcdctl', machines: [{ name: 'n1' }, { name: 'n2' }] });
   [credit, gateway] = [cluster.machine(1), cluster.machine(2)];
-  for (const role of ['operator', 'deployer'])
-    await credit.must(`photoncloud-ctl store credentials --name ${role} --role ${role} --out /root/${role}`);
+  await credit.must('photoncloud-ctl store credentials --name operator --out /root/operator');
   await startApp(credit, 'creditservice', 9100);
   await startApp(credit, 'private', 9200);
   await startApp(gateway, 'apigateway', 9100);
@@ -35,14 +32,14 @@ before(async () => {
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
 
-function etcdctl(role: Role, verb: string, key: string, ...more: string[]): Promise<string> {
-  return credit.must(`cd /root/${role}
+function etcdctl(verb: string, key: string, ...more: string[]): Promise<string> {
+  return credit.must(`cd /root/operator
     export ETCDCTL_ENDPOINTS=https://${credit.ip}:2379 ETCDCTL_CACERT=prod-ca.crt ETCDCTL_CERT=prod.crt ETCDCTL_KEY=prod.key
     ${dirname(etcdProgram)}/etcdctl --dial-timeout 60s --command-timeout 60s ${verb} photoncloud/clusters/prod/${key} ${more.map(quote).join(' ')}`);
 }
 
-const put = (role: Role, key: string, record: object): Promise<string> => etcdctl(role, 'put', key, JSON.stringify(record));
-const get = async <R>(key: string): Promise<R> => JSON.parse(await etcdctl('operator', 'get', key, '--print-value-only')) as R;
+const put = (key: string, record: object): Promise<string> => etcdctl('put', key, JSON.stringify(record));
+const get = async <R>(key: string): Promise<R> => JSON.parse(await etcdctl('get', key, '--print-value-only')) as R;
 
 const serviceOf = (name: string) => ({
   name,
@@ -82,7 +79,7 @@ async function untilAnswer(start: string): Promise<void> {
 
 /** Waits until the status of a service is about its present record, and returns the access that it lacks. */
 async function lackedBy(name: string): Promise<unknown[]> {
-  const { kvs } = JSON.parse(await etcdctl('operator', 'get', `services/${name}`, '--write-out=json')) as {
+  const { kvs } = JSON.parse(await etcdctl('get', `services/${name}`, '--write-out=json')) as {
     kvs: { mod_revision: number }[];
   };
   const { blocked } = await waitFor('the status', async () => {
@@ -94,8 +91,8 @@ async function lackedBy(name: string): Promise<unknown[]> {
 
 test('two services, two instances and a policy give a call with mTLS', async () => {
   for (const [name, machine] of Object.entries({ creditservice: credit, apigateway: gateway })) {
-    await put('operator', `services/${name}`, serviceOf(name));
-    await put('operator', `instances/${name}/i-1`, instanceOf(name, machine));
+    await put(`services/${name}`, serviceOf(name));
+    await put(`instances/${name}/i-1`, instanceOf(name, machine));
   }
   for (const name of ['creditservice', 'apigateway'])
     await waitFor(`${name} to be ready`, async () => {
@@ -103,26 +100,25 @@ test('two services, two instances and a policy give a call with mTLS', async () 
       return instance.state === 'ready' || assert.fail(JSON.stringify(instance));
     });
   await untilAnswer('403');
-  await put('operator', 'mtls/policies/p1', { policy_id: 'p1', ...pair, ...strict });
+  await put('mtls/policies/p1', { policy_id: 'p1', ...pair, ...strict });
   await untilAnswer(served);
   assert.match(await call(credit, 'creditservice', 'http://apigateway/v1'), /^403/);
   assert.notEqual((await gateway.run(`curl -fsS http://${credit.ip}:19100/v1/accounts`)).code, 0);
-  assert.equal(await etcdctl('operator', 'get', 'grants/', '--prefix'), '');
+  assert.equal(await etcdctl('get', 'grants/', '--prefix'), '');
 });
 
 test('a wide deny wins over that policy, and a policy with * allows nothing', async () => {
-  await put('operator', 'mtls/policies/p2', { policy_id: 'p2', ...pair, source_service: '*', access: 'deny' });
+  await put('mtls/policies/p2', { policy_id: 'p2', ...pair, source_service: '*', access: 'deny' });
   await untilAnswer('403');
-  await put('operator', 'mtls/policies/p2', { policy_id: 'p2', ...pair, source_service: '*', ...strict });
+  await put('mtls/policies/p2', { policy_id: 'p2', ...pair, source_service: '*', ...strict });
   await untilAnswer(served);
-  await etcdctl('operator', 'del', 'mtls/policies/p1');
+  await etcdctl('del', 'mtls/policies/p1');
   await untilAnswer('403');
-  await put('operator', 'mtls/policies/p1', { policy_id: 'p1', ...pair, ...strict });
+  await put('mtls/policies/p1', { policy_id: 'p1', ...pair, ...strict });
   await untilAnswer(served);
 });
 
-test('a deployer can neither register an instance, nor get more than its port by changing the service', async () => {
-  await assert.rejects(put('deployer', 'instances/creditservice/i-1', { ...instanceOf('creditservice', credit), port: 9200 }), /denied/);
+test('a change of the service gets no more than the port that is registered', async () => {
   const attacks: [object, string[]][] = [
     [{ ports: { http: 9200 } }, []],
     [{ extra_ports: [{ port: 9200, protocol: 'http' }] }, ['loopback:9200']],
@@ -132,18 +128,18 @@ test('a deployer can neither register an instance, nor get more than its port by
   ];
   const assignment = await get('assignments/n1/creditservice/i-1');
   for (const [change, lacked] of attacks) {
-    await put('deployer', 'services/creditservice', { ...serviceOf('creditservice'), ...change });
+    await put('services/creditservice', { ...serviceOf('creditservice'), ...change });
     assert.deepEqual(await lackedBy('creditservice'), lacked, JSON.stringify(change));
     assert.deepEqual(await get('assignments/n1/creditservice/i-1'), assignment);
   }
-  await put('deployer', 'services/creditservice', serviceOf('creditservice'));
+  await put('services/creditservice', serviceOf('creditservice'));
   await untilAnswer(served);
   assert.equal(await call(gateway, 'apigateway', 'http://creditservice:9200/v1/accounts'), served);
 });
 
 test('with a grant, an upstream gets its fixed port', async () => {
-  await put('operator', 'services/apigateway', { ...serviceOf('apigateway'), upstreams: [{ service: 'creditservice', bind: 8100 }] });
-  await put('operator', 'grants/apigateway', { service: 'apigateway', access: ['loopback:8100'] });
+  await put('services/apigateway', { ...serviceOf('apigateway'), upstreams: [{ service: 'creditservice', bind: 8100 }] });
+  await put('grants/apigateway', { service: 'apigateway', access: ['loopback:8100'] });
   await waitFor('the upstream', async () => `200 ${await gateway.must('curl -fsS http://127.0.0.1:8100/v1/accounts')}` === served);
 });
 
@@ -152,7 +148,7 @@ test('the controller and the agent work while other programs have their health p
   await credit.must('systemctl stop photoncloud-controller photoncloud-agent');
   for (const port of ports) await startApp(credit, `other-${port}`, port);
   await credit.must('systemctl start photoncloud-controller photoncloud-agent');
-  await put('operator', 'instances/creditservice/i-1', { ...instanceOf('creditservice', credit), port: 9200 });
+  await put('instances/creditservice/i-1', { ...instanceOf('creditservice', credit), port: 9200 });
   await untilAnswer('200 private');
   for (const port of ports) {
     await credit.must(`systemctl stop other-${port}`);
@@ -164,12 +160,12 @@ test("the node's policy limits what a registration grants", async () => {
   await cluster.configureAgent(credit, { policy: { host_access: ['loopback:9100'] } });
   await waitFor('the refusal', async () => (await get<ServiceInstance>('instances/creditservice/i-1')).reason_code === 'policy_refused');
   await untilAnswer('503');
-  await put('operator', 'instances/creditservice/i-1', instanceOf('creditservice', credit));
+  await put('instances/creditservice/i-1', instanceOf('creditservice', credit));
   await untilAnswer(served);
 });
 
 test('deleting the instance ends the calls, and leaves the app running', async () => {
-  await etcdctl('operator', 'del', 'instances/creditservice/i-1');
+  await etcdctl('del', 'instances/creditservice/i-1');
   await untilAnswer('503');
   await credit.must('curl -fsS http://127.0.0.1:9100/v1/accounts');
 });

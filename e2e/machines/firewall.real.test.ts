@@ -6,7 +6,7 @@ import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { readRecord, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import { serveMetadata } from './cloud.ts';
-import { installPrograms, joinCommand, type Person, personOf } from './cluster.ts';
+import { installPrograms, joinCommand, type Operator, personOf } from './cluster.ts';
 import { busyboxImage } from './images.ts';
 import { bootMachines, type Machine, onAll, type Site } from './machine.ts';
 import { trustSsh } from './packages.ts';
@@ -17,7 +17,7 @@ const closedPorts = [2379, 9102, 29_999];
 let site: Site<['one', 'two']>;
 let one: Machine;
 let two: Machine;
-let admin: Person;
+let admin: Operator;
 let join: string;
 
 before(async () => {

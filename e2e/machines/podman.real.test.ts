@@ -9,7 +9,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { call, instances, type Manifest, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import type { Finding } from '#plan/core/finding.ts';
 import { serveMetadata } from './cloud.ts';
-import { type Person, personOf } from './cluster.ts';
+import { addPerson, type Operator, personOf } from './cluster.ts';
 import { busyboxImage, importBusybox } from './images.ts';
 import { bootMachines, type Machine, onAll, type Site } from './machine.ts';
 import { copyTo, installPackage, trustSsh } from './packages.ts';
@@ -17,7 +17,7 @@ import { hasControllers } from './systems.ts';
 
 let site: Site<['one', 'two']>;
 let [one, two] = [] as unknown as [Machine, Machine];
-let admin: Person;
+let admin: Operator;
 
 const serves = 'trap exit TERM; echo "started $VERSION"; httpd -f -p 8080 -h /www & wait';
 const webOf = (version: string): Manifest =>
@@ -102,8 +102,8 @@ test('install chooses Podman, and a record and a compose file run on it', async 
   await setTimings(admin.ctl, { lease_s: longLeaseS, unfit_after_s: longLeaseS });
   await one.write('/home/shop/compose.yaml', compose);
   await one.write('/home/shop/pages/index.html', 'sent\n');
-  const deployer = 'photoncloud-ctl store credentials --name deployer --role deployer --out /root/deployer';
-  await one.must(`${deployer}; cd /home/shop; PHOTONCLOUD_CONFIG=/root/deployer/config.toml photoncloud-ctl stack deploy shop`);
+  const deployed = await (await addPerson(one, 'deployer')).ctl(['stack', 'deploy', 'shop', '-f', '/home/shop/compose.yaml']);
+  assert.equal(deployed.code, 0, deployed.stderr);
   await admin.apply([webOf('1')]);
   await Promise.all(['web', 'shop-db', 'shop-front'].map((service) => readyInstances(admin, service, 1)));
   await waitFor('the route', async () => (await route()) === 'ok\n');

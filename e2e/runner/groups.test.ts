@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { type Group, groupsOf, heavy, longest, nextGroup, shared } from './groups.ts';
-import { capabilities, throughApi } from './tiers.ts';
+import { capabilities } from './tiers.ts';
 
 const group = (...files: string[]): Group[] => groupsOf(files, (file) => (file.includes('hiding') ? 'continueAfterExceptions(log)' : ''));
 const filesOf = (...files: string[]): string[][] => group(...files).map((one) => one.files);
@@ -25,7 +25,7 @@ for (const files of [
 }
 
 test('all files and folders that the runner names exist', () => {
-  const missing = [...longest, ...shared, ...throughApi, ...Object.values(capabilities)].filter(
+  const missing = [...longest, ...shared, ...Object.values(capabilities)].filter(
     (path) => !existsSync(join(import.meta.dirname, '../..', path)),
   );
   assert.deepEqual(missing, []);

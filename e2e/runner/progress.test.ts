@@ -39,7 +39,7 @@ const cases: [name: string, history: Tree[], leftForAll: string, leftForFailed: 
   ['a later failure replaces a pass', [begun('c1', pass('a'), pass('b'), fail('b'))], 'b', 'b', /^NOT PASSED/],
   ['a failure on a later commit replaces a pass', [tree('c2', fail('a')), begun('c1', pass('a'), pass('b'))], 'ab', 'a', /^NOT PASSED/],
   ['passes of a previous whole run do not count', [begun('c2', pass('a')), begun('c1', pass('a'), pass('b'))], 'b', 'b', /^NOT PASSED/],
-  ['a pass with other settings does not count', [begun('c1', pass('a'), pass('b', { settings: 'VIA=api' }))], 'b', 'b', /^NOT PASSED/],
+  ['a pass with other settings does not count', [begun('c1', pass('a'), pass('b', { settings: 'REWORD=1' }))], 'b', 'b', /^NOT PASSED/],
   [
     'a pass on a changing tree is not enough for a release',
     [begun('c1', pass('a'), pass('b', { hasTreeChanged: true }))],
@@ -88,7 +88,7 @@ test('the summary has the slowest file first, and names one that both failed and
 });
 
 test('the settings have only the environment variables that change tests', () => {
-  assert.equal(settingsOf({ VIA: 'api', HOME: '/root', SEED: '', SYSTEM: 'debian-12' }), 'SYSTEM=debian-12 VIA=api');
+  assert.equal(settingsOf({ REWORD: '1', HOME: '/root', SEED: '', SYSTEM: 'debian-12' }), 'SYSTEM=debian-12 REWORD=1');
 });
 
 test('a whole run with other settings is not enough for a release', () => {

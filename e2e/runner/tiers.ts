@@ -22,14 +22,6 @@ export const capabilities = {
   'grants of host access': 'e2e/machines/attacks/deployer.real.test.ts',
 };
 
-/** `make test-all` runs these once more, with VIA=api. Keep the whole list under three minutes. */
-export const throughApi = [
-  ...['debug', 'logs', 'port-forward', 'workers'].map((name) => `e2e/scenarios/apps/${name}.test.ts`),
-  'e2e/scenarios/clusters/alerts.test.ts',
-  'e2e/scenarios/clusters/nodes.test.ts',
-  'e2e/scenarios/security/secrets.test.ts',
-];
-
 /** Whether a file runs on emulated machines. Only `make test-vm` runs these. */
 export const needsVm = (file: string): boolean => file.startsWith('e2e/vm/');
 
@@ -37,7 +29,6 @@ export const needsVm = (file: string): boolean => file.startsWith('e2e/vm/');
 const tiers = new Map<string, (file: string) => boolean>([
   ['npm', (file) => !needsRealParts(file) && !needsVm(file)],
   ['capabilities', (file) => Object.values(capabilities).includes(file)],
-  ['api', (file) => throughApi.includes(file)],
   ['real', (file) => needsRealParts(file) && !needsVm(file)],
   ['vm', needsVm],
 ]);

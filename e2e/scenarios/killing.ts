@@ -70,7 +70,7 @@ export interface KillScene {
 
 export async function startKillScene(
   engine: DockerEngineHandle,
-  options: { name: string; firstHost: number; controllers?: number },
+  options: { name: string; firstHost: number; controllers?: number; isDirect?: boolean },
 ): Promise<KillScene> {
   const { cluster } = await startScene(engine, { nodes: 2, ...options });
   const scene = killScene(engine, cluster);

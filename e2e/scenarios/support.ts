@@ -5,13 +5,13 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
-import type Docker from 'dockerode';
 import { dockerClient } from '#agent/drivers/docker/client.ts';
 import type { ReasonDetails } from '#model/core/generated.ts';
-import { type Cluster, type ClusterOptions, run, startCluster } from '#e2e/harness/cluster.ts';
+import { type Cluster, type ClusterOptions, run, startCluster, direct } from '#e2e/harness/cluster.ts';
 import type { DockerEngineHandle } from '#e2e/harness/dockerd.ts';
 import { key, readRecord, readStore, type Stored } from '#e2e/harness/records.ts';
 import { patienceMs, type Program, waitFor } from '#e2e/harness/scratch.ts';
+import type Docker from 'dockerode';
 
 export { readRecord, readStore };
 
@@ -109,7 +109,9 @@ function tail(program: Program, lines: number): string {
 }
 
 async function stateOf(cluster: Cluster): Promise<string> {
-  const status = await cluster.ctl(['status', '--timeout=10s']).catch((failure: Error) => ({ stdout: '', stderr: failure.message }));
+  const status = await cluster
+    .ctl([...direct, 'status', '--timeout=10s'])
+    .catch((failure: Error) => ({ stdout: '', stderr: failure.message }));
   const tails = [...cluster.controllers, ...cluster.agents].map((part) => tail(part.program, 12));
   return `${status.stdout}${status.stderr}\n${tails.join('\n')}`;
 }

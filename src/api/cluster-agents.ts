@@ -3,7 +3,6 @@
 import type { WebSocket } from 'ws';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
-import type { PersonRole } from '#plan/access/access-roles.ts';
 import { type OsFacts, parseOsFacts } from '#plan/reboots/os.ts';
 import { type PathFacts, parsePathFacts } from '#plan/explain/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/explain/usage/calls.ts';
@@ -63,7 +62,6 @@ const sourcesAtOnce = 40;
 
 /** One person's access to the agents of a cluster. The caller must call `close`. */
 export class ClusterAgents {
-  readonly role: PersonRole;
   readonly #options: AgentsOptions;
   readonly close: () => Promise<void>;
   readonly #mayRelay: boolean;
@@ -71,28 +69,26 @@ export class ClusterAgents {
   /** Nodes that only a controller can reach. */
   readonly #relayed = new Set<string>();
 
-  private constructor(options: AgentsOptions, identityFor: IdentityFor, role: PersonRole, close?: () => Promise<void>) {
+  private constructor(options: AgentsOptions, identityFor: IdentityFor, close?: () => Promise<void>) {
     this.#mayRelay = close !== undefined;
-    this.role = role;
     this.#options = options;
     this.#identityFor = identityFor;
     this.close = close ?? (() => Promise.resolve());
   }
 
-  /** Throws `api_denied` if agents do not know the person's certificate, and the person may not register another. */
+  /** Opens the access of an operator that uses the store directly. */
   static async open(options: PersonOptions): Promise<ClusterAgents> {
-    const { own, role } = await openIdentity(options);
+    const own = await openIdentity(options);
     return new ClusterAgents(
       options,
       () => Promise.resolve(own),
-      role,
       () => own.close(),
     );
   }
 
   /** For a controller, which asks no other one. */
-  static inController(options: AgentsOptions, identityFor: IdentityFor, role: PersonRole): ClusterAgents {
-    return new ClusterAgents(options, identityFor, role);
+  static inController(options: AgentsOptions, identityFor: IdentityFor): ClusterAgents {
+    return new ClusterAgents(options, identityFor);
   }
 
   logs({ instance_id: id, node_id: nodeId, service }: Instance, query: LogQuery, signal: AbortSignal): AsyncIterable<LogItem[]> {

@@ -44,7 +44,7 @@ export class ClusterSecrets {
   }
 
   static async open(options: PersonOptions): Promise<ClusterSecrets> {
-    const { own } = await openIdentity(options);
+    const own = await openIdentity(options);
     return new ClusterSecrets(
       (...requests) => withController(options, (api, roots) => askEach(requests, (body) => askAt(api, roots, own, body))),
       () => own.close(),
@@ -124,7 +124,7 @@ async function askAt(api: string, roots: string, own: ClientIdentity, body: Requ
 
 /** Implements `askAboutKey` of operations. */
 export async function askAboutKey(options: PersonOptions, body: KeyRequest, apis?: readonly string[]): Promise<KeyAnswer> {
-  const { own } = await openIdentity(options);
+  const own = await openIdentity(options);
   const ask = async (api: string, roots: string): Promise<KeyAnswer> => {
     const answer = await callApi(api, { method: 'POST', path: paths.masterKey, roots, own, body });
     if (answer.status !== 200) throw errorOf(api, answer);

@@ -3,7 +3,6 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClientCertificate } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
-import type { PersonRole } from '#plan/access/access-roles.ts';
 import { trustedRoots } from '#plan/certificates/ca-record.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { silentLog } from '#platform/silent-log.ts';
@@ -18,11 +17,10 @@ export interface PersonOptions extends Pick<ClientOptions, 'clock' | 'clusterId'
 
 const controllerMs = 5000;
 
-/** The caller must call `close`. Throws `api_denied` if the store does not list the person's certificate, and the person may not register another. */
-export async function openIdentity(options: PersonOptions): Promise<{ own: ClientIdentity; role: PersonRole }> {
-  const listed = await listedCertificate(options);
-  if (listed && options.certificate) return { own: { ...options.certificate, close: () => Promise.resolve() }, role: listed.role };
-  return { own: await register(options), role: 'operator' };
+/** Returns the operator's own certificate if the store lists it, else a temporary one. The caller must call `close`. */
+export async function openIdentity(options: PersonOptions): Promise<ClientIdentity> {
+  if (options.certificate && (await listedCertificate(options))) return { ...options.certificate, close: () => Promise.resolve() };
+  return registerClient({ ...options, log: silentLog });
 }
 
 /** The URLs of the live controllers. */
@@ -61,14 +59,4 @@ export async function listedCertificate({ certificate, clusterId, store }: Perso
   const { kv } = await store.get(keyOf(clusterId, 'client-certificate', fingerprintSha256(certificate.certPem)));
   const parsed = kv && parseEntry(clusterId, kv);
   return parsed?.ok && parsed.kind === 'client-certificate' ? parsed.entry.record : undefined;
-}
-
-function register(options: PersonOptions): Promise<ClientIdentity> {
-  return registerClient({ ...options, log: silentLog, role: 'operator' }).catch((thrown: unknown) => {
-    if (!(thrown instanceof PhotonError) || thrown.code !== 'store_denied') throw thrown;
-    throw new PhotonError('api_denied', 'the cluster does not know your certificate yet', {
-      next: 'Ask an operator with the CA directory to renew it: photoncloud-ctl store credentials --name NAME',
-      cause: thrown,
-    });
-  });
 }

@@ -21,7 +21,7 @@ const full = /^Error: 8: etcdserver: mvcc: database space exceeded$/;
 const users = {
   root: { kind: 'controller' },
   operator: { kind: 'operator' },
-  deployer: { kind: 'operator', name: 'dora', role: 'deployer' },
+  other: { kind: 'mesh' },
   evil: { kind: 'node', name: 'evil' },
   honest: { kind: 'node', name: 'honest' },
 } as const satisfies Record<string, StoreClient>;
@@ -40,7 +40,8 @@ const grant = async (client: Client): Promise<bigint> =>
 async function addUser(root: Client, user: User): Promise<void> {
   const name = nameOf(user);
   await call(root, 'Auth/UserAdd', wire.AuthUserAddRequest, { name, password: name });
-  for (const { name: role, rights } of storeRoles('prod', users[user])) {
+  const ofOther = [{ name: 'other', rights: [{ prefix: keyOf('prod', 'service', 'web'), write: true }] }];
+  for (const { name: role, rights } of user === 'other' ? ofOther : storeRoles('prod', users[user])) {
     // Nodes share a role.
     await call(root, 'Auth/RoleAdd', wire.AuthRoleAddRequest, { name: role }).catch(() => undefined);
     for (const { prefix, write } of rights) {
@@ -164,18 +165,18 @@ test('a node with too much output and too many events still reports its states a
   await startAgent(evil, 'evil');
 });
 
-test('a deployer leaves room for controllers and operators, and nodes write even when these have filled the store', async (t) => {
+test('any other user leaves room for controllers and operators, and nodes write even when these have filled the store', async (t) => {
   const { as, compact, running } = await startStore(t);
   const storeStatus = async (): Promise<string> => {
     const { printed, ended } = runHere(['store', 'status'], { env: { PHOTONCLOUD_ENDPOINTS: running().url, HOME: '/nonexistent' } });
     assert.equal(await ended, 0, printed.err);
     return printed.out;
   };
-  const [root, operator, deployer, honest] = [await as('root'), await as('operator'), await as('deployer'), await as('honest')];
+  const [root, operator, other, honest] = [await as('root'), await as('operator'), await as('other'), await as('honest')];
   const service = keyOf('prod', 'service', 'web');
   assert.match(await storeStatus(), /good/);
   await assert.rejects(
-    repeat(() => put(deployer, service, 300_000)),
+    repeat(() => put(other, service, 300_000)),
     reserved,
   );
   assert.match(await storeStatus(), /almost full: it accepts no writes of deployers; run store compact/);
@@ -185,11 +186,11 @@ test('a deployer leaves room for controllers and operators, and nodes write even
     full,
   );
   await startAgent(honest, 'honest');
-  await remove(deployer, service);
+  await remove(other, service);
   await call(root, 'KV/Compact', wire.CompactionRequest, { revision: running().server.store.revision, physical: true });
   await call(root, 'Maintenance/Defragment', wire.Nothing, {});
   await compact(root);
-  await put(deployer, service, 300_000);
+  await put(other, service, 300_000);
   assert.match(await storeStatus(), /good/);
 });
 

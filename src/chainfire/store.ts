@@ -45,7 +45,7 @@ const compactLookMs = 60_000;
 const reserveLookBytes = 1_048_576;
 /** Reserved in addition to what the deletion of all keys needs. */
 const minReserveBytes = 4_194_304;
-/** The part of the quota that deployers may not use. */
+/** The part of the quota that is reserved for controllers and operators. Controllers keep deployers out of it. */
 const reservedPart = 0.25;
 /** Entries in one transaction: other requests are answered in between. */
 const compactAtOnce = 500;

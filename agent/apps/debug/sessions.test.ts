@@ -16,7 +16,6 @@ import type { DebugReport } from '#api/protocol.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
 import { type ClientIdentity, registerClient } from '#api/clients/register.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import type { PersonRole } from '#plan/access/access-roles.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { systemRandom } from '#platform/random.ts';
 import { systemClock } from '#platform/time/clock.ts';
@@ -88,8 +87,8 @@ beforeEach(() => {
   report = (one) => Promise.resolve(void seen.reports.push(one));
 });
 
-async function person(user: string, role: PersonRole = 'operator'): Promise<ClientIdentity> {
-  const own = await registerClient({ ...ports, user, role });
+async function person(user: string): Promise<ClientIdentity> {
+  const own = await registerClient({ ...ports, user });
   people.push(own);
   return own;
 }
@@ -105,10 +104,8 @@ function streamsWith(input = '') {
 
 const refused = (code: string, message: RegExp) => (error: PhotonError) => error.code === code && message.test(error.message);
 
-test('a terminal needs the role operator, a policy that allows it, and an instance on this node', async () => {
+test('a terminal needs a listed certificate, a policy that allows it, and an instance on this node', async () => {
   const anna = await person('anna');
-  for (const role of ['viewer', 'deployer'] as const)
-    await assert.rejects(open(await person('ben', role)), refused('policy_refused', /needs the role operator/));
   const { privateKey, privateKeyPem: keyPem } = generateKey();
   const { certPem } = selfSigned('test', { privateKey, now: Date.now(), lifetimeMs: 3_600_000 });
   const unknown = { certPem, keyPem, close: () => Promise.resolve() };
@@ -122,7 +119,6 @@ test('a terminal needs the role operator, a policy that allows it, and an instan
 
 test('the input of run needs what exec needs, is in the audit, and reaches only a container that waits for it', async () => {
   const anna = await person('anna');
-  await assert.rejects(open(await person('ben', 'deployer'), 'task'), refused('policy_refused', /needs the role operator/));
   policy.exec = false;
   await assert.rejects(open(anna, 'task'), refused('policy_refused', /policy\.exec/));
   delete policy.exec;

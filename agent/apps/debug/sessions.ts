@@ -13,7 +13,7 @@ import { plainText } from '#api/agent-protocol.ts';
 import { type DebugEnd, type DebugRequest, type ExecOptions, parseDebugChange, parseDebugRequest } from '#api/debug-protocol.ts';
 import type { DebugReport } from '#api/protocol.ts';
 import { refuse } from '#api/clients/gate.ts';
-import { functionRefusal } from '#plan/access/api-access.ts';
+import { functionRefusal } from '#plan/grants/node-policy.ts';
 import type { Log } from '#platform/ports.ts';
 import { commandLine } from '#agent/processes/command-line.ts';
 
@@ -47,7 +47,7 @@ export class DebugSessions {
     response: ServerResponse,
   ): Promise<void> {
     const { find, log, policy, report } = this.#options;
-    const refusal = functionRefusal('debug', client, policy());
+    const refusal = functionRefusal('debug', policy());
     if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
     const { user } = client;
     const own = [...this.#open].filter((one) => one.user === user).length;
@@ -58,7 +58,7 @@ export class DebugSessions {
     try {
       const target = await find(service, instanceId);
       if (!target) return refuse(response, 404, 'not_found', 'the instance does not run on this node');
-      const forbidden = functionRefusal('exec', client, policy());
+      const forbidden = functionRefusal('exec', policy());
       if (target.isHeld && forbidden !== undefined) return refuse(response, 403, 'policy_refused', forbidden);
       await converse(await grantChannel(request), async (asked, signal) => {
         if (asked.attach !== target.isHeld)

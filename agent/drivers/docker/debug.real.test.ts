@@ -161,9 +161,6 @@ test('a command reaches the files, processes and ports of the app; its input, ou
   rules.registries = ['registry.example'];
   await assert.rejects(run(['/busybox', 'true']), /the policy of this node refuses localhost/);
   delete rules.registries;
-  const ben = await registerClient({ ...ports, user: 'ben', role: 'viewer' });
-  await assert.rejects(openChannel({ server, own: ben, path, signal }), /needs the role operator/);
-  await ben.close();
   await waitFor('the removal', areRemoved);
 });
 

@@ -83,13 +83,13 @@ test('a client that a foreign tool generates from the document deploys a stack',
   await build({ entryPoints: [join(output, 'index.ts')], bundle: true, format: 'esm', outfile });
   const client = await import(outfile);
   client.OpenAPI.BASE = '';
-  // `fetch` takes neither a root nor a certificate.
-  const certificate = await api.certificate('deployer');
+  // `fetch` takes no root.
+  const token = await api.token([{ role: 'deployer' }]);
   t.mock.method(
     globalThis,
     'fetch',
     async (path: string, { body, headers, method }: { body: string; headers: Headers; method: string }) => {
-      const response = await api.send(path, { body, certificate, method, headers: Object.fromEntries(headers) });
+      const response = await api.send(path, { body, method, headers: { ...Object.fromEntries(headers), ...token } });
       return new Response(await text(response), { status: response.statusCode ?? 0, headers: response.headers as Record<string, string> });
     },
   );

@@ -46,10 +46,10 @@ test('an operation runs for a person, and the audit has the name', async () => {
 });
 
 test('errors have the form of RFC 9457, with code, path and advice', async () => {
-  const viewer = await api.certificate('viewer');
+  const viewer = await api.token([{ role: 'viewer' }]);
   const cases = [
     [await api.call('listStacks', {}), 401, 'api_denied'],
-    [await api.call('cordonNode', { node: 'a' }, { certificate: viewer }), 403, 'api_denied'],
+    [await api.call('cordonNode', { node: 'a' }, { headers: viewer }), 403, 'api_denied'],
     [await api.call('cordonNode', { node: 'a' }, { certificate }), 404, 'not_found'],
     [await api.call('noSuchOperation', {}, { certificate }), 404, 'not_found'],
     [await api.call('listStacks', '{', { certificate }), 400, 'invalid_argument'],
@@ -108,7 +108,7 @@ test('a failed request may be repeated with its key, and a secret result is not 
 });
 
 test('progress arrives in lines, and a revoked certificate ends them', async () => {
-  const own = await api.certificate('viewer', 'ben');
+  const own = await api.certificate('operator', 'ben');
   const request = { method: 'POST', certificate: own, headers: { accept: mediaTypes.lines } };
   assert.match(await text(await api.send(operationPath('listStacks'), { ...request, body: {} })), /^\{"result":\[\]\}\n$/);
   await putService('watched');

@@ -181,7 +181,7 @@ test("the relay's certificate for a person stays during a request, and ends some
     await context.clock.advance(601_000);
     return (await context.store.list(prefixOf('demo', 'client-certificate'))).kvs.length;
   };
-  const [person, request] = [{ user: 'anna', role: 'viewer' } as const, new AbortController()];
+  const [person, request] = ['anna', new AbortController()];
   const first = await relay.identityOf(person, AbortSignal.abort());
   assert.equal(await relay.identityOf(person, request.signal), first);
   assert.equal(await listedLater(), 1);

@@ -70,7 +70,7 @@ describe('tokens, links and sessions', () => {
   });
 
   test('a link logs in once, also at two controllers at the same time, and is no bearer token', async () => {
-    const token = await linkOf(api, { certificate: await api.certificate('viewer', 'anna') });
+    const token = await linkOf(api, { headers: await api.token([{ role: 'viewer' }], 'anna') });
     assert.equal(await statusOf({ headers: { authorization: `Bearer ${token}` } }), 401);
     const answers = await Promise.all([0, 1].map((controller) => post(api, loginPaths.link, { token }, { controller })));
     const [first, ...others] = answers.filter(({ status }) => status === 200);
@@ -126,12 +126,12 @@ describe('tokens, links and sessions', () => {
 
   test('a session ends if its certificate gets a lower role, is revoked or is deleted', async () => {
     const ends = [
-      (fingerprint: string) => change(keyOf('demo', 'client-certificate', fingerprint), { role: 'viewer' }),
+      (fingerprint: string) => change(keyOf('demo', 'client-certificate', fingerprint), { role: 'operator' }),
       (fingerprint: string) => api.put(keyOf('demo', 'revoked-certificate', fingerprint), 'unreadable'),
       (fingerprint: string) => api.store.transact([], [{ type: 'delete', key: keyOf('demo', 'client-certificate', fingerprint) }]),
     ];
     for (const end of ends) {
-      const certificate = await api.certificate('operator');
+      const certificate = await api.certificate('admin');
       const browser = await browserOf(api, { certificate });
       assert.equal(await statusOf(browser), 200);
       await end(fingerprintSha256(certificate.certPem));

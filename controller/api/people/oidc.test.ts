@@ -54,7 +54,7 @@ describe('logins at an OIDC provider', () => {
   test('only an admin reads, replaces or deletes the client secret, and no service can use it', async () => {
     const name = '_cluster/oidc';
     for (const role of ['deployer', 'operator'] as const) {
-      const own = { certificate: await api.certificate(role) };
+      const own = { headers: await api.token([{ role }]) };
       const answers = [
         await api.call('showSecret', { name }, own),
         await api.call('setSecret', { name, value: btoa('other') }, own),
@@ -68,7 +68,7 @@ describe('logins at an OIDC provider', () => {
       ['_cluster', /\$\.stack/],
     ] as const) {
       const sources = [{ file: 'thief', text: JSON.stringify({ kind: 'Service', name: 'thief', stack, run }) }];
-      const { body } = await api.call('applyDocuments', { sources }, { certificate: await api.certificate('deployer') });
+      const { body } = await api.call('applyDocuments', { sources }, { headers: await api.token([{ role: 'deployer' }]) });
       assert.match(JSON.stringify(body), problem);
     }
   });

@@ -61,19 +61,19 @@ const answer = async (more = {}) => askAuthenticator('get', { ...(await post(api
 const logIn = (body: object, host?: string) => post(api, loginPaths.passkey, body, at(1, {}, host));
 
 test('a passkey outlives the session that added it, and ends with its certificate', async () => {
-  const certificate = await api.certificate('deployer', 'anna');
+  const certificate = await api.certificate('operator', 'anna');
   const first = await browserOf(api, { certificate });
   await addPasskey(first);
   await post(api, loginPaths.logout, {}, first);
   const second = { headers: halvesOf(await logIn(await answer())) };
   const { name, roles, user } = (await sessionOf(api, second)) as CredentialSummary;
-  assert.deepEqual([name, roles, user], ['passkey', [{ role: 'deployer' }], 'anna']);
+  assert.deepEqual([name, roles, user], ['passkey', [{ role: 'operator' }], 'anna']);
   await certificate.close();
   assert.deepEqual([await sessionOf(api, second), (await logIn(await answer())).status], [401, 401]);
 });
 
 test('an answer logs in once, and only at the origin of its passkey', async () => {
-  const session = await browserOf(api, { certificate: await api.certificate('viewer', 'anna') });
+  const session = await browserOf(api, { certificate: await api.certificate('operator', 'anna') });
   await addPasskey(session);
   const [older, newer] = [await answer(), await answer()];
   const used = await logIn(newer);

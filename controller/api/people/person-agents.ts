@@ -27,7 +27,6 @@ import { keyOf } from '#model/core/keys.ts';
 import type { Agents } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type AgentCall, refusalOf } from '#plan/access/authorize.ts';
-import { highestRoleOf } from '#plan/access/person.ts';
 import type { AgentRelay } from './relay.ts';
 import type { Caller, Callers } from './callers.ts';
 import { type RootAccess, seeRoles } from './person-store.ts';
@@ -71,8 +70,8 @@ async function identityFor(access: AgentAccess, { person, signal }: Asker, path:
   const hasGrant = (asked === 'debug' || asked === 'tunnel') && (await store.get(keyOf(clusterId, 'grant', service))).kv !== undefined;
   const refusal = await owners.decide(person, (facts) => refusalOf(person, { type: 'agent', ...call, hasGrant }, facts));
   if (refusal !== undefined) throw new PhotonError('api_denied', refusal, { next: seeRoles });
-  // Agents know no stacks. They check the role once more, and their node's policy.
-  return relay.identityOf({ user: person.name, role: highestRoleOf(person) }, signal);
+  // Agents know no roles: they check only their node's policy.
+  return relay.identityOf(person.name, signal);
 }
 
 /** Also for websockets: the listener passes their requests on like all others. */
@@ -92,11 +91,10 @@ export function addRelayRoutes(app: FastifyInstance, access: AgentAccess & { cal
 
 export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
   const { person } = asker;
-  const agents = ClusterAgents.inController(access, (path) => identityFor(access, asker, path, true), highestRoleOf(person));
+  const agents = ClusterAgents.inController(access, (path) => identityFor(access, asker, path, true));
   const shown = <T>(all: readonly T[], about: (one: T) => AgentCall): Promise<T[]> =>
     access.owners.decide(person, (facts) => all.filter((one) => refusalOf(person, { type: 'agent', ...about(one) }, facts) === undefined));
   return {
-    role: agents.role,
     goneInstances: async (...given) => shown(await agents.goneInstances(...given), ({ service }) => ({ function: 'logs', service })),
     volumes: async (...given) => shown(await agents.volumes(...given), ({ source }) => ({ function: 'usage', volume: source })),
     usage: async (...given) => {

@@ -9,8 +9,7 @@ import * as ops from '#ops/index.ts';
 import { readValid } from '#ops/store/change.ts';
 import { testWrite } from '#ops/store/write-access.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';
-import { isAllowed, type PersonRole, personRoles, storeRoles } from '#plan/access/access-roles.ts';
-import type { RoleBinding } from '#plan/access/person.ts';
+import { type PersonRole, personRoles, type RoleBinding } from '#plan/access/person.ts';
 import { recordRules } from '#plan/access/record-rules.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import type { Store, WatchEvent } from '#platform/ports.ts';
@@ -109,22 +108,46 @@ function stackOf(text: string) {
   return { stack: 'shop', bundle: { names: ['compose.yaml'], directory: '/shop', env_files: [], profiles: [], variables: {}, files } };
 }
 
-test('a role for the cluster reads and writes each kind as with direct access, apart from logins and the audit', async (t) => {
+/** The lowest role for the cluster that reads a kind, if not `viewer`, and that writes it, if not `operator`. */
+const readers: Partial<Record<Kind, PersonRole | 'none'>> = {
+  'secret-value': 'operator',
+  oidc: 'operator',
+  credential: 'none',
+  'api-request': 'none',
+};
+const writers: typeof readers = {
+  service: 'deployer',
+  policy: 'deployer',
+  'job-run': 'deployer',
+  'backup-request': 'deployer',
+  'database-change': 'deployer',
+  'client-certificate': 'admin',
+  oidc: 'admin',
+  'audit-record': 'none',
+  'audit-head': 'none',
+  'api-request': 'none',
+  credential: 'none',
+};
+
+test('a role for the cluster reads and writes exactly its kinds', async (t) => {
   const { as, root } = await start(t);
   const succeeds = (attempt: Promise<unknown>) => attempt.then(Boolean, () => false);
   for (const kind of Object.keys(kinds) as Kind[]) {
-    const [path, { toRead, toWrite }] = [key(kind, ...idFields(kind).map(() => 'x')), recordRules[kind]];
+    const path = key(kind, ...idFields(kind).map(() => 'x'));
     // Only this prefix is filtered for a role for the cluster.
-    if (toRead) assert.equal((kinds[kind] as KindInfo).root, 'secrets');
+    assert.equal((kinds[kind] as KindInfo).root === 'secrets', 'toRead' in recordRules[kind] || readers[kind] === 'none', kind);
     if (!(await root.store.get(path)).kv) await putAs(root, path, {});
     for (const role of personRoles) {
-      const [{ store }, direct] = [as({ role }), storeRoles('demo', { kind: 'operator', role })];
+      const { store } = as({ role });
+      const isAtLeast = (lowest: PersonRole | 'none') => lowest !== 'none' && personRoles.indexOf(role) >= personRoles.indexOf(lowest);
       const reads = await succeeds(store.get(path).then(({ kv }) => kv));
-      assert.equal(reads, toRead ? toRead === role : isAllowed(direct, path, false), `${role} reads ${kind}`);
+      assert.equal(reads, isAtLeast(readers[kind] ?? 'viewer'), `${role} reads ${kind}`);
       const writes = await succeeds(testWrite(store, [path]).then(() => true));
-      assert.equal(writes, toWrite ? toWrite === role : isAllowed(direct, path, true), `${role} writes ${kind}`);
+      assert.equal(writes, isAtLeast(writers[kind] ?? 'operator'), `${role} writes ${kind}`);
     }
   }
+  for (const role of ['viewer', 'deployer'] as const)
+    await assert.rejects(as({ role }).store.list(secretsPrefix('demo')), { code: 'store_denied' });
   const { store } = as({ role: 'admin' });
   const denied = { code: 'store_denied' };
   await assert.rejects(store.list(''), denied);

@@ -3,10 +3,10 @@
 // test it. A write is decided on the very revision that it replaces. Each act has the person as its actor.
 import { keepReserve } from '#controller/store/reserve.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import { clusterPrefix, deployerPrefix, parseKey } from '#model/core/keys.ts';
+import { parseKey } from '#model/core/keys.ts';
 import type { OpContext, StackView } from '#ops/core/context.ts';
 import { nameOf } from '#ops/store/kinds.ts';
-import { type AccessFacts, redactionOf, refusalOf, scopeOf } from '#plan/access/authorize.ts';
+import { type AccessFacts, isOfViewers, redactionOf, refusalOf, scopeOf } from '#plan/access/authorize.ts';
 import { hasRole, type Person, roleIn, stacksWith } from '#plan/access/person.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { Clock, Guard, KeyValue, Operation, Store, TransactionResult, WatchEvent, WatchHandlers } from '#platform/ports.ts';
@@ -171,10 +171,10 @@ class PersonStore implements StackView {
     );
   }
 
-  /** Whether no record below the prefix is hidden. Throws `store_denied` if the store would, so that unknown is not taken for absent. */
+  /** Whether no record below the prefix is hidden. Throws `store_denied` if all are, so that unknown is not taken for absent. */
   #readsAll(prefix: string): boolean {
     const { clusterId, owners } = this.#root;
-    if ([clusterPrefix, deployerPrefix].some((of) => prefix.startsWith(of(clusterId)))) return roleIn(this.#person) !== undefined;
+    if (isOfViewers(clusterId, prefix)) return roleIn(this.#person) !== undefined;
     if (refusalOf(this.#person, { type: 'read', key: prefix }, owners.facts) === undefined) return false;
     throw new PhotonError('store_denied', `you may not read ${this.#nameOf(prefix)}`, { next: seeRoles });
   }

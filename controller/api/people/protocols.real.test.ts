@@ -43,7 +43,7 @@ for (const version of ['1.1', '2']) {
   const flag = `--http${version}`;
 
   test(`HTTP/${version}: a certificate names the person, and an invalid body is refused`, async (t) => {
-    const own = await api.certificate('viewer', 'anna');
+    const own = await api.certificate('operator', 'anna');
     const answer = async (body: string) => (await (await curl(t, own, operationPath('listStacks'), [flag, '-d', body])).ended).output;
     assert.equal(await answer('{}'), `[]\n${version} 200`);
     assert.ok((await answer('{')).endsWith(`${version} 400`));
@@ -51,7 +51,7 @@ for (const version of ['1.1', '2']) {
   });
 
   test(`HTTP/${version}: a revoked certificate ends a stream with an error`, async (t) => {
-    const own = await api.certificate('viewer', 'ben');
+    const own = await api.certificate('operator', 'ben');
     const { ended, prints } = await curl(t, own, changesPath, [flag]);
     await prints('event: reset');
     await api.put(keyOf('demo', 'service', 'seen'), {});
@@ -66,12 +66,12 @@ for (const version of ['1.1', '2']) {
     for (let at = 0; at < 500; at++)
       await api.put(keyOf('demo', 'service', `s-${at}`), { name: `s-${at}`, labels, protocol: 'http', ports: { http: 80 } });
     const more = [flag, '-H', `accept: ${mediaTypes.lines}`, '-d', '{"kind":"service"}'];
-    const { prints } = await curl(t, await api.certificate('viewer'), operationPath('watchRecords'), more);
+    const { prints } = await curl(t, await api.certificate('operator'), operationPath('watchRecords'), more);
     await prints('s-99');
   });
 
   test(`HTTP/${version}: a client that falls behind gets whole events, then the end of the stream`, async (t) => {
-    const { ended, prints } = await curl(t, await api.certificate('viewer'), changesPath, [flag]);
+    const { ended, prints } = await curl(t, await api.certificate('operator'), changesPath, [flag]);
     await prints('event: reset');
     const prefix = keyOf('demo', 'service', 'a'.repeat(55));
     for (let at = 0; at < 30; at++) {

@@ -1,12 +1,11 @@
 // Passes requests of people on to the agents of nodes, for those who can't reach the nodes themselves.
-// Guarantees: a person can do no more than at the agent itself, because the agent sees the person's name and role. Reads no faster than the
-// person. A node chooses only the text of its answer: a browser shows it as data, never as a page.
+// Guarantees: an agent gets only what `identityFor` has allowed, and sees the user's name. Reads no faster than the user. A node chooses
+// only the text of its answer: a browser shows it as data, never as a page.
 import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { Clock, Log, Random, Store, Timer } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { ClientCertificate } from '#model/core/generated.ts';
 import { requestUpgrade } from '#api/agent-client.ts';
 import { deletionMs, parseRelayPath } from '#api/agent-protocol.ts';
 import { sessionKeyProtocol } from '#api/people-protocol.ts';
@@ -33,7 +32,7 @@ const idleMs = 600_000;
 
 export class AgentRelay {
   readonly #options: RelayOptions;
-  /** This controller's own certificates for people, by role and name. */
+  /** This controller's own certificates for people, by name. */
   readonly #identities = new Map<string, Identity>();
 
   constructor(options: RelayOptions) {
@@ -74,9 +73,8 @@ export class AgentRelay {
   }
 
   /** The certificate with which this controller asks agents for a person. It stays listed until some minutes after the last `signal`. */
-  identityOf({ role, user }: Pick<ClientCertificate, 'role' | 'user'>, signal: AbortSignal): Promise<ClientIdentity> {
-    const name = `${role} ${user}`;
-    const identity = this.#identities.get(name) ?? { made: registerClient({ ...this.#options, user, role }), uses: new Set() };
+  identityOf(name: string, signal: AbortSignal): Promise<ClientIdentity> {
+    const identity = this.#identities.get(name) ?? { made: registerClient({ ...this.#options, user: name }), uses: new Set() };
     if (!this.#identities.has(name)) identity.made.catch(() => this.#end(name));
     this.#identities.set(name, identity);
     identity.idle?.cancel();

@@ -1,5 +1,5 @@
-// A deployer tries to reach the files, sockets and loopback ports of the controller's machine: with photoncloud-ctl, and with its
-// certificate straight in the store. Each attack works once an operator has granted it.
+// A deployer tries to reach the files, sockets and loopback ports of the controller's machine. The API refuses each attack, and it fails
+// even if its record is in the store. Each works once an operator has granted it.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { Client } from '#chainfire/testing/client.ts';
@@ -24,9 +24,9 @@ after(() => cluster?.stop());
 
 const allow = '--allow-host-access';
 
-/** Writes a key with the deployer's certificate, as etcdctl would. Returns the store's revision. */
-async function putAsDeployer(path: string, record: Manifest): Promise<number> {
-  const client = new Client(deployer.endpoints[0] ?? '', deployer.identity);
+/** Writes a key without any check, as etcdctl would. Returns the store's revision. */
+async function putUnchecked(path: string, record: Manifest): Promise<number> {
+  const client = new Client(cluster.endpoints[0] ?? '', cluster.admin.identity);
   try {
     const request = { key: Buffer.from(key(cluster, path)), value: Buffer.from(JSON.stringify(record)) };
     return (await client.call('KV/Put', PutRequest, Done, request)).header?.revision ?? assert.fail('no revision');
@@ -43,7 +43,7 @@ async function attack(service: Manifest): Promise<unknown> {
   assert.equal(refused.code, 2, refused.stdout + refused.stderr);
   assert.match(refused.stderr, /asks for access to the machine.*Ask an operator/s);
   assert.deepEqual(await readRecord(cluster, `services/${name}`), stored);
-  const revision = await putAsDeployer(`services/${name}`, service);
+  const revision = await putUnchecked(`services/${name}`, service);
   const status = await waitFor(`the controller to see ${name}`, async () => {
     const found = await readRecord<Status>(cluster, `status/services/${name}`);
     return found && found.observed_mod_revision >= revision ? found : undefined;
@@ -72,7 +72,7 @@ async function jobNeedsGrant(job: Manifest, proof: string): Promise<void> {
   const name = String(job['name']);
   assert.equal(await attack(job), 'grant');
   assert.equal((await deployer.ctl(['job', 'run', name])).code, 2);
-  await putAsDeployer(`jobs/${name}/one`, { service: name, run_id: 'one', trigger: 'operator', created_at: new Date().toISOString() });
+  await putUnchecked(`jobs/${name}/one`, { service: name, run_id: 'one', trigger: 'operator', created_at: new Date().toISOString() });
   const run = async () => (await readRecord(cluster, `jobs/${name}/one`)) ?? {};
   assert.equal(await waitFor('the controller to see the run', async () => (await run())['state']), 'pending');
   assert.match(await must(deployer.ctl(['why', `job-run/${name}/one`])), new RegExp(`grant_missing.*grant add ${name}`, 's'));
@@ -105,9 +105,20 @@ test('a deployer mounts no directory of Docker, the store or the controller', as
   }
 });
 
-test('a deployer writes no grant, no assignment and no revision', async () => {
-  for (const path of ['grants/plant', 'assignments/node-1/plant/plant-0-a', 'revisions/plant/0123456789abcdef', 'nodes/node-1'])
-    await assert.rejects(putAsDeployer(path, {}), /permission denied/, path);
+test('a deployer writes no grant and no node', async () => {
+  const records = [
+    { kind: 'Grant', service: 'plant', access: ['privileged'], later_revisions: true },
+    { kind: 'Node', node_id: 'node-9', ip: '10.0.0.9' },
+  ];
+  for (const record of records) {
+    const { code, stderr } = await deployer.tryApply([record], allow);
+    assert.notEqual(code, 0);
+    assert.match(stderr, /operator/);
+  }
+  assert.deepEqual(
+    [(await readRecord(cluster, 'grants/plant'))?.['access'], await readRecord(cluster, 'nodes/node-9')],
+    [['write:/usr/local/bin'], undefined],
+  );
 });
 
 test('a deployer publishes no loopback port of the machine', async () => {
@@ -121,7 +132,6 @@ test('a deployer publishes no loopback port of the machine', async () => {
   const refused = await deployer.tryApply([service, { kind: 'ServiceInstance', ...instance }], allow);
   assert.deepEqual([refused.code, await readRecord(cluster, 'services/legacy')], [1, undefined]);
   assert.match(refused.stderr, /you may not write .*legacy-1: this needs the role operator/);
-  await assert.rejects(putAsDeployer('instances/legacy/legacy-1', instance), /permission denied/);
 
   // The instance of an operator is no way to another port either.
   await cluster.admin.apply([service, { kind: 'ServiceInstance', ...instance, port: 9001 }]);

@@ -1,4 +1,4 @@
-// An attacker with root on node-2, and then a deployer, write as much as the embedded store accepts. node-1 is honest.
+// An attacker with root on node-2 writes as much as the embedded store accepts; then the store is almost full. node-1 is honest.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { key, readRecord, readStore, revokeLease } from '#e2e/harness/records.ts';
@@ -89,15 +89,17 @@ test('doctor names the node, also after a restart of the store; deleting the nod
   assert.match(await doctor(), /^PASS {2}store_space /m);
 });
 
-test('a deployer that fills the store ends no liveness', async (t) => {
-  const { endpoints, identity } = await cluster.addPerson('deployer');
-  const asDeployer = openEtcd({
-    endpoints,
-    identity: () => ({ ca: String(identity.ca), cert: String(identity.cert), key: String(identity.key) }),
+test('an almost full store refuses deployers, and ends no liveness', async (t) => {
+  const deployer = await cluster.addPerson('deployer');
+  const { ca, cert, key: privateKey } = cluster.admin.identity;
+  const store = openEtcd({
+    endpoints: cluster.endpoints,
+    identity: () => ({ ca: String(ca), cert: String(cert), key: String(privateKey) }),
   });
-  t.after(() => asDeployer.close());
-  await fill(asDeployer, () => 'services/junk');
-  assert.ok((await storeBytes()) > 96 * mib);
+  t.after(() => store.close());
+  while ((await storeBytes()) <= 96 * mib)
+    for (let at = 0; at < 5; at++) await store.transact([], [{ type: 'put', key: key(cluster, 'junk'), value: 'x'.repeat(1_400_000) }]);
+  assert.match((await deployer.tryApply([serviceOnFirst('late')])).stderr, /the rest is reserved for controllers and operators/);
   assert.match(await doctor(), /^FAIL {2}store_space /m);
   await restartHonestAgent();
 });

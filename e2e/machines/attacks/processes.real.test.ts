@@ -44,7 +44,7 @@ async function needsGrant(service: Manifest): Promise<void> {
   const refused = await deployer.tryApply([service], '--allow-host-access');
   assert.equal(refused.code, 2, refused.stdout + refused.stderr);
   assert.equal(await readRecord(cluster, `services/${name}`), undefined);
-  const client = new Client(deployer.endpoints[0] ?? '', deployer.identity);
+  const client = new Client(cluster.endpoints[0] ?? '', cluster.admin.identity);
   const request = { key: Buffer.from(key(cluster, `services/${name}`)), value: Buffer.from(JSON.stringify(service)) };
   await client.call('KV/Put', PutRequest, Done, request).finally(() => client.close());
   await waitFor(`the controller to refuse ${name}`, async () =>

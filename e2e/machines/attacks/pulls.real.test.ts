@@ -140,7 +140,7 @@ async function push(path: string, version = '1'): Promise<string> {
 }
 
 test("a deployer's image on a loopback port needs a grant, in any spelling, and no request arrives there", async () => {
-  const client = new Client(deployer.endpoints[0] ?? '', deployer.identity);
+  const client = new Client(cluster.endpoints[0] ?? '', cluster.admin.identity);
   try {
     for (const [at, host] of ['127.0.0.1', 'localhost', '[::1]', '0.0.0.0', '127.1'].entries()) {
       const service = appOf(`direct-${at}`, `${host}:${port}/app:1`);
@@ -185,7 +185,7 @@ test('the error of a pull has the status of an answer if Docker names it, but ne
 test("a name that is a path in Docker's API reaches no loopback port", async () => {
   const image = `../../127.0.0.1:${port}/private?a=b&`;
   // photoncloud-ctl refuses this name, but the store takes it.
-  const client = new Client(deployer.endpoints[0] ?? '', deployer.identity);
+  const client = new Client(cluster.endpoints[0] ?? '', cluster.admin.identity);
   const request = { key: Buffer.from(key(cluster, 'services/path')), value: Buffer.from(JSON.stringify(appOf('path', image))) };
   await client.call('KV/Put', PutRequest, Done, request).finally(() => client.close());
   await waitFor('the refusal', async () =>

@@ -20,7 +20,7 @@ before(async () => {
   process.env['HTTPS_PROXY'] = 'http://127.0.0.1:1';
   // The usual proxy of the tests denies EXEC.
   const direct = { socketPath: engine.socketPath, agentSocketPath: engine.socketPath } as DockerEngineHandle;
-  ({ cluster } = await startScene(direct, { name: 'api-real', nodes: 1, firstHost: 189, caddy: false, viaApi: true }));
+  ({ cluster } = await startScene(direct, { name: 'api-real', nodes: 1, firstHost: 189, caddy: false }));
 });
 
 after(async () => {
@@ -40,8 +40,8 @@ test("a deployer's directory reaches a container, and run passes input and the e
   writeFileSync(join(cluster.dir, 'site/large'), bytes);
   const file = join(cluster.dir, 'compose.yaml');
   writeFileSync(file, `services: { web: { image: '${benchImage}', expose: [8080], volumes: ['./site:/site:ro'] } }`);
-  await logIn(cluster, 'deployer');
-  assert.match(await ctl(['stack', 'deploy', 'shop', '-f', file, '--wait=300s', '--context', 'deployer']), /shop-web/);
+  const deployer = await logIn(cluster, 'deployer');
+  assert.match(await ctl(['stack', 'deploy', 'shop', '-f', file, '--wait=300s', ...deployer]), /shop-web/);
   const script = '/busybox cat; /busybox sha256sum /site/large; exit 5';
   const { code, stderr, stdout } = await cluster.ctl(['run', '--entrypoint', '/busybox', 'web', 'sh', '-c', script], 'input ');
   assert.deepEqual([code, stdout], [5, `input ${createHash('sha256').update(bytes).digest('hex')}  /site/large\n`], stderr);

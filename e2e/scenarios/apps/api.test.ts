@@ -1,4 +1,4 @@
-// photoncloud-ctl through the API, in a cluster with two controllers. With VIA=api, other scenarios use the API too.
+// photoncloud-ctl through the API, in a cluster with two controllers.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +13,7 @@ import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 let cluster: Cluster;
 
 before(async () => {
-  cluster = await startCluster({ name: 'api', nodes: 2, controllers: 2, firstHost: 187, caddy: false, viaApi: true });
+  cluster = await startCluster({ name: 'api', nodes: 2, controllers: 2, firstHost: 187, caddy: false });
   await apply(cluster, ...nodesOf(cluster));
   await nodesActive(cluster);
   await rollOut(cluster, web('1'));

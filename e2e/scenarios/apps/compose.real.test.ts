@@ -105,6 +105,6 @@ test('a volume is listed with its size, and its data is deleted after its stack,
   const acts = await cluster.ctlJson<AuditRecord[]>(['audit', 'list', '--action', 'volume_delete_requested']);
   assert.deepEqual(
     acts.map(({ reason, subject }) => [subject, reason]),
-    [['volume blog_data on node-1', 'anna@ops-1']],
+    [['volume blog_data on node-1', 'admin']],
   );
 });

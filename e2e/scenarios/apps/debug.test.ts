@@ -6,14 +6,14 @@ import { readFileSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import tls from 'node:tls';
 import { stripVTControlCharacters } from 'node:util';
 import { commandLine } from '#agent/processes/command-line.ts';
-import { type Cluster, ctlEnvironment, startCluster, viaApi } from '#e2e/harness/cluster.ts';
+import { type Cluster, ctlEnvironment, startCluster, direct } from '#e2e/harness/cluster.ts';
 import { commandOf } from '#e2e/harness/programs.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { apply, nodesActive, nodesOf, probing, readyInstances } from '#e2e/scenarios/support.ts';
 import type { AuditRecord } from '#model/core/generated.ts';
+import tls from 'node:tls';
 
 let cluster: Cluster;
 let instance: string;
@@ -46,7 +46,7 @@ test('a command beside a process gets the input, and its exit code is that of ph
   const [{ actor, reason, subject }, ...others] = records as [AuditRecord];
   assert.deepEqual([subject, others], [`instance/web/${instance}`, []]);
   assert.match(actor, /^spiffe:.*\/node\/node-1$/);
-  assert.equal(reason, `${viaApi ? 'admin' : 'anna@ops-1'}: debug ${instance} -- sh -c '${script}'`);
+  assert.equal(reason, `admin: debug ${instance} -- sh -c '${script}'`);
   const refused = await cluster.ctl(['debug', 'web', 'ls', '-l']);
   assert.deepEqual([refused.code, /write -- before it/.test(refused.stderr)], [2, true], refused.stderr);
   const { code, stderr } = await cluster.ctl(['debug', 'web', '--image', 'busybox']);
@@ -87,7 +87,9 @@ test('if the node is unreachable for the operator, a controller passes the termi
   syncBuiltinESMExports();
   try {
     assert.deepEqual(await cluster.ctl(['debug', instance, '--', 'sh', '-c', script], 'input'), expected);
-    assert.equal(refused, viaApi ? 0 : 1);
+    assert.equal(refused, 0);
+    assert.deepEqual(await cluster.ctl([...direct, 'debug', instance, '--', 'sh', '-c', script], 'input'), expected);
+    assert.equal(refused, 1);
   } finally {
     tls.connect = connect;
     syncBuiltinESMExports();

@@ -8,7 +8,7 @@ import { apply, call, eventually } from '#e2e/scenarios/support.ts';
 import { worded } from '#e2e/scenarios/wording.ts';
 import { type Front, servedSerial, startFront } from './https.ts';
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
 import type { Run } from '#model/core/generated.ts';
@@ -132,7 +132,7 @@ test('after the theft of the master key, each node gets a certificate of a new i
   assert.match(await ctl(['audit', 'list', '--action', 'certificate_issued']), /host\/wiki\.internal/);
 });
 
-/** The example, with the test's ACME server, a script as its DNS provider, and the operator's credentials. */
+/** The example, with the test's ACME server, a script as its DNS provider, and a deployer's token. */
 async function applyLegoJob(): Promise<void> {
   const { acme, cluster } = front;
   const bin = join(cluster.dir, 'bin');
@@ -141,19 +141,15 @@ async function applyLegoJob(): Promise<void> {
   script('photoncloud-ctl', `exec ${commandOf('ctl').join(' ')} "$@"`);
   script('dns', `[ "$1" != present ] || curl -fsS -d "{\\"host\\":\\"$2\\",\\"value\\":\\"$3\\"}" ${acme.dns.api}/set-txt`);
   writeFileSync(join(bin, 'roots.pem'), acme.ownRoot, { mode: 0o644 });
-  const job = parse(
-    readFileSync(join(import.meta.dirname, '../../../examples/wildcard-certificate.yaml'), 'utf8').replaceAll(
-      'name: prod',
-      `name: ${cluster.clusterId}`,
-    ),
-  ) as { run: Run; schedule?: object };
-  for (const { name } of job.run.secrets ?? []) {
-    const file = join(cluster.dir, name === 'config.toml' ? 'ctl.toml' : name);
-    await setSecret(name, existsSync(file) ? readFileSync(file, 'utf8') : 'unused');
-  }
+  const example = readFileSync(join(import.meta.dirname, '../../../examples/wildcard-certificate.yaml'), 'utf8');
+  const job = parse(example) as { run: Run; schedule?: object };
+  await setSecret('api-token', await ctl(['token', 'create', '--role', 'deployer']));
+  await setSecret('ca.crt', await ctl(['cert', 'root']));
+  await setSecret('dns-token', 'unused');
   delete job.schedule;
   job.run.env = {
     DOMAIN: 'wild.example',
+    CONTROLLER: cluster.controllers[0]?.apiUrl ?? '',
     LEGO_FLAGS: `--email a@wild.example --server ${acme.directory} --dns exec --dns.resolvers ${acme.dns.address} --dns.disable-cp`,
     LEGO_CA_CERTIFICATES: join(bin, 'roots.pem'),
     EXEC_PATH: join(bin, 'dns'),

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { syncBuiltinESMExports } from 'node:module';
 import { after, before, test } from 'node:test';
 import tls from 'node:tls';
-import { type Cluster, startCluster, viaApi } from '#e2e/harness/cluster.ts';
+import { type Cluster, direct, startCluster } from '#e2e/harness/cluster.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { checkNumbers, numbersIn, startCtl } from '#e2e/scenarios/followers.ts';
 import {
@@ -125,12 +125,14 @@ test('if the nodes are unreachable for the operator, a controller passes the req
   }) as typeof tls.connect;
   syncBuiltinESMExports();
   try {
-    const { code, stdout, stderr } = await cluster.ctl(['logs', 'counter', '--tail', '5']);
-    assert.equal(code, 0, stderr);
-    assert.equal(stdout.trimEnd().split('\n').length, 10);
-    assert.equal(refused, viaApi ? 0 : 2);
-    assert.equal((await cluster.ctl(['logs', 'counter', '--previous'])).code, 0);
-    await eventually(cluster, 'the usage of both nodes', async () => (await cluster.ctl(['top', 'nodes'])).code === 0);
+    for (const flags of [[], direct]) {
+      const { code, stdout, stderr } = await cluster.ctl([...flags, 'logs', 'counter', '--tail', '5']);
+      assert.equal(code, 0, stderr);
+      assert.equal(stdout.trimEnd().split('\n').length, 10);
+      assert.equal(refused, flags === direct ? 2 : 0);
+      assert.equal((await cluster.ctl([...flags, 'logs', 'counter', '--previous'])).code, 0);
+      await eventually(cluster, 'the usage of both nodes', async () => (await cluster.ctl([...flags, 'top', 'nodes'])).code === 0);
+    }
   } finally {
     tls.connect = connect;
     syncBuiltinESMExports();

@@ -86,7 +86,7 @@ async function put(kind: Parameters<typeof keyOf>[1], ids: string[], record: obj
   await store.transact([], [{ type: 'put', key: keyOf('demo', kind, ...ids), value: encodeRecord(record as ClientCertificate) }]);
 }
 
-async function person(role: ClientCertificate['role'] = 'operator'): Promise<ReturnType<typeof identity>> {
+async function person(role = 'operator'): Promise<ReturnType<typeof identity>> {
   const one = identity();
   await put('client-certificate', [one.fingerprint], { fingerprint_sha256: one.fingerprint, user: 'anna', role, expires_at });
   return one;
@@ -155,7 +155,7 @@ before(async () => {
     onRequest: (request, response) =>
       gate.admit(request, response, (client) => {
         controller.know(request.socket, client.fingerprint_sha256);
-        return relay.pass(request, response, () => relay.identityOf(client, AbortSignal.abort()));
+        return relay.pass(request, response, () => relay.identityOf(client.user, AbortSignal.abort()));
       }),
     onDropped: () => undefined,
     next: '',
@@ -300,7 +300,7 @@ for (const way of ['the agent', 'a controller'] as const)
     it('needs a known certificate, the role operator, and a node whose policy allows it', async () => {
       await assert.rejects(forward(way, 'greeter', identity()), { code: 'api_denied' });
       for (const role of ['viewer', 'deployer'] as const)
-        await assert.rejects(forward(way, 'greeter', await person(role)), { code: 'policy_refused', message: /needs the role operator/ });
+        await assert.rejects(forward(way, 'greeter', await person(role)), { code: 'api_denied' });
       policy.tunnel = false;
       await assert.rejects(forward(way, 'greeter'), { code: 'policy_refused', message: /policy\.tunnel/ });
       delete policy.tunnel;

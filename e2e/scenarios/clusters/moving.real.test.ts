@@ -17,7 +17,7 @@ let cluster: Cluster;
 
 before(async () => {
   [embedded, etcd] = await Promise.all([startStore({}, 'chainfire'), startStore()]);
-  cluster = await startCluster({ name: 'moving', nodes: 1, endpoints: embedded.endpoints, firstHost: 231, caddy: false });
+  cluster = await startCluster({ name: 'moving', nodes: 1, endpoints: embedded.endpoints, firstHost: 231, caddy: false, isDirect: true });
   await apply(cluster, ...nodesOf(cluster));
 });
 

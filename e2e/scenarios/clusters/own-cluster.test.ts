@@ -169,12 +169,20 @@ test('an operator reaches a service from another machine, without a policy', asy
 
 test('people read logs as their role allows, until their access is revoked', async () => {
   assert.match(await done(['logs', 'node/node-1', '--tail', '1']), /^node-1\/agent +\| \{/m);
-  const dir = join(scratch.dir, 'anna');
-  const credentials = ['store', 'credentials', '--ca-dir', join(scratch.dir, 'etc/ca'), '--name', 'anna'];
-  await done([...credentials, '--role', 'viewer', '--out', dir]);
-  const asAnna = (...args: string[]): Promise<Output> => ctl(['--config', join(dir, 'config.toml'), 'logs', ...args]);
+  const { id, token } = JSON.parse(await done(['token', 'create', '--role', 'viewer', '--name', 'anna', '-o', 'json'])) as Record<
+    string,
+    string
+  >;
+  const [controller] = JSON.parse(await done(['get', 'controller', '-o', 'json'])) as { api: string[] }[];
+  const login = {
+    PHOTONCLOUD_URL: controller?.api[0] ?? '',
+    PHOTONCLOUD_TOKEN: token ?? '',
+    PHOTONCLOUD_CA_FILE: join(scratch.dir, 'etc/prod-ca.crt'),
+  };
+  const [command, ...first] = commandOf('ctl');
+  const asAnna = (...args: string[]): Promise<Output> => run(command, [...first, 'logs', ...args], { env: { ...environment(), ...login } });
   assert.deepEqual(await asAnna('front'), { code: 0, stdout: '', stderr: '' });
   assert.match((await asAnna('node/node-1')).stderr, /this needs the role operator, and you have viewer/);
-  await done([...credentials, '--revoke']);
+  await done(['token', 'revoke', id ?? '']);
   assert.notEqual((await asAnna('front')).code, 0);
 });

@@ -36,7 +36,7 @@ let cluster: Cluster;
 before(async () => {
   store = await startStore({}, 'chainfire');
   const { endpoints } = store;
-  cluster = await startCluster({ name: 'upgrade', nodes: 1, controllers: 2, firstHost: 211, endpoints });
+  cluster = await startCluster({ name: 'upgrade', nodes: 1, controllers: 2, firstHost: 211, endpoints, isDirect: true });
   await apply(cluster, ...nodesOf(cluster));
   await nodesActive(cluster);
   const front = serviceOf('front', { routes: [{ host }] }, demo({ UPSTREAM: 'back' }));

@@ -15,7 +15,7 @@ import { worded } from '#e2e/scenarios/wording.ts';
 let cluster: Cluster;
 
 before(async () => {
-  cluster = await startCluster({ name: 'damaged', nodes: 1, firstHost: 71, caddy: false });
+  cluster = await startCluster({ name: 'damaged', nodes: 1, firstHost: 71, caddy: false, isDirect: true });
   await apply(cluster, ...nodesOf(cluster));
 });
 after(() => cluster?.stop());

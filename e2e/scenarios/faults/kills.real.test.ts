@@ -19,7 +19,7 @@ let cluster: Cluster;
 before(async () => {
   engine = await startPrivateDocker();
   await ensureImages(engine);
-  scene = await startKillScene(engine, { name: 'kills', controllers: 2, firstHost: 31 });
+  scene = await startKillScene(engine, { name: 'kills', controllers: 2, firstHost: 31, isDirect: true });
   cluster = scene.cluster;
 });
 

@@ -31,7 +31,7 @@ function write(name: string, text: string): string {
 
 before(async () => {
   [api, scratch] = await Promise.all([startTestApi(), createScratch('api-client')]);
-  certificate = await api.certificate('deployer', 'anna');
+  certificate = await api.certificate('operator', 'anna');
 });
 after(() => Promise.all([api.close(), scratch.close()]));
 
@@ -107,6 +107,9 @@ test('a pipeline needs only variables, and a token logs in from stdin', async ()
 
 test('a change that needs a grant lists its requests, as with direct access', async () => {
   const file = write('host.yaml', 'kind: Service\nname: host\nrun: {image: "web:1", network: host}');
+  await expect(2, /service\/host asks for access[^]*--allow-host-access/, 'apply', '-f', file);
+  const token = write('token', (await api.token([{ role: 'deployer' }])).authorization.replace('Bearer ', ''));
+  await expect(0, /logged in/, 'login', api.url(), '--ca-fingerprint', fingerprint(), '--token-file', token, '--context', 'deployer');
   await expect(2, /service\/host asks for access[^]*only an operator can grant it/, 'apply', '-f', file);
 });
 

@@ -1,4 +1,4 @@
-// The commands for logins, for people that are connected to a secured store.
+// The commands for logins, for operators that are connected to a secured store.
 import assert from 'node:assert/strict';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
@@ -7,7 +7,7 @@ import { json } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
 import { type BrowserSession, loginPaths, operationPath, sessionKeyHeader } from '#api/people-protocol.ts';
 import { doublingBundle } from '#controller/api/people/testing/doubling.ts';
-import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
+import { type Cluster, logIn, startCluster } from '#e2e/harness/cluster.ts';
 import { eventually } from '#e2e/scenarios/support.ts';
 import type { CredentialSummary } from '#ops/access/credentials.ts';
 import { secureStore } from './securing.ts';
@@ -41,22 +41,33 @@ async function browse(flags: string[]): Promise<(headers?: object) => Promise<nu
 }
 
 before(async () => {
-  cluster = await startCluster({ name: 'logins', environment: 'prod', nodes: 0, caddy: false });
+  cluster = await startCluster({ name: 'logins', environment: 'prod', nodes: 0, caddy: false, isDirect: true });
   await secureStore(cluster);
   await eventually(cluster, 'a controller', () => must(['secret', 'public-key']));
 });
 after(() => cluster.stop());
 
-test("a viewer's link has the viewer's role, and its session ends with the certificate", async () => {
-  await credentials('--name', 'vera', '--role', 'viewer', '--out', join(cluster.dir, 'vera'));
-  const flags = ['--config', join(cluster.dir, 'vera', 'config.toml')];
+test("a viewer's link has the viewer's role, and its session ends with the token", async () => {
+  const flags = await logIn(cluster, 'viewer');
   const status = await browse(flags);
   const sessions = await cluster.ctlJson<CredentialSummary[]>([...flags, 'session', 'list']);
   assert.deepEqual([await status(), sessions.map(({ roles }) => roles)], [200, [[{ role: 'viewer' }]]]);
   assert.match((await cluster.ctl([...flags, 'get', 'credential'])).stderr, /denied|may not/);
   assert.match((await cluster.ctl([...flags, 'token', 'create', '--role', 'viewer'])).stderr, /needs the role operator/);
-  await credentials('--name', 'vera', '--revoke');
+  const [token] = await cluster.ctlJson<CredentialSummary[]>(['token', 'list']);
+  await must(['token', 'revoke', token?.id ?? '']);
   assert.equal(await status(), 401);
+});
+
+test("an admin's session ends if its certificate gets the role operator, and an operator's with its certificate", async () => {
+  const flags = ['--config', join(cluster.dir, 'vera', 'config.toml')];
+  for (const end of [['--role', 'operator'], ['--revoke']]) {
+    await credentials('--name', 'vera', '--role', end.includes('--revoke') ? 'operator' : 'admin', '--out', join(cluster.dir, 'vera'));
+    const status = await browse(flags);
+    assert.equal(await status(), 200);
+    await credentials('--name', 'vera', ...end, '--out', join(cluster.dir, 'vera'));
+    assert.equal(await status(), 401);
+  }
 });
 
 test('the built controller converts compose files in its worker, and outlives one that exhausts it', async () => {
@@ -67,7 +78,7 @@ test('the built controller converts compose files in its worker, and outlives on
   assert.deepEqual([await statusOf(doublingBundle), await statusOf({ ...doublingBundle, files })], [413, 200]);
 });
 
-test('the first operator creates and revokes a token, applies the OIDC settings, and loses its session with its role', async () => {
+test('the first operator creates and revokes a token, applies the OIDC settings, and loses its session with its access', async () => {
   const status = await browse([]);
   const authorization = `Bearer ${await must(['token', 'create', '--role', 'deployer', '--ttl', '1h', '--name', 'ci'])}`;
   const [, id = ''] = /^(\w+) .* deployer +ci /m.exec(await must(['token', 'list'])) ?? [];
@@ -77,6 +88,6 @@ test('the first operator creates and revokes a token, applies the OIDC settings,
   const settings = { kind: 'OidcSettings', issuer: 'https://login.example', client_id: 'cloud', roles: [{ group: 'ops', role: 'viewer' }] };
   await must(['apply', '-f', '-'], JSON.stringify(settings));
   assert.match(await must(['get', 'oidc']), /login\.example +cloud +ops/);
-  await credentials('--role', 'viewer', '--out', join(cluster.dir, 'lowered'));
+  await credentials('--revoke');
   assert.equal(await status(), 401);
 });

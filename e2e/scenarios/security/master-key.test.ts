@@ -64,7 +64,7 @@ const allHaveIt = (): Promise<unknown> =>
   eventually(cluster, 'all to have the key', async () => /PASS +master_key/.test((await cluster.ctl(['doctor', 'store'])).stdout));
 
 before(async () => {
-  cluster = await startCluster({ name: 'keys', nodes: 1, controllers: 2, caddy: false });
+  cluster = await startCluster({ name: 'keys', nodes: 1, controllers: 2, caddy: false, isDirect: true });
   await apply(cluster, ...nodesOf(cluster, (node) => ({ ...node, roles: ['worker'] })));
   await nodesActive(cluster);
   await set('token', 'swordfish');

@@ -9,7 +9,7 @@ import { after, before, test } from 'node:test';
 import type { Condition } from '#model/core/generated.ts';
 import { callApi } from '#api/client.ts';
 import { paths } from '#api/protocol.ts';
-import { type AgentHandle, type Cluster, startCluster } from '#e2e/harness/cluster.ts';
+import { type AgentHandle, type Cluster, direct, startCluster } from '#e2e/harness/cluster.ts';
 import { first, pidsOf } from '#e2e/scenarios/killing.ts';
 import {
   apply,
@@ -129,7 +129,7 @@ test('without a controller, a revoked certificate is refused and reported until 
   assert.ok(controller);
   await controller.kill();
   const stolen = held(node(1), 't');
-  await ctl('cert', 'revoke', 'service/t', '--reason', 'out of order', '--no-reissue');
+  await ctl(...direct, 'cert', 'revoke', 'service/t', '--reason', 'out of order', '--no-reissue');
   await eventually(cluster, 'the certificate to be refused', async () => !(await letsIn(stolen)));
   await eventually(cluster, 'calls to be refused', async () => (await callT()) !== 200);
   const barred = async (): Promise<boolean> => {
@@ -142,7 +142,7 @@ test('without a controller, a revoked certificate is refused and reported until 
   controller.start();
   // A later request of the same agent shows that the controller signs again.
   const identity = held(node(1)).fingerprint;
-  await ctl('cert', 'renew', 'node/node-2');
+  await ctl(...direct, 'cert', 'renew', 'node/node-2');
   await eventually(cluster, 'another node certificate', () => held(node(1)).fingerprint !== identity);
   assert.notEqual(await callT(), 200);
   assert.equal(held(node(1), 't').fingerprint, stolen.fingerprint);

@@ -14,9 +14,8 @@ import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import { type PersonRole, personRoles } from '#plan/access/access-roles.ts';
+import { type PersonRole, personRoles, type RoleBinding } from '#plan/access/person.ts';
 import { type OperationRule, operationRules } from '#model/access/operation-rules.ts';
-import type { RoleBinding } from '#plan/access/person.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 let api: TestApi;
@@ -83,11 +82,11 @@ function openSocket(path: string, options: WebSocket.ClientOptions): Promise<str
 }
 
 test('the relay takes a certificate, also for a websocket, and the agent learns the name of the person', async () => {
-  const [viewer, operator] = [await api.certificate('viewer'), await api.certificate('operator', 'anna')];
-  const logs = await api.send(`/v1/nodes/n/logs/blog-web/${instanceOf('blog-web')}`, { certificate: viewer });
+  const [viewer, operator] = [await api.token([{ role: 'viewer' }]), await api.certificate('operator', 'anna')];
+  const logs = await api.send(`/v1/nodes/n/logs/blog-web/${instanceOf('blog-web')}`, { headers: viewer });
   assert.match(await text(logs), /output of blog-web/);
   assert.equal(await openSocket(archiveOf('data'), { cert: operator.certPem, key: operator.keyPem }), '{"state":"done"}');
-  assert.equal(await openSocket(archiveOf('data'), { cert: viewer.certPem, key: viewer.keyPem }), 403);
+  assert.equal(await openSocket(archiveOf('data'), { headers: viewer }), 403);
   assert.equal(await openSocket(archiveOf('data'), {}), 401);
   await text(await api.send('/v1/nodes/n/volumes/data', { method: 'DELETE', certificate: operator }));
   assert.deepEqual(deletions.splice(0), ['anna data']);
@@ -180,6 +179,8 @@ const otherRoutes: Record<string, Record<string, Rule> | string> = {
     '/v1/nodes/n/volumes': { role: 'viewer', stacks: [] },
     '/v1/nodes/n/system': { role: 'viewer', stacks: [] },
     '/v1/nodes/n/network?peers=n': { role: 'viewer', stacks: [] },
+    [archiveOf('shop_data')]: { role: 'deployer', stacks: ownStack },
+    '/v1/nodes/n/logs?name=-': { role: 'operator', stacks: [] },
     [`/v1/nodes/n/images/sha256:${'a'.repeat(64)}`]: { role: 'deployer', stacks: anyStack },
     [`/v1/nodes/n/tunnel/${web}`]: { role: 'operator', stacks: ownStack },
     [`/v1/nodes/n/debug/${web}`]: { role: 'operator', stacks: ownStack },

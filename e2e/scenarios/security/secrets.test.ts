@@ -7,7 +7,7 @@ import { after, before, test } from 'node:test';
 import { openMemoryFiles } from '#agent/secrets/memory.ts';
 import { callApi } from '#api/client.ts';
 import { paths } from '#api/protocol.ts';
-import { type AgentHandle, type Cluster, startCluster } from '#e2e/harness/cluster.ts';
+import { type AgentHandle, type Cluster, logIn, startCluster } from '#e2e/harness/cluster.ts';
 import { digestsAt, secretApp } from '#e2e/harness/secret-app.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import { apply, eventually, instances, nodesActive, nodesOf, probing, readyInstances, rollOut } from '#e2e/scenarios/support.ts';
@@ -49,13 +49,6 @@ async function must(args: string[], input?: string): Promise<string> {
   const { code, stderr, stdout } = await cluster.ctl(args, input);
   assert.equal(code, 0, `${args.join(' ')}: ${stdout}${stderr}`);
   return stdout;
-}
-
-/** The flags of a new person with this role. */
-async function flagsOf(role: string): Promise<string[]> {
-  const dir = join(cluster.dir, role);
-  await must(['store', 'credentials', '--name', role, '--role', role, '--out', dir, '--ca-dir', join(cluster.dir, 'ca')]);
-  return ['--config', join(dir, 'config.toml')];
 }
 
 /** Waits until the app of a stack has read a value from its file. */
@@ -120,7 +113,9 @@ function askFor(agent: AgentHandle, instance: { service: string; instance_id: st
 test('a value is in its instance, and in no store, export, log, process list or other node', async () => {
   const app = await appWith('shop', file);
   assert.equal(app.variable, sha256Hex(variable));
-  await must(['store', 'export', join(cluster.dir, 'export'), ...(await flagsOf('admin'))]);
+  const admin = join(cluster.dir, 'admin');
+  await must(['store', 'credentials', '--name', 'admin', '--role', 'admin', '--out', admin, '--ca-dir', join(cluster.dir, 'ca')]);
+  await must(['store', 'export', join(cluster.dir, 'export'), '--config', join(admin, 'config.toml')]);
   const stored = filesBelow(cluster.etcd.dataDir);
   const searched = [...stored, ...filesBelow(cluster.dir), ...globSync('/proc/*/cmdline'), ...memoryOf(two)];
   assert.deepEqual(filesWith(searched, ofShop), []);
@@ -134,7 +129,7 @@ test('a value is in its instance, and in no store, export, log, process list or 
 });
 
 test('a viewer gets no value from any record, event, log or audit record, and no ciphertext', async () => {
-  const viewer = await flagsOf('viewer');
+  const viewer = await logIn(cluster, 'viewer');
   const asViewer = (...args: string[]) => cluster.ctl([...args, ...viewer]);
   const reads = [
     ['audit', 'list'],

@@ -56,7 +56,7 @@ const on = (zone: string, env: Record<string, string>): Manifest => ({
 
 before(async () => {
   const options = { nodes: 2, controllers: 2, firstHost: 151, caddy: false };
-  cluster = await startCluster({ name: 'secured', ...options, leafS });
+  cluster = await startCluster({ name: 'secured', ...options, leafS, isDirect: true });
   await apply(cluster, ...nodesOf(cluster));
   await nodesActive(cluster);
   await apply(

@@ -1,5 +1,5 @@
-// Admits clients to an API for people: those whose certificate the store lists.
-// Guarantees: ends their open requests within seconds if the certificate is no longer accepted, or its role has changed. Each client has its own budget of open
+// Admits clients to an agent's API: those whose certificate the store lists. These are operators, and controllers that have checked a user's roles.
+// Guarantees: ends their open requests within seconds if the certificate is no longer accepted. Each client has its own budget of open
 // requests, and each address one of failures. No request ends the program.
 // The caller must: call `close`.
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -34,7 +34,7 @@ export class ClientGate {
   readonly #log: Log;
   readonly #clients: ListedClients;
   readonly #failures: FailureLimit;
-  /** Open requests, by role and certificate. */
+  /** Open requests, by the fingerprint of their certificate. */
   readonly #open = new Map<string, Set<ServerResponse>>();
   readonly #checks: Timer;
 
@@ -78,11 +78,10 @@ export class ClientGate {
   }
 
   async #check(): Promise<void> {
-    for (const [name, open] of this.#open) {
-      const [role, fingerprint = ''] = name.split(' ');
+    for (const [fingerprint, open] of this.#open) {
       // While the store does not answer, nothing is known to have changed.
       const isAccepted = await this.#clients.find(fingerprint).then(
-        (client) => client?.role === role,
+        (client) => client !== undefined,
         () => true,
       );
       if (!isAccepted) for (const response of open) response.destroy();
@@ -97,8 +96,7 @@ export class ClientGate {
     refuse(response, 401, 'api_denied', 'this certificate is not accepted');
   }
 
-  async #within({ fingerprint_sha256, role }: ClientCertificate, response: ServerResponse, work: () => Promise<void>): Promise<void> {
-    const name = `${role} ${fingerprint_sha256}`;
+  async #within({ fingerprint_sha256: name }: ClientCertificate, response: ServerResponse, work: () => Promise<void>): Promise<void> {
     const open = this.#open.get(name) ?? new Set();
     if (open.size >= mostOpen) return refuse(response, 429, 'api_denied', `you have ${mostOpen} open requests already`);
     this.#open.set(name, open.add(response));

@@ -5,7 +5,7 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { ClientCertificate, RevokedCertificate } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { isAccepted } from '#plan/access/api-access.ts';
+import { isAccepted } from '#plan/access/credentials.ts';
 
 /** The store and cluster in which accepted certificates are listed. */
 export interface ClientsOptions {

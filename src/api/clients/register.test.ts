@@ -13,7 +13,7 @@ import { registerClient } from './register.ts';
 test('agents accept the certificate of a program that runs for a year, such as a controller', async () => {
   const store = new MemoryStore(systemClock).client('test');
   const ports = { store, clock: systemClock, random: systemRandom, log: silentLog };
-  const own = await registerClient({ ...ports, clusterId: 'demo', user: 'anna', role: 'viewer' });
+  const own = await registerClient({ ...ports, clusterId: 'demo', user: 'anna' });
   const clock = { ...systemClock, now: () => Date.now() + 366 * 86_400_000 };
   const found = await new ListedClients({ store, clock, clusterId: 'demo' }).find(fingerprintSha256(own.certPem));
   assert.equal(found?.user, 'anna');
@@ -30,7 +30,6 @@ test('a certificate is listed again after its lease was lost, also if the store 
     log: silentLog,
     clusterId: 'demo',
     user: 'anna',
-    role: 'viewer',
   });
   await clock.advance(100);
   const own = await registered;

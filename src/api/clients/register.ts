@@ -10,8 +10,9 @@ import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { holdLease } from '#store/lease.ts';
 
-/** The user and role with which the store lists the temporary certificate. */
-export interface ClientOptions extends Pick<ClientCertificate, 'user' | 'role'> {
+export interface ClientOptions extends Pick<ClientCertificate, 'user'> {
+  /** Default: `operator`. */
+  role?: ClientCertificate['role'];
   store: Store;
   clock: Clock;
   random: Random;
@@ -33,7 +34,7 @@ const lifetimeMs = 3650 * 86_400_000;
 
 /** Throws `store_denied` if this client of the store may not register certificates. */
 export async function registerClient(options: ClientOptions): Promise<ClientIdentity> {
-  const { clock, clusterId, role, store, user } = options;
+  const { clock, clusterId, role = 'operator', store, user } = options;
   const { privateKey, privateKeyPem } = generateKey();
   const { certPem, fingerprintSha256, notAfter } = selfSigned('photoncloud client', { privateKey, now: clock.now(), lifetimeMs });
   const key = keyOf(clusterId, 'client-certificate', fingerprintSha256);

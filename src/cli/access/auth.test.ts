@@ -1,7 +1,8 @@
 import { test } from 'node:test';
 import { cluster, deployerOf, expect, run } from '#cli/testing/people.ts';
 
-test('with direct access, auth shows the role that the store gives, and what it allows', async () => {
+test('auth shows the role of a user, and what it allows', async () => {
+  await expect(run(await cluster(), ['auth', 'whoami']), 0, / admin +\(all\)/);
   const deployer = deployerOf(await cluster());
   await expect(run(deployer, ['auth', 'whoami']), 0, / deployer +\(all\)/);
   await expect(run(deployer, ['auth', 'can-i', 'deploy-stack', '--stack', 'shop']), 0, /^yes/);

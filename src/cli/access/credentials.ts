@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { type Command, Option } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
 import type { CredentialSummary } from '#ops/access/credentials.ts';
-import { personRoles } from '#plan/access/access-roles.ts';
+import { personRoles } from '#plan/access/person.ts';
 import { describeRoles } from '#plan/access/credentials.ts';
 import { diskFiles, makeDirectory } from '#platform/system/files.ts';
 import { type Action, collect, durationFlag } from '#cli/core/command.ts';

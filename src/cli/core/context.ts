@@ -7,7 +7,6 @@ import type { AgentsContext, ChannelsContext } from '#ops/core/agents.ts';
 import type { KeysContext } from '#ops/secrets/master-key.ts';
 import type { FormatExceptions } from '#store/format-guard.ts';
 import type { StoreOptions } from '#store/options.ts';
-import { explainDeniedWrite } from '#ops/store/write-access.ts';
 import type { Operations } from './operations.ts';
 import type { Terminal } from '#platform/terminal.ts';
 import type { InstallContext } from '#install/context.ts';
@@ -63,12 +62,7 @@ export function limitStore(store: Store, endpoints: readonly string[], timeoutMs
   return {
     get: (key) => limited(store.get(key)),
     list: (prefix, options) => limited(store.list(prefix, options)),
-    transact: (guards, operations) =>
-      limited(
-        store.transact(guards, operations).catch((thrown: unknown) => {
-          throw explainDeniedWrite(thrown, operations);
-        }),
-      ),
+    transact: (guards, operations) => limited(store.transact(guards, operations)),
     watch: (prefix, fromRevision, handlers) => store.watch(prefix, fromRevision, handlers),
     leaseGrant: (ttlS) => limited(store.leaseGrant(ttlS)),
     leaseKeepAlive: (lease) => limited(store.leaseKeepAlive(lease)),

@@ -97,7 +97,7 @@ function configFile(flags: GlobalFlags, env: Environment): string | undefined {
 function checkReadable(env: Environment): void {
   if (accessError(machineConfigFile, constants.R_OK) !== 'EACCES') return;
   throw new PhotonError('invalid_config', `no cluster is configured for this user, who can't read ${machineConfigFile}`, {
-    next: `Run the command with sudo, or ask an admin for access (photoncloud-ctl store credentials) and put its files into ${dirname(ownConfigFile(env))}`,
+    next: `Run the command with sudo, log in (photoncloud-ctl login URL), or ask an admin for direct access (photoncloud-ctl store credentials) and put its files into ${dirname(ownConfigFile(env))}`,
   });
 }
 

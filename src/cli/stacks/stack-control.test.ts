@@ -13,6 +13,7 @@ import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
 import { lineAt, MemoryAgents } from '#ops/testing/agents.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
 import { specOf } from '#plan/apps/rollouts/spec.ts';
+import { deployerOf } from '#cli/testing/people.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'photoncloud-verbs-'));
 after(() => rmSync(directory, { recursive: true }));
@@ -140,9 +141,9 @@ test("Compose's names for the commands of a stack lead to ours", async () => {
 });
 
 test('run gives a deployer no input, and says so', async () => {
-  const agents = Object.assign(new MemoryAgents(), { role: 'deployer' as const });
+  const agents = new MemoryAgents();
   const context = await shop({ openAgents: agents.openAgents });
-  await settle(context, ctl({ ...context, signal: AbortSignal.abort() }, 'run', 'db', 'sh'));
+  await settle(context, ctl({ ...deployerOf(context), signal: AbortSignal.abort() }, 'run', 'db', 'sh'));
   assert.match(context.printed.err, /the command gets no input and no terminal: this needs the role operator/);
   assert.equal(agents.opened, 0);
 });

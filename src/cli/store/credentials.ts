@@ -1,4 +1,4 @@
-// store credentials [--name NAME]: creates, renews or revokes a person's credentials for the store, or lists the people.
+// store credentials [--name NAME]: creates, renews or revokes an operator's credentials for the store, or lists the people.
 import { join, resolve } from 'node:path';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -7,7 +7,7 @@ import type { ClientCertificate } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
-import { type PersonRole, type StoreClient, storeUser } from '#plan/access/access-roles.ts';
+import { type DirectRole, type StoreClient, storeUser } from '#plan/access/access-roles.ts';
 import { includesRoles } from '#plan/access/credentials.ts';
 import type { RoleBinding } from '#plan/access/person.ts';
 import type { StorePerson } from '#plan/access/user-changes.ts';
@@ -30,7 +30,7 @@ export interface CredentialOptions {
   name?: string;
   lifetimeMs: number;
   /** Absent: keeps the current role. */
-  role?: PersonRole;
+  role?: DirectRole;
   revoke: boolean;
   list: boolean;
 }

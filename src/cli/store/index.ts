@@ -1,12 +1,12 @@
 // Command line definitions of `store`.
 import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/core/errors.ts';
-import { personRoles } from '#plan/access/access-roles.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
 import type { CaSource } from '#install/store/certificates.ts';
 import { type DirectAction, durationFlag, type StoreAction } from '#cli/core/command.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { copyStore, printExport, printSummary } from './transfer.ts';
+import { type DirectRole, directRoles } from '#plan/access/access-roles.ts';
 
 /** Adds `store`. Loads its commands on demand: they need the etcd client, which is most of ctl's code and not needed for --help. */
 export function addStoreCommands(program: Command, action: DirectAction, storeAction: StoreAction, env: Environment): void {
@@ -31,12 +31,12 @@ export function addStoreCommands(program: Command, action: DirectAction, storeAc
   caOptions(
     store
       .command('credentials')
-      .description("create or renew a person's certificate for the store, and the configuration file that names it"),
+      .description("create or renew an operator's certificate for the store, and the configuration file that names it"),
   )
     .option('--name <name>', 'name of the person, if several have certificates', operatorName)
     .option('--out <dir>', 'directory for the files (default: that of the configuration file in use)')
     .addOption(durationFlag('--ttl <duration>', 'how long the certificate is valid', '365d'))
-    .addOption(new Option('--role <role>', 'rights of this person (default: the current role, or operator)').choices(personRoles))
+    .addOption(new Option('--role <role>', 'operator or admin (default: the current role, or operator)').argParser(parseDirectRole))
     .option('--revoke', 'remove the access of this person', false)
     .option('--list', 'list all people with their roles, and change nothing', false)
     .action(
@@ -45,6 +45,15 @@ export function addStoreCommands(program: Command, action: DirectAction, storeAc
         return storeCredentials(context, { ...options, ca: await sourceOf(options, env), lifetimeMs: ttl });
       }),
     );
+}
+
+function parseDirectRole(text: string): DirectRole {
+  const role = directRoles.find((one) => one === text);
+  if (role) return role;
+  throw new PhotonError('invalid_argument', `${JSON.stringify(text)} is not a role with direct access to the store`, {
+    expected: directRoles.join(' or '),
+    next: 'A viewer or a deployer logs in to the API, with OIDC or with a token: photoncloud-ctl token create --role ROLE --name NAME',
+  });
 }
 
 /** `store export`, `import` and `copy`. */

@@ -1,6 +1,6 @@
-// The roles of people, with their certificates at an embedded store with access control.
+// Operators and admins, with their certificates at an embedded store with access control.
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
@@ -8,7 +8,7 @@ import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { type RunningServer, startChainfire } from '#chainfire/testing/subjects.ts';
 import { runHere } from '#cli/testing/run.ts';
 import { saveAuthorities } from '#pki/ca/authority.ts';
-import { personRoles } from '#plan/access/access-roles.ts';
+import { directRoles } from '#plan/access/access-roles.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { checkRights } from './verify-access.ts';
 
@@ -37,9 +37,6 @@ function fileOf(name: string, text: string): string {
   return join(dir, name);
 }
 
-const service = 'kind: Service\nname: web\nprotocol: http\nports: {http: 80}\nrun: {image: x}\n';
-const node = 'kind: Node\nnode_id: node-1\nip: 10.0.0.1\n';
-
 before(async () => {
   dir = mkdtempSync(join(tmpdir(), 'photoncloud-people-'));
   const { certFile: cert, keyFile: key, caFile: clientCa } = certificates.tls();
@@ -51,7 +48,7 @@ before(async () => {
   fileOf('.config/photoncloud/config.toml', `[cluster]\ncluster_id = "demo"\nendpoints = ["${server.url}"]\n${files}\n`);
   await done(undefined, 'init', '--environment', 'test', ...ca());
   assert.match(await done(undefined, 'store', 'secure', ...ca()), /^the store is secured\n/);
-  for (const role of personRoles) await credentials(role, '--role', role);
+  for (const role of directRoles) await credentials(role, '--role', role);
 });
 
 after(async () => {
@@ -61,7 +58,7 @@ after(async () => {
 });
 
 test('each role reads and writes exactly its records', async () => {
-  for (const role of personRoles) {
+  for (const role of directRoles) {
     const client = { kind: 'operator', name: role, role } as const;
     const store = openEtcd({ endpoints: [server.url], ...certificates.write(role, client) });
     try {
@@ -72,59 +69,47 @@ test('each role reads and writes exactly its records', async () => {
   }
 });
 
-test('a command that the role forbids writes nothing, exits with 1, and names the role that may do it', async () => {
-  const both = fileOf('both.yaml', `${service}---\n${node}`);
-  const refused = await ctl('deployer', 'apply', '-f', both);
-  assert.equal(refused.code, 1);
-  assert.match(refused.err, /you may not write node\/node-1: this needs the role operator\. .*--role operator/);
-  assert.match((await ctl('viewer', 'get', 'service', 'web')).err, /there is no service\/web/);
-  const web = fileOf('web.yaml', service);
-  const viewer = await ctl('viewer', 'apply', '-f', web);
-  assert.equal(viewer.code, 1);
-  assert.match(viewer.err, /service\/web: this needs the role deployer/);
-  await done('deployer', 'apply', '-f', web);
-  await done('deployer', 'rollout', 'pause', 'web');
-  await done('viewer', 'get', 'service', 'web');
-  await done('operator', 'apply', '-f', both);
-  assert.match((await ctl('deployer', 'node', 'cordon', 'node-1')).err, /this needs the role operator/);
-  // The editor would write a file if it started.
-  const edited = join(dir, 'edited');
-  const { printed, ended } = runHere(['--config', join(dir, 'viewer/config.toml'), 'edit', 'service', 'web'], {
-    env: { HOME: dir, EDITOR: `touch ${edited};` },
-  });
-  assert.equal(await ended, 1);
-  assert.match(printed.err, /this needs the role deployer/);
-  assert.throws(() => rmSync(edited), { code: 'ENOENT' });
+test('a viewer or a deployer gets no credentials for the store, and learns how to log in', async () => {
+  for (const role of ['viewer', 'deployer']) {
+    const { code, err } = await ctl(undefined, 'store', 'credentials', ...ca(), '--name', role, '--role', role, '--out', join(dir, role));
+    assert.deepEqual([code, existsSync(join(dir, role))], [2, false]);
+    assert.match(err, /is not a role with direct access to the store.*token create/s);
+  }
+  assert.doesNotMatch(await done(undefined, 'store', 'credentials', '--list', ...ca()), /viewer|deployer/);
+});
+
+test('only an admin uses the commands for the whole store', async () => {
+  for (const role of directRoles) assert.match(await done(role, 'auth', 'whoami'), new RegExp(` ${role} +\\(all\\)`));
   assert.match((await ctl('operator', 'store', 'compact')).err, /expected the role admin/);
   await done('admin', 'store', 'compact');
 });
 
 test('credentials work wherever their directory is copied', async () => {
-  await credentials('ben', '--role', 'viewer');
+  await credentials('ben');
   renameSync(join(dir, 'ben'), join(dir, 'laptop'));
   await done('laptop', 'get', 'service');
 });
 
 test('a person keeps the role until an administrator names another; doctor and store credentials list all people', async () => {
   await credentials('anna', '--role', 'admin');
-  assert.match(await credentials('anna', '--role', 'viewer'), /^operator-anna@demo has the role viewer until/);
+  assert.match(await credentials('anna', '--role', 'operator'), /^operator-anna@demo has the role operator until/);
   assert.match((await ctl('anna', 'store', 'compact')).err, /expected the role admin/);
-  assert.match(await credentials('anna'), /^operator-anna@demo has the role viewer until/);
+  assert.match(await credentials('anna'), /^operator-anna@demo has the role operator until/);
   assert.match(await done(undefined, 'store', 'secure', ...ca()), /^the store is secured/);
   const people = await done(undefined, 'store', 'credentials', '--list', ...ca());
-  assert.match(people, /^operator-anna@demo +viewer$/m);
+  assert.match(people, /^operator-anna@demo +operator$/m);
   assert.match(people, /^operator-admin@demo +admin$/m);
   assert.match(people, /^operator@demo +operator$/m);
-  assert.match((await ctl('admin', 'doctor', 'store')).out, /store_people .*operator-anna@demo \(viewer\)/);
-  assert.match((await ctl('anna', 'doctor', 'store')).out, /store_people .*: operator-anna@demo \(viewer\)\n/);
+  assert.match((await ctl('admin', 'doctor', 'store')).out, /store_people .*operator-anna@demo \(operator\)/);
+  assert.match((await ctl('anna', 'doctor', 'store')).out, /store_people .*: operator-anna@demo \(operator\)\n/);
   const listed = async (): Promise<string[]> => {
     const all = JSON.parse(await done(undefined, 'get', 'client-certificate', '-o', 'json')) as { user: string; role: string }[];
     return all.filter(({ user }) => user === 'operator-anna@demo').map(({ role }) => role);
   };
-  assert.deepEqual(await listed(), ['viewer', 'viewer', 'viewer']);
+  assert.deepEqual(await listed(), ['operator', 'operator', 'operator']);
   await done(undefined, 'store', 'credentials', '--name', 'anna', '--revoke', ...ca());
   assert.deepEqual(await listed(), []);
   assert.doesNotMatch(await done(undefined, 'store', 'credentials', '--list', ...ca()), /anna/);
   const audit = await done(undefined, 'audit', 'list', '--subject', 'operator-anna@demo');
-  assert.match(audit, /access_granted .* admin .*\n.*access_granted .* viewer .*\n.*access_granted .* viewer .*\n.*access_revoked/);
+  assert.match(audit, /access_granted .* admin .*\n.*access_granted .* operator .*\n.*access_granted .* operator .*\n.*access_revoked/);
 });

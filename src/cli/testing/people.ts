@@ -3,8 +3,9 @@ import assert from 'node:assert/strict';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { putAs } from '#ops/testing/context.ts';
-import { isAllowed, storeRoles } from '#plan/access/access-roles.ts';
 import type { Store } from '#platform/ports.ts';
+import { refusalOf } from '#plan/access/authorize.ts';
+import { Owners } from '#plan/access/owners.ts';
 import { ctlWith, type TestContext, testContext } from './context.ts';
 
 export async function cluster(): Promise<TestContext> {
@@ -30,11 +31,17 @@ export function checked(context: TestContext, check: (...given: Parameters<Store
   return { ...context, store };
 }
 
-export const deployerOf = (context: TestContext): TestContext =>
-  checked(context, (_guards, operations) => {
-    const roles = storeRoles('demo', { kind: 'operator', role: 'deployer' });
-    if (!operations.every(({ key }) => isAllowed(roles, key, true))) throw new PhotonError('store_denied', 'permission denied');
+/** The same cluster for a deployer, whose writes are decided as in the API. */
+export function deployerOf(context: TestContext): TestContext {
+  const person = { name: context.operator, roles: [{ role: 'deployer' }] } as const;
+  const facts = { clusterId: context.clusterId, owners: new Owners() };
+  return checked({ ...context, person }, (_guards, operations) => {
+    for (const { key } of operations) {
+      const refusal = refusalOf(person, { type: 'write', key, before: undefined, after: '' }, facts);
+      if (refusal !== undefined) throw new PhotonError('store_denied', refusal);
+    }
   });
+}
 
 export const answering = (context: TestContext, ask: NonNullable<TestContext['terminal']['ask']>): TestContext => ({
   ...context,

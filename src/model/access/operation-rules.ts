@@ -1,11 +1,11 @@
 // What each operation needs in the API. `make generate` collects it from the tags `@role` in src/ops.
 // Guarantees: the controller does not compile if an operation has no rule.
-import type { ClientCertificate } from '#model/core/generated.ts';
+import type { Credential } from '#model/core/generated.ts';
 import rules from '#schemas/api/rules.json' with { type: 'json' };
 
 export interface OperationRule {
   /** The role with the fewest rights that may call it. What it reads and writes is checked too. */
-  role: ClientCertificate['role'];
+  role: Credential['roles'][number]['role'];
   /** `for stacks`: the role for a stack is enough. */
   forStacks?: true;
   changes?: true;

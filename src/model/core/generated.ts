@@ -2089,7 +2089,7 @@ export interface CertificateBinding {
   }[];
 }
 /**
- * A person's certificate that the APIs of agents accept: key `mtls/clients/{fingerprint_sha256}`. Written by `store credentials`, or for the time of a command by `photoncloud-ctl` itself.
+ * An operator's certificate that the APIs of controllers and agents accept: key `mtls/clients/{fingerprint_sha256}`. Written by `store credentials`, for the time of a command by `photoncloud-ctl` itself, and by a controller for the requests that it has allowed a user.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "ClientCertificate".
@@ -2101,9 +2101,9 @@ export interface ClientCertificate {
    */
   user: string;
   /**
-   * The person's role.
+   * The role at the controllers' API. Agents do not read it.
    */
-  role: 'viewer' | 'deployer' | 'operator' | 'admin';
+  role: 'operator' | 'admin';
   /**
    * The certificate is refused from then on.
    */

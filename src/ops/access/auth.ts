@@ -4,9 +4,8 @@ import { ownField } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { refusalOf } from '#plan/access/authorize.ts';
-import type { PersonRole } from '#plan/access/access-roles.ts';
+import type { PersonRole, Person } from '#plan/access/person.ts';
 import { type OperationRule, operationRules } from '#model/access/operation-rules.ts';
-import type { Person } from '#plan/access/person.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { checkExists } from '#ops/store/read.ts';
 import { testWrite } from '#ops/store/write-access.ts';
@@ -19,21 +18,15 @@ export async function whoAmI(context: OpContext): Promise<Person> {
 async function roleInStore(context: OpContext): Promise<PersonRole> {
   const { clusterId, store } = context;
   await checkExists(context);
-  // A key that only this role and higher ones may write. No cluster has the id of the first.
-  const keys = {
-    admin: keyOf('-', 'grant', 'any'),
-    operator: keyOf(clusterId, 'grant', 'any'),
-    deployer: keyOf(clusterId, 'service', 'any'),
-  };
-  for (const [role, key] of Object.entries(keys)) {
-    try {
-      await testWrite(store, [key]);
-      return role as PersonRole;
-    } catch (thrown) {
-      if (!(thrown instanceof PhotonError) || thrown.code !== 'store_denied') throw thrown;
-    }
+  await testWrite(store, [keyOf(clusterId, 'grant', 'any')]);
+  try {
+    // No cluster has this id, so only an admin may write it.
+    await testWrite(store, [keyOf('-', 'grant', 'any')]);
+    return 'admin';
+  } catch (thrown) {
+    if (thrown instanceof PhotonError && thrown.code === 'store_denied') return 'operator';
+    throw thrown;
   }
-  return 'viewer';
 }
 
 export interface CanIInput {

@@ -2,9 +2,8 @@
 // Guarantees: a person sees and ends only the own ones, and an operator of the cluster those without more roles. No result has a hash.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Credential } from '#model/core/generated.ts';
-import type { PersonRole } from '#plan/access/access-roles.ts';
+import type { PersonRole, RoleBinding } from '#plan/access/person.ts';
 import { credentialRules, type CredentialType, describeRoles, type Holder, manages, tokenRefusal } from '#plan/access/credentials.ts';
-import type { RoleBinding } from '#plan/access/person.ts';
 import type { Credentials } from '#store/access/credentials.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readOne } from '#ops/store/read.ts';

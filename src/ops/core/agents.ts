@@ -4,7 +4,6 @@ import type { ImageContent, PushRequest } from '#api/image-protocol.ts';
 import type { TunnelRequest } from '#api/tunnel-protocol.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
 import type { OpContext } from './context.ts';
-import type { PersonRole } from '#plan/access/access-roles.ts';
 import type { OsFacts } from '#plan/reboots/os.ts';
 import type { PathFacts } from '#plan/explain/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/explain/usage/calls.ts';
@@ -21,8 +20,6 @@ export type PlacedInstance = Pick<ServiceInstance, 'service' | 'instance_id' | '
  * `policy_refused` if the agent refuses it, and `unsupported` if the agent serves no API. Operations only pass a `Channel` on.
  */
 export interface Agents<Channel = unknown> {
-  /** As which the agents know the person. */
-  readonly role: PersonRole;
   /** The output of an instance, read no faster than it is iterated. Throws `not_found` if the node has none. */
   logs(instance: PlacedInstance, query: LogQuery, signal: AbortSignal): AsyncIterable<LogItem[]>;
   /** Deleted instances whose output the node keeps, with this name or of the service with this name. `ownPrograms` lists our programs. */

@@ -21,13 +21,13 @@ import { requestedRevision } from '#plan/apps/rollouts/requested-revision.ts';
 import type { WarningEvent } from '#ops/core/stream.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import { waitRows } from '#ops/store/wait-rows.ts';
-import { functionRefusal } from '#plan/access/api-access.ts';
 import { isGrantedAsItIs } from '#plan/grants/grants.ts';
 import { type OneOff, oneOffJob, oneOffPolicies } from '#plan/jobs/one-off.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { readJobOutput } from './output.ts';
 import { isOver } from '#plan/jobs/progress.ts';
 import { createRun, forEverMs, runRows, waitRun } from './runs.ts';
+import { refusalOf } from '#plan/access/authorize.ts';
 
 /** A warning says what the run waits for, or what could not be deleted. */
 export type OneOffEvent = LogEvent | WarningEvent;
@@ -67,7 +67,7 @@ export async function* runOnce<Channel>(
   input: OneOffInput,
 ): AsyncGenerator<OneOffEvent, JobRun | number | undefined> {
   const { record: service } = await readValid(context, 'service', [input.service]);
-  const agents = input.attach && service.run && (await openAsOperator(context, service.run));
+  const agents = input.attach && service.run && (await openAsOperator(context, service.run, service.stack));
   try {
     const { changes, job } = await planRecords(context, service, input);
     const grants = await confirmRecords(context, service, changes, input);
@@ -86,13 +86,11 @@ export async function* runOnce<Channel>(
   }
 }
 
-async function openAsOperator<Channel>(context: AgentsContext<Channel>, run: Run): Promise<Agents<Channel>> {
+async function openAsOperator<Channel>(context: AgentsContext<Channel>, run: Run, stack?: string): Promise<Agents<Channel>> {
   if (!abilitiesOf(run).fields.includes('attached')) throw new NotAttached('the service runs as a process');
-  const agents = await context.openAgents();
-  const refusal = functionRefusal('exec', agents, {});
-  if (refusal === undefined) return agents;
-  await agents.close();
-  throw new NotAttached(refusal);
+  const refusal = context.person && refusalOf(context.person, { type: 'agent', function: 'debug', stack });
+  if (refusal !== undefined) throw new NotAttached(refusal);
+  return context.openAgents();
 }
 
 async function confirmRecords(context: OpContext, service: Service, changes: Change[], consent: Consent): Promise<GrantChange[]> {

@@ -34,7 +34,6 @@ export interface MemoryNode {
 
 /** The agents of other nodes than `nodes` do not answer. They allow tunnels, but have no channels. */
 export class MemoryAgents implements Agents<never> {
-  role: Agents['role'] = 'operator';
   readonly nodes: Record<string, MemoryNode>;
   /** Each as `NAME on NODE`. */
   readonly deleted: string[] = [];

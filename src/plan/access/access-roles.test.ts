@@ -1,16 +1,15 @@
 // Names and rights in etcd.
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { idFields, keyOf } from '#model/core/keys.ts';
 import {
   nodeOfRole,
   personRoleOf,
-  personRoles,
-  roleToWrite,
   type StoreClient,
   type StoreRole,
   storeRoles,
   storeUser,
+  clientsOf,
+  directRoles,
 } from './access-roles.ts';
 import { type StoreRight, stepsToGrant, type StoreUsers } from './user-changes.ts';
 
@@ -71,17 +70,15 @@ describe('access rights in the store', () => {
     assert.deepEqual(steps(new Map([shared, own].map((role) => [role.name, new Map(rightsOf(role))]))), []);
   });
 
-  test('a written record needs the role with the fewest rights that suffice', () => {
-    const needs = (...kinds: Parameters<typeof keyOf>[1][]) => roleToWrite(kinds.map((kind) => keyOf('prod', kind, ...idFields(kind))));
-    for (const kind of ['service', 'job-run', 'policy'] as const) assert.equal(needs(kind), 'deployer');
-    for (const kind of ['grant', 'instance', 'node', 'cluster', 'ca', 'join-token', 'revoked-certificate', 'volume'] as const)
-      assert.equal(needs('service', kind), 'operator');
-    assert.equal(roleToWrite(['elsewhere']), 'admin');
+  test('the store has no role for viewers and deployers', () => {
+    const steps = stepsToGrant('prod', clientsOf([]), { users: new Map(), roles: new Map() });
+    const added = steps.flatMap((one) => (one.step === 'add_role' ? one.role : []));
+    assert.deepEqual(added.sort(), ['photoncloud/prod/mesh', 'photoncloud/prod/operator', 'root']);
   });
 
   test("a person's role follows from the roles in etcd; a controller is no person", () => {
     const namesOf = (client: StoreClient) => storeRoles('prod', client).map(({ name }) => name);
-    for (const role of personRoles) assert.equal(personRoleOf('prod', namesOf({ kind: 'operator', role })), role);
+    for (const role of directRoles) assert.equal(personRoleOf('prod', namesOf({ kind: 'operator', role })), role);
     assert.equal(personRoleOf('prod', namesOf({ kind: 'controller' })), undefined);
     assert.equal(personRoleOf('stg', namesOf({ kind: 'operator' })), undefined);
   });

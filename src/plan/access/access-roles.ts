@@ -2,11 +2,11 @@
 // Guarantees: a user's name fits into a certificate's common name, and no two clients share a user, not even in different clusters. Every
 // role but `root` has rights only below the prefixes of its own cluster. A node writes no key that another node's agent or sidecar reads.
 import { sha256Hex } from '#model/core/digest.ts';
-import { clusterIn, clusterPrefix, covers, deployerPrefix, keyOf, prefixOf, reportsPrefix, secretsPrefix } from '#model/core/keys.ts';
+import { clusterPrefix, covers, deployerPrefix, keyOf, prefixOf, reportsPrefix, secretsPrefix } from '#model/core/keys.ts';
 
-/** Roles of people, from the fewest rights to the most. */
-export const personRoles = ['viewer', 'deployer', 'operator', 'admin'] as const;
-export type PersonRole = (typeof personRoles)[number];
+/** The roles that have direct access to the store, from the fewest rights to the most. Other users have only the API. */
+export const directRoles = ['operator', 'admin'] as const;
+export type DirectRole = (typeof directRoles)[number];
 
 /** The agent of a node. A suspended one only reads. */
 export interface NodeClient {
@@ -19,7 +19,7 @@ export interface NodeClient {
 export type StoreClient =
   | NodeClient
   /** A person with photoncloud-ctl. Without a role: keeps the current one, and a new person is an operator. */
-  | { kind: 'operator'; name?: string; role?: PersonRole }
+  | { kind: 'operator'; name?: string; role?: DirectRole }
   /** `mesh`: the sidecar of any service. `etcd`: a member of the store itself, without rights. */
   | { kind: 'mesh' | 'controller' | 'etcd' };
 
@@ -112,42 +112,19 @@ export function storeRoles(clusterId: string, client: StoreClient): StoreRole[] 
   }
 }
 
-/**
- * Each change is audited by its author, so a deployer also writes audit records. It writes no instances: sidecars connect to the address
- * that such a record names.
- */
-const deployed = ['service', 'job-run', 'backup-request', 'database-change', 'policy', 'audit-record', 'audit-head'] as const;
-
-function rolesOfPerson(clusterId: string, person: PersonRole): StoreRole[] {
-  const all = [clusterPrefix(clusterId), deployerPrefix(clusterId)];
-  const role = (name: PersonRole, rights: StoreRight[]): StoreRole => ({ name: `${rolePrefix(clusterId)}${name}`, rights });
-  switch (person) {
-    case 'viewer':
-      return [role(person, all.map(read))];
-    case 'deployer':
-      return [role(person, [...all.map(read), ...deployed.map((kind) => write(prefixOf(clusterId, kind)))])];
-    case 'operator':
-      return [role(person, [...all, secretsPrefix(clusterId)].map(write))];
-    case 'admin':
-      return [...rolesOfPerson(clusterId, 'operator'), { name: rootRole, rights: [write('')] }];
-  }
+function rolesOfPerson(clusterId: string, role: DirectRole): StoreRole[] {
+  const rights = [clusterPrefix, deployerPrefix, secretsPrefix].map((prefix) => write(prefix(clusterId)));
+  return [{ name: `${rolePrefix(clusterId)}operator`, rights }, ...(role === 'admin' ? [{ name: rootRole, rights: [write('')] }] : [])];
 }
 
-/** The roles that must exist for a client. People share theirs, so that each is complete before a person gets it. */
+/** Returns the roles that must exist for a client. Operators share theirs, so that each is complete before a user gets it. */
 export function rolesFor(clusterId: string, client: StoreClient): StoreRole[] {
-  if (client.kind !== 'operator') return storeRoles(clusterId, client);
-  return personRoles.flatMap((person) => rolesOfPerson(clusterId, person));
+  return client.kind === 'operator' ? rolesOfPerson(clusterId, 'admin') : storeRoles(clusterId, client);
 }
 
 /** The role of a person, by the names of the user's roles in etcd; undefined if the user is no person of this cluster. */
-export function personRoleOf(clusterId: string, roles: readonly string[]): PersonRole | undefined {
-  return personRoles.findLast((person) => rolesOfPerson(clusterId, person).every(({ name }) => roles.includes(name)));
-}
-
-/** The role with the fewest rights that may write all these keys of one cluster. */
-export function roleToWrite(keys: readonly string[]): PersonRole {
-  const clusterId = clusterIn(keys[0] ?? '') ?? '';
-  return personRoles.find((person) => keys.every((key) => isAllowed(rolesOfPerson(clusterId, person), key, true))) ?? 'admin';
+export function personRoleOf(clusterId: string, roles: readonly string[]): DirectRole | undefined {
+  return directRoles.findLast((person) => rolesOfPerson(clusterId, person).every(({ name }) => roles.includes(name)));
 }
 
 /** Whether one of the roles may read or write a key. */

@@ -1,26 +1,44 @@
-// Decides everything that a person asks of a controller. Pure.
-// Guarantees: what no rule allows is refused. A role for the cluster allows no more than with direct access to the store, the agents and
-// the secrets: their tables decide here too. A role for a stack allows no more than the same role for the cluster, and no access to a machine.
+// Decides everything that a user asks of a controller. Neither the store nor an agent knows the roles below operator. Pure.
+// Guarantees: what no rule allows is refused. A role for a stack allows no more than the same role for the cluster, and no access to a machine.
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { isObject } from '#model/core/json.ts';
-import { clusterIn, leaderKey, parseKey, reportsPrefix } from '#model/core/keys.ts';
+import { leaderKey, parseKey, reportsPrefix, clusterPrefix, deployerPrefix, secretsPrefix } from '#model/core/keys.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
 import { type SecretId, stackOfScope } from '#model/secrets/secrets.ts';
 import { isInstanceIdOf } from '#plan/apps/instances/instance-views.ts';
 import { secretRefusal } from './secrets.ts';
-import { isAllowed, type PersonRole, roleToWrite, storeRoles } from './access-roles.ts';
-import { type ApiFunction, roleForFunction } from './api-access.ts';
+import { type PersonRole, hasRole, type Person, roleIn, stacksWith } from './person.ts';
 import type { OperationRule } from '#model/access/operation-rules.ts';
 import { Owners } from './owners.ts';
-import { hasRole, type Person, roleIn, stacksWith } from './person.ts';
 import { type RecordRule, recordRules } from './record-rules.ts';
 import { StackScope } from './stack-scope.ts';
 
+/** The role that each function of an agent's API needs. */
+const agentFunctions = {
+  logs: 'viewer',
+  /** Logs of the node's own programs, which have the addresses of callers and operators. */
+  program_logs: 'operator',
+  tunnel: 'operator',
+  usage: 'viewer',
+  /** Also `exec`, which uses its channel. */
+  debug: 'operator',
+  /** To delete one. */
+  volumes: 'operator',
+  /** To send the files of a new volume. They count only for a service whose record has their hash. */
+  archives: 'deployer',
+  /** To find the data of other programs, at any path that an operator can grant. */
+  data: 'operator',
+  /** To learn whether Docker Compose has a project with the name of a stack. */
+  project: 'deployer',
+  /** To send an image: a deployer chooses images anyway. */
+  push: 'deployer',
+} as const satisfies Record<string, PersonRole>;
+
 /** A request to an agent. Without `stack`, `service` and `volume`, its answer is about all stacks, unless `isFiltered`. */
 export interface AgentCall {
-  function: ApiFunction;
-  stack?: string;
+  function: keyof typeof agentFunctions;
+  stack?: string | undefined;
   service?: string;
   instance?: string;
   volume?: string;
@@ -99,13 +117,19 @@ export function scopeOf(person: Person, role: PersonRole, { owners }: AccessFact
   return new StackScope(stacksWith(person, role), owners);
 }
 
+/** Returns whether every role for the cluster reads all keys that begin with this text. */
+export function isOfViewers(clusterId: string, prefix: string): boolean {
+  return [clusterPrefix, deployerPrefix].some((of) => prefix.startsWith(of(clusterId)));
+}
+
 function mayRead(person: Person, { key, value }: { key: string; value?: string | undefined }, facts: AccessFacts): boolean {
   const { clusterId } = facts;
   const parsed = parseKey(clusterId, key);
   const rule = parsed && recordRules[parsed.kind];
-  if (clusterIn(key) !== clusterId || rule?.toRead === 'none' || (rule?.toRead && !hasRole(person, rule.toRead))) return false;
-  const role = roleIn(person);
-  if (role) return isAllowed(storeRoles(clusterId, { kind: 'operator', role }), key, false);
+  if (key.startsWith(secretsPrefix(clusterId)))
+    return parsed ? rule?.toRead !== undefined && hasRole(person, rule.toRead) : hasRole(person, 'operator');
+  if (!isOfViewers(clusterId, key)) return false;
+  if (roleIn(person)) return true;
   if (person.roles.length === 0) return false;
   if (!parsed) return key === leaderKey(clusterId);
   let fields: Record<string, unknown> | undefined;
@@ -144,7 +168,7 @@ function writeRefusal(person: Person, { after, before, key }: Request & { type: 
   const parsed = parseKey(clusterId, key);
   const rule = parsed && (recordRules[parsed.kind] as RecordRule<AnyRecord>);
   if (!parsed || !rule || rule.toWrite === 'none') return 'only the controller writes it';
-  const role = rule.toWrite ?? roleToWrite([key]);
+  const role = rule.toWrite ?? 'operator';
   const lack = lackOf(person, role);
   const stacks = stacksWith(person, role);
   if (lack === undefined || !rule.changeRefusal || stacks.length === 0) return lack;
@@ -162,7 +186,7 @@ function writeRefusal(person: Person, { after, before, key }: Request & { type: 
 
 function agentRefusal(person: Person, call: AgentCall, facts: AccessFacts): string | undefined {
   const { hasGrant = true, instance, isFiltered, service, volume } = call;
-  const role = roleForFunction(call.function);
+  const role = agentFunctions[call.function];
   if (call.stack !== undefined) return lackOf(person, role, call.stack);
   const lack = lackOf(person, role);
   if (lack === undefined || stacksWith(person, role).length === 0) return lack;

@@ -4,7 +4,6 @@ import { sha256Hex } from '#model/core/digest.ts';
 import type { ClientCertificate, Credential, OidcSettings, RevokedCertificate } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';
-import { isAccepted } from './api-access.ts';
 import { hasRole, type RoleBinding } from './person.ts';
 
 export type CredentialType = Credential['type'];
@@ -88,6 +87,11 @@ export function tokenRefusal(holder: Holder, roles: readonly RoleBinding[]): str
 
 export function isExpired({ expires_at }: Pick<Credential, 'expires_at'>, nowMs: number): boolean {
   return (parseTimestamp(expires_at) ?? 0) <= nowMs;
+}
+
+/** Returns whether a listed certificate has neither expired nor been revoked. */
+export function isAccepted(client: ClientCertificate, revocation: RevokedCertificate | undefined, nowMs: number): boolean {
+  return !isExpired(client, nowMs) && !(revocation && isRefused(revocation, nowMs));
 }
 
 /** The records about one source; absent if the store has no valid one. */

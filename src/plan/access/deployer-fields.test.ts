@@ -6,9 +6,10 @@ import type { Service } from '#model/core/generated.ts';
 import { idFields, keyOf } from '#model/core/keys.ts';
 import { type Kind, kinds } from '#model/core/kinds.ts';
 import { resolveSchema, type Schema, schemaOf } from '#model/validation/schema.ts';
-import { isAllowed, storeRoles } from './access-roles.ts';
 import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
+import { Owners } from './owners.ts';
+import { refusalOf } from './authorize.ts';
 
 type Class = 'harmless' | 'executes' | 'access';
 
@@ -69,11 +70,6 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       rotation.done rotation.written_to rotation.written_at`,
   },
   policy: { harmless: 'policy_id environment source_service target_service mtls_required mode access stack updated_at' },
-  'audit-record': {
-    harmless:
-      'writer seq at actor action subject result reason count changes.path changes.before changes.after more_changes previous_sha256',
-  },
-  'audit-head': { harmless: 'writer name seq first_seq sha256 public_key signature' },
 };
 
 function listed(kind: Kind): Record<string, string> {
@@ -131,8 +127,12 @@ function measure(path: string): Class {
   return lacks.some((one) => one !== undefined) ? 'executes' : 'harmless';
 }
 
-const deployer = storeRoles('c', { kind: 'operator', role: 'deployer' });
-const writable = (Object.keys(kinds) as Kind[]).filter((kind) => isAllowed(deployer, keyOf('c', kind, ...idFields(kind)), true));
+const deployer = { name: 'dora', roles: [{ role: 'deployer' }] } as const;
+const facts = { clusterId: 'c', owners: new Owners() };
+const writable = (Object.keys(kinds) as Kind[]).filter(
+  (kind) =>
+    !refusalOf(deployer, { type: 'write', key: keyOf('c', kind, ...idFields(kind).map(() => 'x')), before: undefined, after: '' }, facts),
+);
 
 test('every field of every kind that a deployer can write has a class', () => {
   assert.deepEqual(writable.toSorted(), Object.keys(classes).sort());

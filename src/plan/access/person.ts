@@ -1,5 +1,8 @@
 // A person or a pipeline that has logged in to the API, whatever the credential was.
-import { type PersonRole, personRoles } from './access-roles.ts';
+
+/** The roles of users, from the fewest rights to the most. */
+export const personRoles = ['viewer', 'deployer', 'operator', 'admin'] as const;
+export type PersonRole = (typeof personRoles)[number];
 
 /** Without `stack`, the role holds for the whole cluster. */
 export interface RoleBinding {
@@ -27,9 +30,4 @@ export function hasRole(person: Person, needed: PersonRole, stack?: string): boo
 /** The stacks for which the person has a binding with at least this role. */
 export function stacksWith({ roles }: Person, needed: PersonRole): string[] {
   return roles.flatMap(({ role, stack }) => (stack !== undefined && personRoles.indexOf(role) >= personRoles.indexOf(needed) ? stack : []));
-}
-
-/** For any stack. */
-export function highestRoleOf({ roles }: Person): PersonRole {
-  return personRoles.findLast((role) => roles.some((one) => one.role === role)) ?? 'viewer';
 }

@@ -1,4 +1,4 @@
-// What the API adds to the roles of the store (access-roles.ts), for each kind of record. Pure.
+// Which roles read and write each kind of record through the API. authorize.ts applies the rows. Pure.
 // Guarantees: a kind without a row does not compile. A role for stacks reads and writes only what a row allows.
 import type * as t from '#model/core/generated.ts';
 import { isObject } from '#model/core/json.ts';
@@ -6,7 +6,7 @@ import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { reservedService } from '#model/network/rules.ts';
 import { servicesOf } from '#plan/volumes/rebalance-step.ts';
 import { loginIn } from '#plan/secrets/logins.ts';
-import type { PersonRole } from './access-roles.ts';
+import type { PersonRole } from './person.ts';
 import type { StackScope } from './stack-scope.ts';
 
 /** A stored value, which may be invalid. */
@@ -19,16 +19,17 @@ export interface Shown {
 }
 
 export interface RecordRule<R> {
-  /** The role for the cluster that is needed besides that of the store. `none`: no person may, only the controller. */
-  toRead?: PersonRole | 'none';
+  /** Below the prefix of secrets: the role for the cluster that reads it; by default none does. Elsewhere every such role reads. */
+  toRead?: PersonRole;
+  /** The role that writes it; by default `operator`. `none`: only the controller. */
   toWrite?: PersonRole | 'none';
   /** Whether a role for these stacks reads the record. */
   isSeen?(scope: StackScope, record: Shown): boolean;
   /** The record without what it says about other stacks. */
   redact?(scope: StackScope, record: R): R;
   /**
-   * Why a role for these stacks may not make this change of a record that it sees; undefined if it may. It needs the role that the store
-   * demands too. Without `after`, the record is deleted.
+   * Why a role for these stacks may not make this change of a record that it sees; undefined if it may. It needs `toWrite` too.
+   * Without `after`, the record is deleted.
    */
   changeRefusal?(scope: StackScope, after: R | undefined, before: R | undefined): string | undefined;
 }
@@ -58,10 +59,12 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   'tls-report': { ...ofAll, redact: (scope, report) => ({ ...report, hosts: report.hosts.filter(hasHost(scope)) }) },
 
   service: {
+    toWrite: 'deployer',
     isSeen: (scope, shown) => (shown.fields() ? scope.hasStack(shown.fields()?.['stack']) : scope.hasService(shown.ids['name'])),
     changeRefusal: (scope, after, before) => after && scope.serviceRefusal(after, before),
   },
   policy: {
+    toWrite: 'deployer',
     isSeen: (scope, shown) => {
       const { source_service: source, target_service: target } = shown.fields() ?? { source_service: shown.ids['policy_id'] };
       return scope.hasService(source) || scope.hasService(target) || (source === '*' && target === '*');
@@ -69,8 +72,9 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
     changeRefusal: (scope, after, before) =>
       before && !scope.hasPolicy(before) ? 'it belongs to the cluster, or to another stack' : after && scope.policyRefusal(after),
   },
-  'job-run': { ...ofService, changeRefusal: () => undefined },
+  'job-run': { ...ofService, toWrite: 'deployer', changeRefusal: () => undefined },
   volume: { ...ofService, changeRefusal: (scope, after, before) => after && scope.volumeRefusal(after, before) },
+  // No deployer writes one: sidecars connect to the address that it names.
   instance: {
     ...ofInstance,
     redact: redactInstance,
@@ -94,9 +98,10 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
     }),
   },
   backup: { isSeen: (scope, shown) => (shown.fields() ? scope.hasStack(shown.fields()?.['stack']) : ofService.isSeen(scope, shown)) },
-  'backup-request': { ...ofService, changeRefusal: () => undefined },
+  'backup-request': { ...ofService, toWrite: 'deployer', changeRefusal: () => undefined },
   // The controller changes the records of the stacks that it names.
   'database-change': {
+    toWrite: 'deployer',
     isSeen: (scope, shown) => ofService.isSeen(scope, shown) && (!shown.fields() || hasStacksOf(scope, shown.fields() ?? {})),
     changeRefusal: (scope, after) => (!after || hasStacksOf(scope, after) ? undefined : 'it would change records outside your stacks'),
   },
@@ -126,9 +131,9 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
 
   // A listed certificate is a login with any name and role, and outlives the credential of its writer.
   'client-certificate': { toWrite: 'admin' },
-  'api-request': { toRead: 'none', toWrite: 'none' },
-  credential: { toRead: 'none', toWrite: 'none' },
-  oidc: { toWrite: 'admin' },
+  'api-request': { toWrite: 'none' },
+  credential: { toWrite: 'none' },
+  oidc: { toRead: 'operator', toWrite: 'admin' },
   peer: ofCluster,
   reboot: ofCluster,
   'node-report': ofCluster,
@@ -137,7 +142,7 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   'alert-state': ofCluster,
   'join-token': ofCluster,
   'waiting-machine': ofCluster,
-  'secret-value': ofCluster,
+  'secret-value': { toRead: 'operator' },
 };
 
 /** `subject`: such as `service/web`, `secret/shop/key`, or the SPIFFE id of a service. */

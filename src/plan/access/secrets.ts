@@ -2,7 +2,7 @@
 import { isTargetSecret, repositoryPathIn } from '#model/backups/backups.ts';
 import { clusterScope, isAlertSecret, isOidcSecret, type SecretId } from '#model/secrets/secrets.ts';
 import { loginIn } from '#plan/secrets/logins.ts';
-import type { PersonRole } from './access-roles.ts';
+import type { PersonRole } from '#plan/access/person.ts';
 
 /** Why the person may not read, compare or change a secret; undefined if that is allowed. */
 export function secretRefusal(role: PersonRole, { name, scope }: SecretId, isChange: boolean): string | undefined {

@@ -1,7 +1,7 @@
 // Plans the changes in etcd that give its users the rights from src/plan/access/access-roles.ts. Pure.
 // Guarantees: at every step, a user has only complete roles; after a partial change, the next plan contains the rest. Users and roles that
 // this cluster does not name are never changed, and etcd's `root` is only created if it is missing.
-import { nodeOfRole, type PersonRole, personRoleOf, rolesFor, rootRole, type StoreClient, storeRoles, storeUser } from './access-roles.ts';
+import { nodeOfRole, type DirectRole, personRoleOf, rolesFor, rootRole, type StoreClient, storeRoles, storeUser } from './access-roles.ts';
 
 export type StoreUserStep =
   | { step: 'add_role' | 'delete_role'; role: string }
@@ -67,7 +67,7 @@ function personSteps(clusterId: string, client: Extract<StoreClient, { kind: 'op
 /** A user of the store who is a person, with the role in this cluster. */
 export interface StorePerson {
   user: string;
-  role: PersonRole;
+  role: DirectRole;
 }
 
 /** The people of a cluster among the users of etcd. */

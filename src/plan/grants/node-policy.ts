@@ -1,6 +1,6 @@
 // What the configuration of a node's agent allows the cluster to run there. Pure: the controller evaluates it before it places an instance,
 // and the agent before each start.
-// Guarantees: a field of the policy does not compile without its rule. Paths are compared without `.`, `..` and repeated slashes; only the
+// Guarantees: a field of the policy does not compile unless it has a rule or is a switch. Paths are compared without `.`, `..` and repeated slashes; only the
 // agent can resolve symbolic links.
 import { claimedPortsOf, type PortsSpec } from '#model/network/ports.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
@@ -10,6 +10,7 @@ import { hostAccessOf, loopbackAccessOf, parseAccess, streamAccessOf, unitAccess
 import { isWithin, normalizePath } from '#model/core/path.ts';
 import type { Stream } from '#model/ingress/routes.ts';
 import { isIndirect } from './reserved.ts';
+import type { PolicySwitch } from '#model/access/policy-switches.ts';
 
 /** The rule that refuses an instance, and what it refuses. */
 export interface PolicyRefusal {
@@ -22,7 +23,7 @@ export type PolicyRequest = Pick<Assignment, 'run' | 'image_digest'> & PortsSpec
 
 /** Returns the first value that it refuses. */
 type Rule<Allowed> = (allowed: Allowed, run: Run, request: PolicyRequest) => string | undefined;
-type Rules = { readonly [R in keyof NodePolicy]-?: Rule<Required<NodePolicy>[R]> };
+type Rules = { readonly [R in Exclude<keyof NodePolicy, PolicySwitch>]-?: Rule<Required<NodePolicy>[R]> };
 
 const lowestOpenPort = 1024;
 const pathKinds = ['read', 'write', 'device'];
@@ -32,6 +33,12 @@ const pushed = ({ image = '' }: Run): string | undefined => (isImageId(image) ? 
 /** The rule by which a node takes no pushed images: they have neither a registry nor a signature. */
 export function ruleAgainstPushes(policy: NodePolicy): 'registries' | 'signed_by' | undefined {
   return (['registries', 'signed_by'] as const).find((rule) => policy[rule] !== undefined);
+}
+
+/** Returns why the node's policy forbids users a function of its agent; undefined if it allows it. */
+export function functionRefusal(asked: PolicySwitch | 'push', policy: NodePolicy): string | undefined {
+  const against = asked === 'push' ? ruleAgainstPushes(policy) : policy[asked] === false ? asked : undefined;
+  return against && `the policy of this node does not allow it (policy.${against})`;
 }
 
 const rules: Rules = {
@@ -46,14 +53,6 @@ const rules: Rules = {
   local_calls: () => undefined,
   // It decides what the agent saves.
   keep_secrets: () => undefined,
-  // These limit people, not instances.
-  logs: () => undefined,
-  tunnel: () => undefined,
-  usage: () => undefined,
-  debug: () => undefined,
-  exec: () => undefined,
-  volumes: () => undefined,
-  reboot: () => undefined,
   low_ports: (isAllowed, _run, request) => {
     const low = isAllowed ? undefined : claimedPortsOf(request).find((port) => port < lowestOpenPort);
     return low === undefined ? undefined : `port ${low}`;

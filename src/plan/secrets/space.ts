@@ -1,4 +1,4 @@
-// Decides how much of the store secrets may use. Controllers write them, so the store's own limit for deployers does not hold. Pure.
+// Decides how much of the store secrets may use. Pure.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Secret } from '#model/core/generated.ts';
 import { clusterScope, secretKey, secretTitle, type SecretVersionId, stackOfScope } from '#model/secrets/secrets.ts';

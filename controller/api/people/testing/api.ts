@@ -11,7 +11,7 @@ import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { openCaDirectory } from '#pki/ca/ca-directory.ts';
-import type { PersonRole } from '#plan/access/access-roles.ts';
+import type { DirectRole } from '#plan/access/access-roles.ts';
 import type { RoleBinding } from '#plan/access/person.ts';
 import { systemRandom } from '#platform/random.ts';
 import { silentLog } from '#platform/silent-log.ts';
@@ -76,7 +76,7 @@ export async function startTestApi(controllers = 1, log = silentLog) {
     put,
     send,
     /** A certificate that the store lists until its `close`. */
-    async certificate(role: PersonRole, user: string = role): Promise<ClientIdentity> {
+    async certificate(role: DirectRole, user: string = role): Promise<ClientIdentity> {
       const identity = await registerClient({ ...ports, user, role });
       identities.push(identity);
       return identity;

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { type Person, personOf } from '#e2e/machines/cluster.ts';
+import { type Operator, personOf } from '#e2e/machines/cluster.ts';
 import { addBusyboxImage, busyboxImage } from '#e2e/machines/images.ts';
 import { bootMachines, type Machine, onAll, type Site } from '#e2e/machines/machine.ts';
 import { containerOf } from '#e2e/machines/moving.ts';
@@ -13,7 +13,7 @@ import { etcdProgram, type SystemName, systems } from '#e2e/machines/systems.ts'
 let site: Site<['one', 'two']>;
 let one: Machine;
 let two: Machine;
-let admin: Person;
+let admin: Operator;
 
 const composeFile = (version: number): string => `services:
   web:

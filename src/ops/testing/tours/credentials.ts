@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { CredentialsContext } from '#ops/access/credentials.ts';
 import type { Tour } from '#ops/testing/tour.ts';
-import type { PersonRole } from '#plan/access/access-roles.ts';
+import type { PersonRole } from '#plan/access/person.ts';
 import { Credentials } from '#store/access/credentials.ts';
 
 export const tour: Tour = async (ops, context) => {

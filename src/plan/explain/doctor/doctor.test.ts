@@ -116,7 +116,7 @@ function well(): Facts {
       nodeCertificates: { value: [bound('node-1', 'a'), bound('node-2', 'e')] },
       assigned: { value: new Set(['node-1/web', 'node-2/web']) },
       access: { value: { isOn: true, isFull: false, version: '3.6.14', peerUrls: ['http://a:2380'] } },
-      people: { value: [{ user: 'operator-anna@demo', role: 'deployer' }] },
+      people: { value: [{ user: 'operator-anna@demo', role: 'operator' }] },
       isOwn: false,
       broken: [],
     },

@@ -75,7 +75,7 @@ test('stack deploy --build runs the built image on another machine; an unchanged
   assert.deepEqual([await containers(), await pushes(), await readRecord(cluster, 'services/shop-web')], before);
 });
 
-test("a changed source updates the service, also for a deployer, which connects to no agent itself", async () => {
+test('a changed source updates the service, also for a deployer, which connects to no agent itself', async () => {
   await cluster.first.must(`echo two >/srv/shop/web/page
     nft 'add table inet test; add chain inet test out { type filter hook output priority 0; }'
     nft add rule inet test out meta skuid deployer tcp dport 9102 counter reject with tcp reset`);

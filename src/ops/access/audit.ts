@@ -22,7 +22,7 @@ export interface AuditFilter {
 }
 
 /**
- * The documents of the records of all chains, oldest first; invalid records come before all others. Throws `invalid_argument` for a
+ * Returns the documents of the records of all chains, oldest first; invalid records come before all others. Throws `invalid_argument` for a
  * malformed filter, or if the cluster does not exist.
  * @role viewer for stacks
  */

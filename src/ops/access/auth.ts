@@ -10,7 +10,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { checkExists } from '#ops/store/read.ts';
 import { testWrite } from '#ops/store/write-access.ts';
 
-/** The caller's name in the audit, and roles. With direct access, the role is what the store allows. @role viewer for stacks */
+/** Returns the caller's name in the audit, and roles. With direct access, the role is what the store allows. @role viewer for stacks */
 export async function whoAmI(context: OpContext): Promise<Person> {
   return context.person ?? { name: context.operator, roles: [{ role: await roleInStore(context) }] };
 }
@@ -37,7 +37,7 @@ export interface CanIInput {
 }
 
 /**
- * Whether the caller's roles allow an operation. What it writes can still be refused. Throws `invalid_argument` for an unknown one.
+ * Returns whether the caller's roles allow an operation. What it writes can still be refused. Throws `invalid_argument` for an unknown one.
  * @role viewer for stacks
  */
 export async function canI(context: OpContext, { operation, stack }: CanIInput): Promise<{ allowed: boolean; reason?: string }> {

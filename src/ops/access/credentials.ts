@@ -42,7 +42,8 @@ export interface ApiTokenOptions {
 }
 
 /**
- * Only this result has the secret. The token outlives its creator's login, so it needs an operator. Throws `invalid_argument`, `api_denied`.
+ * Creates an API token. Only this result has the secret. The token outlives its creator's login, so it needs an operator. Throws
+ * `invalid_argument`, `api_denied`.
  * @role operator, changes, secret
  */
 export async function createApiToken(
@@ -63,41 +64,44 @@ export async function createApiToken(
   return { ...summaryOf(record, holder), token: secret };
 }
 
-/** @role viewer for stacks */
+/** Lists the API tokens that the caller may see. @role viewer for stacks */
 export function listApiTokens(context: CredentialsContext): Promise<CredentialSummary[]> {
   return list(context, 'token');
 }
 
 /**
- * Also ends its open requests, and the sessions and passkeys that came from it. Throws `not_found` and `api_denied`.
+ * Revokes an API token. Also ends its open requests, and the sessions and passkeys that came from it. Throws `not_found` and `api_denied`.
  * @role viewer for stacks, changes
  */
 export function revokeApiToken(context: CredentialsContext, { id }: { id: string }): Promise<CredentialSummary> {
   return end(context, 'token', id);
 }
 
-/** @role viewer for stacks */
+/** Lists the sessions that the caller may see. @role viewer for stacks */
 export function listSessions(context: CredentialsContext): Promise<CredentialSummary[]> {
   return list(context, 'session');
 }
 
-/** As `revokeApiToken`, but the passkeys that the session has added stay. @role viewer for stacks, changes */
+/**
+ * Ends a session as `revokeApiToken` revokes a token, but the passkeys that the session has added stay.
+ * @role viewer for stacks, changes
+ */
 export function endSession(context: CredentialsContext, { id }: { id: string }): Promise<CredentialSummary> {
   return end(context, 'session', id);
 }
 
-/** @role viewer for stacks */
+/** Lists the passkeys that the caller may see. @role viewer for stacks */
 export function listPasskeys(context: CredentialsContext): Promise<CredentialSummary[]> {
   return list(context, 'passkey');
 }
 
-/** Also ends the sessions that came from it. Throws `not_found` and `api_denied`. @role viewer for stacks, changes */
+/** Deletes a passkey. Also ends the sessions that came from it. Throws `not_found` and `api_denied`. @role viewer for stacks, changes */
 export function deletePasskey(context: CredentialsContext, { id }: { id: string }): Promise<CredentialSummary> {
   return end(context, 'passkey', id);
 }
 
 /**
- * A link that logs a browser in once, with the caller's roles. Throws `api_unreachable` if no controller runs.
+ * Creates a link that logs a browser in once, with the caller's roles. Throws `api_unreachable` if no controller runs.
  * @role viewer for stacks, changes, secret
  */
 export async function createLoginLink(context: CredentialsContext): Promise<{ url: string; expires_at: string }> {

@@ -7,7 +7,8 @@ import { findRecords } from '#ops/store/read.ts';
 import { type ChannelsContext, type PlacedInstance, withAgents } from '#ops/core/agents.ts';
 
 /**
- * `subject`: an instance, or a service with a single one. Throws `not_found`, and `invalid_argument` if there are several.
+ * Returns the instance for a terminal. `subject`: an instance, or a service with a single one. Throws `not_found`, and `invalid_argument`
+ * if there are several.
  * @role viewer for stacks
  */
 export async function findDebugInstance(context: OpContext, { subject }: { subject: string }): Promise<PlacedInstance> {
@@ -21,7 +22,8 @@ export async function findDebugInstance(context: OpContext, { subject }: { subje
 }
 
 /**
- * The instances of a service that are not ending, by slot, or one instance. `index`: only those of this replica, from 1. Throws `not_found`.
+ * Returns the instances of a service that are not ending, by slot, or one instance. `index`: only those of this replica, from 1. Throws
+ * `not_found`.
  * @role viewer for stacks
  */
 export async function findRunningInstances(

@@ -271,7 +271,7 @@ export async function currentRevision(context: OpContext, service: Service): Pro
   return (returned ? rollout?.from_revision : undefined) ?? requested;
 }
 
-/** The recorded revisions, newest first. `current`: new instances get this one. @role viewer for stacks */
+/** Returns the recorded revisions, newest first. `current`: new instances get this one. @role viewer for stacks */
 export async function rolloutHistory(
   context: OpContext,
   { service: name }: OfService,
@@ -291,7 +291,7 @@ export interface ComparedRevision extends Omit<ServiceRevision, 'spec'> {
   to_return: Difference[];
 }
 
-/** As `rolloutHistory`, with differences. @role viewer for stacks */
+/** Returns what `rolloutHistory` does, with the differences between the revisions. @role viewer for stacks */
 export async function compareRevisions(context: OpContext, input: OfService): Promise<ComparedRevision[]> {
   const [history, { record }] = await Promise.all([rolloutHistory(context, input), readValid(context, 'service', [input.service])]);
   return history.map((one, at) => {
@@ -313,7 +313,7 @@ export interface RolloutStatus extends Partial<Pick<ServiceStatus, 'desired' | '
   obstacle?: string;
 }
 
-/** The progress of the newest rollout. @role viewer for stacks */
+/** Returns the progress of the newest rollout. @role viewer for stacks */
 export async function rolloutStatus(context: OpContext, { service }: OfService): Promise<RolloutStatus> {
   const { record, modRevision } = await readValid(context, 'service', [service]);
   checkRollsOut(record);

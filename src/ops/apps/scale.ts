@@ -18,7 +18,8 @@ const apart =
   'replicas on different machines do not share a volume; to keep them together, set placement (deploy.placement in a compose file)';
 
 /**
- * `replicas`: by service. Starts a stopped service too. Checks all before it writes one; throws `not_found` and `invalid_*`.
+ * Sets the number of replicas of services. `replicas`: by service. Starts a stopped service too. Checks all before it writes one; throws
+ * `not_found` and `invalid_*`.
  * @role deployer for stacks, changes
  */
 export async function scaleServices(context: OpContext, { replicas }: { replicas: Record<string, number> }): Promise<Scaled[]> {

@@ -37,7 +37,8 @@ export async function slotsNamed(context: OpContext, text: string): Promise<{ se
 }
 
 /**
- * `slots`: `SERVICE` or `SERVICE/SLOT`, also of a deleted service; absent: all. Asks no node. Throws `not_found`.
+ * Lists the backups of volumes. `slots`: `SERVICE` or `SERVICE/SLOT`, also of a deleted service; absent: all. Asks no node. Throws
+ * `not_found`.
  * @role viewer for stacks
  */
 export async function listBackups(context: OpContext, { slots }: { slots?: string | undefined }): Promise<ListedBackups[]> {
@@ -58,7 +59,7 @@ export interface BackupAccess {
 }
 
 /**
- * What restic needs to open a repository, besides the keys of its target. The read is audited. Throws `not_found`.
+ * Returns what restic needs to open a repository, besides the keys of its target. The read is audited. Throws `not_found`.
  * @role operator, secret
  */
 export async function readBackupAccess(

@@ -43,8 +43,8 @@ export interface AddedBackupTarget {
 }
 
 /**
- * Replaces the location and the keys of a target of the same name. Throws `invalid_argument`, and without `force` `conflict` if
- * the previous location has backups.
+ * Adds a target for backups. Replaces the location and the keys of a target of the same name. Throws `invalid_argument`, and without
+ * `force` `conflict` if the previous location has backups.
  * @role operator, changes, secret
  */
 export async function addBackupTarget(context: SecretsContext, input: NewBackupTarget): Promise<AddedBackupTarget> {
@@ -77,7 +77,7 @@ async function refuseToLeaveBackups(context: OpContext, name: string, { location
     });
 }
 
-/** @role viewer for stacks */
+/** Lists the targets for backups. @role viewer for stacks */
 export async function listBackupTargets(context: OpContext): Promise<ListedBackupTarget[]> {
   await checkExists(context);
   return targetsIn((await readSnapshot(context)).snapshot.tables);
@@ -102,7 +102,10 @@ function targetsIn(tables: ClusterTables): ListedBackupTarget[] {
   }));
 }
 
-/** Deletes its keys too. Throws `not_found`, and without `force` `conflict` if it has backups or users. @role operator, changes */
+/**
+ * Removes a target for backups. Deletes its keys too. Throws `not_found`, and without `force` `conflict` if it has backups or users.
+ * @role operator, changes
+ */
 export async function removeBackupTarget(context: SecretsContext, input: { name: string; force?: boolean }): Promise<{ name: string }> {
   const name = idOf('backup-target', input.name);
   const { backups = 0, services = [] } = (await listBackupTargets(context)).find((one) => one.name === name) ?? {};

@@ -18,7 +18,10 @@ import { createContext } from '#plan/placement/context.ts';
 import { type AuthorityRecord, caAuditEntries, isRotating, nextCa, signingCa, withGeneration } from '#plan/certificates/ca-record.ts';
 import type { Write } from '#store/commit.ts';
 
-/** Call it before creating keys for `addFirstCa`. Throws `already_exists` if the cluster has a CA. @role operator */
+/**
+ * Checks that the cluster has no CA yet. Call it before creating keys for `addFirstCa`. Throws `already_exists` if the cluster has a CA.
+ * @role operator
+ */
 export async function checkNoCa({ store, clusterId }: OpContext): Promise<void> {
   const { kv } = await store.get(keyOf(clusterId, 'ca'));
   if (!kv) return;
@@ -65,9 +68,10 @@ function checkedRecord(record: CertificateAuthorities): CertificateAuthorities {
 }
 
 /**
- * Call it before creating keys for `startCaRotation`, with the name of the CA directory and the ids of its issuing CAs. Returns the recorded
- * CAs. Throws as `startCaRotation`, and `invalid_argument` if a controller has the signing CA and the directory lacks it: that controller
- * would never find the new CA. If no controller has it, the signing CA is lost, and any directory can replace it.
+ * Checks that a rotation of the CA can start. Call it before creating keys for `startCaRotation`, with the name of the CA directory and the
+ * ids of its issuing CAs. Returns the recorded CAs. Throws as `startCaRotation`, and `invalid_argument` if a controller has the signing CA
+ * and the directory lacks it: that controller would never find the new CA. If no controller has it, the signing CA is lost, and any
+ * directory can replace it.
  * @role operator
  */
 export async function checkCaRotation(
@@ -128,7 +132,7 @@ export interface CaStatus {
   };
 }
 
-/** The signing CA, and what a rotation waits for. Throws `not_found` and `invalid_record`. @role viewer */
+/** Returns the signing CA, and what a rotation waits for. Throws `not_found` and `invalid_record`. @role viewer */
 export async function caRotationStatus(context: OpContext): Promise<CaStatus> {
   const { entry, rotation } = await readRotation(context, false);
   return statusOf(entry.record, rotation);

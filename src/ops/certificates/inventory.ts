@@ -58,8 +58,8 @@ export interface CertificateFilter {
 }
 
 /**
- * The current certificate of each holder; without a name also the CAs. Throws `not_found` if the name matches none, and `invalid_argument`
- * if the cluster does not exist.
+ * Returns the current certificate of each holder; without a name also the CAs. Throws `not_found` if the name matches none, and
+ * `invalid_argument` if the cluster does not exist.
  * @role viewer for stacks
  */
 export function listCertificates(
@@ -88,7 +88,7 @@ function authoritiesOf({ authorities }: CertificateRecords): ListedCertificate[]
   });
 }
 
-/** All certificates of a holder or a fingerprint, including previous ones. Throws `not_found`. @role viewer for stacks */
+/** Returns all certificates of a holder or a fingerprint, including previous ones. Throws `not_found`. @role viewer for stacks */
 export function findCertificates(context: OpContext, { name }: { name: string }): AsyncGenerator<WarningEvent, InventoryEntry[]> {
   return stream(context.signal, async (emit) => {
     const records = await readCertificateRecords(context, emit);

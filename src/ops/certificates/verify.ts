@@ -18,8 +18,8 @@ export type CertificateVerdict = { fingerprint_sha256: string; spiffe_id?: strin
 );
 
 /**
- * `certificate`: PEM, with its chain. `roots`: PEM; by default a controller sends those of the cluster. Throws `certificate_invalid` for
- * malformed PEM, and `not_found` or `api_unreachable` if no controller can send the roots.
+ * Checks a certificate as a peer would. `certificate`: PEM, with its chain. `roots`: PEM; by default a controller sends those of the
+ * cluster. Throws `certificate_invalid` for malformed PEM, and `not_found` or `api_unreachable` if no controller can send the roots.
  * @role viewer
  */
 export function verifyCertificate(

@@ -49,7 +49,7 @@ export function unknownImage(image: string): PhotonError {
 }
 
 /**
- * Returns the secrets, then the service. Throws `invalid_argument`, `already_exists`, and as `writeSecrets`.
+ * Creates a database server. Returns the secrets, then the service. Throws `invalid_argument`, `already_exists`, and as `writeSecrets`.
  * @role deployer for stacks, changes
  */
 export async function createDatabaseServer(
@@ -132,7 +132,7 @@ export interface ListedServer {
   databases: { database: string; job: string; services: string[] }[];
 }
 
-/** Needs no controller. @role viewer for stacks */
+/** Lists the database servers and their databases. Needs no controller. @role viewer for stacks */
 export async function listDatabases(context: OpContext): Promise<ListedServer[]> {
   await checkExists(context);
   const [services, found, changed] = await Promise.all([

@@ -29,7 +29,10 @@ export interface ListedAlertChannel extends Omit<AlertChannel, 'test_id' | 'url_
   failure?: NonNullable<AlertState['failure']>;
 }
 
-/** Replaces a channel of the same name, which keeps its open alerts. Throws `invalid_argument`. @role operator, changes, secret */
+/**
+ * Adds a channel for alerts. Replaces a channel of the same name, which keeps its open alerts. Throws `invalid_argument`.
+ * @role operator, changes, secret
+ */
 export async function addAlertChannel(context: SecretsContext, input: NewAlertChannel): Promise<{ name: string; host: string }> {
   const { delayS = 60, format, from, name, to = [] } = input;
   const url = URL.parse(input.url);
@@ -46,7 +49,7 @@ export async function addAlertChannel(context: SecretsContext, input: NewAlertCh
   return { name, host: url.host };
 }
 
-/** Deletes its URL too. Throws `not_found`. @role operator, changes */
+/** Deletes a channel for alerts. Deletes its URL too. Throws `not_found`. @role operator, changes */
 export async function deleteAlertChannel(context: SecretsContext, input: { name: string }): Promise<{ name: string }> {
   const name = idOf('alert-channel', input.name);
   const secret = alertSecret(name);
@@ -56,7 +59,7 @@ export async function deleteAlertChannel(context: SecretsContext, input: { name:
   return { name };
 }
 
-/** @role viewer */
+/** Lists the channels for alerts. @role viewer */
 export async function listAlertChannels(context: OpContext): Promise<ListedAlertChannel[]> {
   await checkExists(context);
   const channels = (await listKind(context, 'alert-channel')).flatMap(

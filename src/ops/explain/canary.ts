@@ -16,7 +16,8 @@ export interface CanaryCalls {
 }
 
 /**
- * The calls of the last five minutes for each revision; none unless the rollout has canaries. Throws `not_found`, `invalid_record` and `api_denied`.
+ * Returns the calls of the last five minutes for each revision; none unless the rollout has canaries. Throws `not_found`, `invalid_record`
+ * and `api_denied`.
  * @role viewer for stacks
  */
 export async function compareCanary(context: AgentsContext, input: { service: string }): Promise<CanaryCalls> {

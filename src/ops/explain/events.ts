@@ -76,7 +76,7 @@ function eventDocument({ entry }: FoundEvent): EventDocument {
 }
 
 /**
- * Recent events, newest last. Throws `invalid_argument` for a malformed subject, or if the cluster does not exist.
+ * Returns recent events, newest last. Throws `invalid_argument` for a malformed subject, or if the cluster does not exist.
  * @role viewer for stacks
  */
 export async function listEvents(context: OpContext, { subject }: EventFilter): Promise<EventDocument[]> {

@@ -31,9 +31,9 @@ interface Outputs {
 }
 
 /**
- * Reads that of three instances of a service that have failed or still start. If there are none, as after a rollback, of the last one that
- * is gone. For a job whose last run has failed, reads that of its failed tasks from the store.
- * `unanswered` has the nodes that could not be asked. Throws the errors of the store, and `api_denied`.
+ * Reads the last output of three instances of a service that have failed or still start. If there are none, as after a rollback, of the
+ * last one that is gone. For a job whose last run has failed, reads that of its failed tasks from the store. `unanswered` has the nodes
+ * that could not be asked. Throws the errors of the store, and `api_denied`.
  * @role viewer for stacks
  */
 export async function readFailedOutput(context: AgentsContext, { service }: { service: string }): Promise<Outputs> {
@@ -56,7 +56,8 @@ export async function readFailedOutput(context: AgentsContext, { service }: { se
 }
 
 /**
- * Of the first three of these instances, without what can't be read within seconds. Throws only `invalid_argument`, for an invalid id.
+ * Reads the last output of the first three of these instances, without what can't be read within seconds. Throws only `invalid_argument`,
+ * for an invalid id.
  * @role viewer for stacks
  */
 export async function readLastOutput(

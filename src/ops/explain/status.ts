@@ -12,14 +12,14 @@ import { checkExists, entryOf, listKind } from '#ops/store/read.ts';
 import { readCluster } from '#ops/store/snapshot.ts';
 
 /**
- * Nodes, services, and what needs the operator's attention. A cluster that does not exist is no error: its `meta` is `missing`.
+ * Returns nodes, services, and what needs the operator's attention. A cluster that does not exist is no error: its `meta` is `missing`.
  * @role viewer for stacks
  */
 export async function clusterStatus(context: OpContext): Promise<ClusterStatus> {
   return summarizeCluster(await readFacts(context));
 }
 
-/** What is wrong now, the most severe first. Throws `invalid_argument` if the cluster does not exist. @role viewer for stacks */
+/** Returns what is wrong now, the most severe first. Throws `invalid_argument` if the cluster does not exist. @role viewer for stacks */
 export async function listProblems(context: OpContext): Promise<ClusterProblem[]> {
   const facts = await readFacts(context);
   if (facts.all.length === 0) await checkExists(context);

@@ -32,7 +32,8 @@ export interface UsageQuery {
 }
 
 /**
- * The usage of services, nodes or instances, the busiest first; empty if the signal fires. Throws `invalid_argument` and `api_denied`.
+ * Returns the usage of services, nodes or instances, the busiest first; empty if the signal fires. Throws `invalid_argument` and
+ * `api_denied`.
  * @role viewer for stacks
  */
 export async function* listUsage(context: AgentsContext, query: UsageQuery): AsyncGenerator<UnansweredEvent, Row[]> {
@@ -55,7 +56,7 @@ export interface UsageHistory {
 }
 
 /**
- * The usage of all instances of a service together in the last hour. Throws `not_found`, `invalid_record` and `api_denied`.
+ * Returns the usage of all instances of a service together in the last hour. Throws `not_found`, `invalid_record` and `api_denied`.
  * @role viewer for stacks
  */
 export async function usageHistory(context: AgentsContext, input: { service: string }): Promise<UsageHistory> {

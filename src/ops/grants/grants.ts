@@ -47,7 +47,7 @@ async function listedGrant(records: GrantRecords, found: Found): Promise<ListedG
   return { ...grant, ...(gap ? { state: 'outdated', lacks: gap.lacks } : { state: 'covers' }), ...common };
 }
 
-/** All grants, by service. Throws `invalid_argument` if the cluster does not exist. @role viewer for stacks */
+/** Returns all grants, by service. Throws `invalid_argument` if the cluster does not exist. @role viewer for stacks */
 export async function listGrants(context: OpContext): Promise<ListedGrant[]> {
   const records = new GrantRecords(context);
   const found = await records.stored('grant');
@@ -81,7 +81,8 @@ async function findGrant(context: OpContext, service: string): Promise<Found> {
 }
 
 /**
- * The grant that `revokeGrant` would delete, with the instances that then stop. Throws `not_found`, and `store_denied` for a deployer.
+ * Returns the grant that `revokeGrant` would delete, with the instances that then stop. Throws `not_found`, and `store_denied` for a
+ * deployer.
  * @role viewer
  */
 export async function readForRevocation(context: OpContext, { service }: { service: string }): Promise<ListedGrant> {

@@ -16,7 +16,8 @@ export interface LoginName {
 }
 
 /**
- * Throws `invalid_argument` if the registry refuses the login. `unchecked`: why the controller could not try it.
+ * Saves a login for a registry. Throws `invalid_argument` if the registry refuses the login. `unchecked`: why the controller could not try
+ * it.
  * @role deployer for stacks, changes, secret
  */
 export async function loginRegistry(
@@ -31,7 +32,7 @@ export async function loginRegistry(
   return { ...name, ...stored };
 }
 
-/** Throws `not_found`. Running instances continue. @role deployer for stacks, changes */
+/** Deletes a login for a registry. Throws `not_found`. Running instances continue. @role deployer for stacks, changes */
 export async function logoutRegistry(context: SecretsContext, name: LoginName): Promise<LoginName> {
   const id = idOf(name);
   if (!(await readOne(context, 'secret', [id.scope, id.name])))
@@ -40,7 +41,7 @@ export async function logoutRegistry(context: SecretsContext, name: LoginName): 
   return name;
 }
 
-/** Those for all services first, then by stack. @role viewer for stacks */
+/** Lists the logins for registries: those for all services first, then by stack. @role viewer for stacks */
 export async function listLogins(context: OpContext): Promise<(LoginName & { updated_at: string; updated_by: string })[]> {
   await checkExists(context);
   return (await listKind(context, 'secret')).flatMap((found) => {

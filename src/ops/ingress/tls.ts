@@ -4,7 +4,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { checkExists, listKind } from '#ops/store/read.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 
-/** Each host with HTTPS on each ingress node. @role viewer for stacks */
+/** Returns each host with HTTPS on each ingress node. @role viewer for stacks */
 export async function listHostCertificates(context: OpContext): Promise<HostCertificate[]> {
   const lists = await Promise.all((['ingress', 'tls-report', 'node', 'liveness'] as const).map((kind) => listKind(context, kind)));
   const rows = hostCertificates(lists.flat(), context.clock.now());
@@ -12,7 +12,7 @@ export async function listHostCertificates(context: OpContext): Promise<HostCert
   return rows;
 }
 
-/** The root that clients of routes with `tls: internal` must trust. Throws as `Secrets`. @role viewer for stacks */
+/** Returns the root that clients of routes with `tls: internal` must trust. Throws as `Secrets`. @role viewer for stacks */
 export async function readInternalRoot(context: SecretsContext): Promise<{ root_pem: string }> {
   await checkExists(context);
   return { root_pem: await withSecrets(context, (secrets) => secrets.internalRoot()) };

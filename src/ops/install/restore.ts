@@ -8,7 +8,7 @@ import { type Changed, changeRecord, readValid } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
 import { entryOf, listKind } from '#ops/store/read.ts';
 
-/** The records to compare with the nodes. `restore`: absent unless a restore waits for its confirmation. @role viewer */
+/** Returns the records to compare with the nodes. `restore`: absent unless a restore waits for its confirmation. @role viewer */
 export async function readRestore(context: OpContext): Promise<Restored & { restore?: Restore }> {
   const all = async <K extends Kind>(kind: K): Promise<RecordByKind[K][]> =>
     (await listKind(context, kind)).flatMap((found) => (entryOf(found)?.record as RecordByKind[K] | undefined) ?? []);

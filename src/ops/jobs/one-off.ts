@@ -58,8 +58,9 @@ const quietMs = 5000;
 const connectAgainMs = { step: 100, most: 1000 };
 
 /**
- * Returns the exit code of `converse`; without it yields the output, and returns the ended run. Undefined if the signal fired or the run was
- * deleted. Throws `not_found`, `invalid_*`, `conflict`, `NotAttached`, and `GrantNeeded` if the service has access to its machine.
+ * Runs a command once, as a job with the settings of a service. Returns the exit code of `converse`; without it yields the output, and
+ * returns the ended run. Undefined if the signal fired or the run was deleted. Throws `not_found`, `invalid_*`, `conflict`, `NotAttached`,
+ * and `GrantNeeded` if the service has access to its machine.
  * @role deployer for stacks, changes, secret
  */
 export async function* runOnce<Channel>(

@@ -219,7 +219,7 @@ export async function cancelMove(context: OpContext, { name }: { name: string })
   });
 }
 
-/** The moves that are under way, and those of the last day; the newest first. @role viewer for stacks */
+/** Returns the moves that are under way, and those of the last day; the newest first. @role viewer for stacks */
 export async function listMoves(context: OpContext): Promise<MoveView[]> {
   const prefixes = movePrefixes(context);
   const lists = await Promise.all(prefixes.map((prefix) => context.store.list(prefix)));

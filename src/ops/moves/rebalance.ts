@@ -33,7 +33,10 @@ export interface RebalanceSteps extends RebalancePlan {
   under_way: boolean;
 }
 
-/** The steps that `startRebalance` would write. Throws `not_found`, `invalid_argument`, and `conflict` during a mass loss. @role viewer */
+/**
+ * Returns the steps that `startRebalance` would write. Throws `not_found`, `invalid_argument`, and `conflict` during a mass loss.
+ * @role viewer
+ */
 export async function previewRebalance(context: OpContext, input: RebalanceInput): Promise<RebalanceSteps> {
   return (await prepare(context, input)).result;
 }

@@ -51,7 +51,8 @@ export interface RestoreRevisionInput extends Omit<RestoreInput, 'as' | 'snapsho
 }
 
 /**
- * If the same restore is under way, changes nothing. Throws `not_found`, `invalid_argument`, and `unsupported` with what to do.
+ * Starts the restore of a backup. If the same restore is under way, changes nothing. Throws `not_found`, `invalid_argument`, and
+ * `unsupported` with what to do.
  * @role operator, changes
  */
 export async function restoreBackup(context: OpContext, input: RestoreInput): Promise<RestoreStarted> {

@@ -21,7 +21,7 @@ export interface StackCall {
 }
 
 /**
- * The calls from and to a stack that nodes have reported, or that a service declares as an upstream or a dependency.
+ * Returns the calls from and to a stack that nodes have reported, or that a service declares as an upstream or a dependency.
  * @role viewer for stacks
  */
 export async function listCalls(context: OpContext, { stack }: { stack: string }): Promise<StackCall[]> {

@@ -25,7 +25,8 @@ export interface AddedDevice {
 }
 
 /**
- * Throws `unsupported` without a mesh, `invalid_argument`, `already_exists`, and `not_found` if no controller runs on a node.
+ * Adds a device to the WireGuard mesh. Throws `unsupported` without a mesh, `invalid_argument`, `already_exists`, and `not_found` if no
+ * controller runs on a node.
  * @role operator, changes
  */
 export async function addDevice(context: OpContext, { name, publicKey }: { name: string; publicKey: string }): Promise<AddedDevice> {
@@ -56,7 +57,7 @@ export async function addDevice(context: OpContext, { name, publicKey }: { name:
   });
 }
 
-/** Throws `not_found`. @role operator, changes */
+/** Deletes a device from the WireGuard mesh. Throws `not_found`. @role operator, changes */
 export async function deleteDevice(context: OpContext, { name }: { name: string }): Promise<{ name: string; address: string }> {
   return retryOnConflict(async () => {
     const found = peersIn(await listKind(context, 'peer')).valid.find(({ record }) => record.type === 'device' && record.name === name);

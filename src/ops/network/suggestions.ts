@@ -18,7 +18,10 @@ export interface SuggestedPolicies {
   warnings: string[];
 }
 
-/** The policies that would allow the calls of the last day. Throws `not_found` without a valid meta record. @role viewer for stacks */
+/**
+ * Returns the policies that would allow the calls of the last day. Throws `not_found` without a valid meta record.
+ * @role viewer for stacks
+ */
 export async function suggestMissingPolicies(context: OpContext): Promise<SuggestedPolicies> {
   const found = await readSuggestions(context, await readMeta(context));
   const policies = found.policies.map(({ policy, nodes }) => ({ record: { kind: documentKind('policy'), ...policy }, nodes: [...nodes] }));

@@ -30,7 +30,8 @@ export interface TunnelInput {
 }
 
 /**
- * Throws `not_found`, and `invalid_argument` for an invalid port, for several instances, or if the service lacks a port that is needed.
+ * Returns the destination of a tunnel. Throws `not_found`, and `invalid_argument` for an invalid port, for several instances, or if the
+ * service lacks a port that is needed.
  * @role viewer for stacks
  */
 export async function findTunnelDestination(context: OpContext, { ports, subject }: TunnelInput): Promise<TunnelDestination> {

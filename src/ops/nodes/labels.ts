@@ -11,7 +11,10 @@ export interface LabelInput {
   remove: readonly string[];
 }
 
-/** Keeps all other labels. Throws `invalid_argument`, `not_found` and `invalid_record`. @role operator, changes */
+/**
+ * Sets or removes labels of a node. Keeps all other labels. Throws `invalid_argument`, `not_found` and `invalid_record`.
+ * @role operator, changes
+ */
 export async function labelNode(context: OpContext, { node, remove, set }: LabelInput): Promise<Changed> {
   const both = remove.find((name) => Object.hasOwn(set, name));
   if (both !== undefined) throw new PhotonError('invalid_argument', `the label ${both} is both set and removed`);

@@ -15,8 +15,8 @@ import { entryOf, listKind, printable } from '#ops/store/read.ts';
 import { idOf } from '#ops/store/kinds.ts';
 
 /**
- * The documents of the machines that can still join: undecided ones, and approved ones that have not joined yet. `match`: only machines
- * whose id, host name, address or key begins with it.
+ * Returns the documents of the machines that can still join: undecided ones, and approved ones that have not joined yet. `match`: only
+ * machines whose id, host name, address or key begins with it.
  * @role viewer
  */
 export async function listPendingMachines(

@@ -82,7 +82,7 @@ async function write(context: SecretsContext, { contents, manifests }: Records, 
   );
 }
 
-/** What `applyDocuments` would change, and the controller's next actions. Writes nothing. @role viewer for stacks */
+/** Returns what `applyDocuments` would change, and the controller's next actions. Writes nothing. @role viewer for stacks */
 export async function diffDocuments(context: SecretsContext, { sources, ...given }: Documents): Promise<Preview> {
   const consent: GrantOptions = { ...given, hasDocuments: true };
   const { contents, manifests } = await readDocuments(context, sources);

@@ -43,7 +43,7 @@ export function listed(found: Found): ListedRecord {
   };
 }
 
-/** The selected records, possibly none. Throws `invalid_argument` for an unknown kind or a malformed id. @role viewer for stacks */
+/** Returns the selected records, possibly none. Throws `invalid_argument` for an unknown kind or a malformed id. @role viewer for stacks */
 export async function listRecords(context: OpContext, { kind: name, ids = [] }: Selection): Promise<ListedRecord[]> {
   const kind = kindOf(name);
   const selected = ids.length === 0 ? [[]] : ids.map((id) => parseIds(kind, id));
@@ -64,8 +64,8 @@ export interface Listing {
 }
 
 /**
- * As `listRecords`, for what a person typed: the last part of an id is enough. Throws `not_found` if an id matches no record, and
- * `invalid_argument` if the cluster does not exist.
+ * Returns records as `listRecords` does, for what a person typed: the last part of an id is enough. Throws `not_found` if an id matches no
+ * record, and `invalid_argument` if the cluster does not exist.
  * @role viewer for stacks
  */
 export async function getRecords(context: OpContext, { kind: name, ids = [] }: Selection): Promise<Listing> {

@@ -19,7 +19,7 @@ async function liveControllers(context: OpContext): Promise<Controller[]> {
   return (await listKind(context, 'controller')).flatMap((found) => (entryOf(found)?.record as Controller | undefined) ?? []);
 }
 
-/** The shares of a new key, which has no effect until `rotateKey` gets them. Throws as `rotateKey`. @role operator, secret */
+/** Returns the shares of a new key, which has no effect until `rotateKey` gets them. Throws as `rotateKey`. @role operator, secret */
 export async function splitNewKey(context: KeysContext, input: Pick<KeyRequest, 'is_lost'>): Promise<{ key_id: string; shares: string[] }> {
   const { key_id: id = '', shares = [] } = await context.askAboutKey({ ...input, action: 'split' });
   return { key_id: id, shares };

@@ -93,7 +93,7 @@ async function readUses(context: OpContext): Promise<(id: SecretId, version?: st
   };
 }
 
-/** The secrets that services can use; with `stack`, only its own. Needs no controller. @role viewer for stacks */
+/** Returns the secrets that services can use; with `stack`, only its own. Needs no controller. @role viewer for stacks */
 export async function listSecrets(context: OpContext, { stack: only }: Pick<SecretName, 'stack'>): Promise<ListedSecret[]> {
   await checkExists(context);
   const [found, servicesOf] = await Promise.all([listKind(context, 'secret'), readUses(context)]);
@@ -106,7 +106,7 @@ export async function listSecrets(context: OpContext, { stack: only }: Pick<Secr
   });
 }
 
-/** The kept versions, the current one first. Needs no controller. Throws `not_found`. @role viewer for stacks */
+/** Returns the kept versions of a secret, the current one first. Needs no controller. Throws `not_found`. @role viewer for stacks */
 export async function secretHistory(context: OpContext, input: SecretName): Promise<ListedVersion[]> {
   const id = parseSecretId(input);
   if (!(await readOne(context, 'secret', [id.scope, id.name])))
@@ -115,7 +115,7 @@ export async function secretHistory(context: OpContext, input: SecretName): Prom
   return record.versions.map((one) => ({ ...one, services: servicesOf(id, one.version) }));
 }
 
-/** A value, by default the current one. The read is audited. @role deployer for stacks, secret */
+/** Returns a value of a secret, by default the current one. The read is audited. @role deployer for stacks, secret */
 export async function showSecret(
   context: SecretsContext,
   input: SecretName & { version?: string | undefined },
@@ -126,7 +126,7 @@ export async function showSecret(
 }
 
 /**
- * Deletes all versions, with a note for each service that loses a rollback. Throws `conflict` if the secret is in use.
+ * Deletes all versions of a secret, with a note for each service that loses a rollback. Throws `conflict` if the secret is in use.
  * @role deployer for stacks, changes
  */
 export async function deleteSecret(context: SecretsContext, input: SecretName): Promise<Written[]> {
@@ -139,7 +139,7 @@ export async function deleteSecret(context: SecretsContext, input: SecretName): 
   return [{ ...recordOfSecret(context, id), action: 'deleted', ...(notes.length > 0 && { notes }) }];
 }
 
-/** The key to which the values of manifests are encrypted. @role viewer for stacks */
+/** Returns the key to which the values of manifests are encrypted. @role viewer for stacks */
 export async function readPublicKey(context: SecretsContext): Promise<{ public_key: string }> {
   return { public_key: await withSecrets(context, (secrets) => secrets.publicKey()) };
 }

@@ -28,7 +28,7 @@ export interface StackPart {
   services?: readonly string[];
 }
 
-/** The records of these services and jobs. @role viewer for stacks */
+/** Returns the records of these services and jobs. @role viewer for stacks */
 export async function* selectServices(context: OpContext, { services = [], stack }: StackPart): AsyncGenerator<MessageEvent, Service[]> {
   const all = (yield* findStack(context, stack)).services.flatMap((one) => (entryOf(one)?.record as Service | undefined) ?? []);
   const named = services.flatMap((name) => {
@@ -41,7 +41,7 @@ export async function* selectServices(context: OpContext, { services = [], stack
   return services.length === 0 ? all.filter((one) => !isOneOff(one)) : [...new Set(named)];
 }
 
-/** The variables of these services and jobs. Throws as `revealVariables`. @role deployer for stacks, secret */
+/** Returns the variables of these services and jobs. Throws as `revealVariables`. @role deployer for stacks, secret */
 export async function* stackVariables(
   context: SecretsContext,
   part: StackPart,
@@ -74,7 +74,7 @@ async function inOrder<T, R>(items: readonly T[], change: (item: T) => Promise<R
   return results;
 }
 
-/** Ends the instances. The services keep their `replicas` and their data. @role deployer for stacks, changes */
+/** Stops the instances of a stack. The services keep their `replicas` and their data. @role deployer for stacks, changes */
 export async function* stopStack(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Changed[]> {
   const services = yield* selectPermanent(context, part);
   return await inOrder(services, ({ name }) => changeRecord(context, 'service', [name], (service) => ({ ...service, stopped: true })));
@@ -89,7 +89,7 @@ async function* selectToStart(context: OpContext, part: StackPart): AsyncGenerat
   return part.services?.length ? withStoppedDependencies(named, yield* selectPermanent(context, { stack: part.stack })) : named;
 }
 
-/** Ends a stop, also that of their dependencies. Throws `GrantNeeded`. @role deployer for stacks, changes */
+/** Starts stopped services of a stack, and their dependencies. Throws `GrantNeeded`. @role deployer for stacks, changes */
 export async function* startStack(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Changed[]> {
   const services = yield* selectToStart(context, part);
   for (const service of services) await checkGranted(context, service);

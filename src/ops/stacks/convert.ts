@@ -71,7 +71,8 @@ function volumesByImage(bundle: ComposeBundle, images: readonly string[], runnin
 }
 
 /**
- * Returns documents for `applyDocuments`. Needs no cluster, so the context may be empty. Throws as `convertRecords`.
+ * Converts a compose file. Returns documents for `applyDocuments`. Needs no cluster, so the context may be empty. Throws as
+ * `convertRecords`.
  * @role viewer for stacks
  */
 export async function* convertBundle(

@@ -21,7 +21,8 @@ export interface KeptVolume extends Pick<Volume, 'node_id' | 'sources'> {
 }
 
 /**
- * Returns the deleted records, then the data that stays. Throws `not_found`, and without `force` an `invalid_argument` that lists the services.
+ * Deletes a stack, and keeps its data. Returns the deleted records, then the data that stays. Throws `not_found`, and without `force` an
+ * `invalid_argument` that lists the services.
  * @role deployer for stacks, changes
  */
 export async function* deleteStack(

@@ -136,7 +136,7 @@ async function* planStack(
 }
 
 /**
- * What `deployStack` would change, and the controller's next actions. Writes nothing, and throws as `deployStack`.
+ * Returns what `deployStack` would change, and the controller's next actions. Writes nothing, and throws as `deployStack`.
  * @role viewer for stacks
  */
 export async function* diffStack(context: StackContext, input: DeployInput): AsyncGenerator<StackEvent, Preview & { warnings: string[] }> {
@@ -148,10 +148,10 @@ export async function* diffStack(context: StackContext, input: DeployInput): Asy
 }
 
 /**
- * Returns the written records, the current run of each job, and the deleted records; stops after a step in which one has an `error`.
- * Throws `invalid_record` after the findings if a key is refused, `invalid_argument` if a record belongs to another stack or to none,
- * `GrantNeeded`, and as `findExisting`, `protectValues`, `planPulls`, `refuseRenames`, `refuseSecondWriters` and `checkLeftData`. For a
- * bundle with built images, it needs an `ImagesContext`, and throws as `sendBuiltImages`.
+ * Deploys a compose file as a stack. Returns the written records, the current run of each job, and the deleted records; stops after a step
+ * in which one has an `error`. Throws `invalid_record` after the findings if a key is refused, `invalid_argument` if a record belongs to
+ * another stack or to none, `GrantNeeded`, and as `findExisting`, `protectValues`, `planPulls`, `refuseRenames`, `refuseSecondWriters` and
+ * `checkLeftData`. For a bundle with built images, it needs an `ImagesContext`, and throws as `sendBuiltImages`.
  * @role deployer for stacks, changes
  */
 export async function* deployStack(

@@ -15,7 +15,7 @@ export interface StackSummary {
   state: 'ready' | 'stopped' | 'waiting' | 'failed';
 }
 
-/** All stacks that have a service. Throws `invalid_argument` if the cluster does not exist. @role viewer for stacks */
+/** Returns all stacks that have a service. Throws `invalid_argument` if the cluster does not exist. @role viewer for stacks */
 export async function listStacks(context: OpContext): Promise<StackSummary[]> {
   const stacks = await servicesByStack(context);
   const states = new Map((await readStates(context, [...stacks.values()].flat())).map((one) => [one.service, one]));
@@ -30,7 +30,7 @@ function worstOf(states: readonly ServiceState[]): StackSummary['state'] {
   return (['failed', 'waiting', 'stopped'] as const).find((state) => states.some((one) => one.state === state)) ?? 'ready';
 }
 
-/** The services of a stack, and what they wait for. Throws `not_found`. @role viewer for stacks */
+/** Returns the services of a stack, and what they wait for. Throws `not_found`. @role viewer for stacks */
 export async function* stackStatus(context: OpContext, { stack }: { stack: string }): AsyncGenerator<MessageEvent, ServiceState[]> {
   return await readStates(context, (yield* findStack(context, stack)).services);
 }
@@ -41,7 +41,7 @@ export interface ServiceSummary extends ServiceState {
   is_job?: true;
 }
 
-/** The state of all valid services and jobs, or of those with this stack or name. @role viewer for stacks */
+/** Returns the state of all valid services and jobs, or of those with this stack or name. @role viewer for stacks */
 export async function listServices(context: OpContext, only: { stack?: string; service?: string }): Promise<ServiceSummary[]> {
   const records = new Map<string, Service>();
   const found = (await listKind(context, 'service')).filter((one) => {

@@ -6,8 +6,8 @@ import { servicesNamed } from '#plan/stacks/short-names.ts';
 import { entryOf, idsOfFound, listKind, readOne } from './read.ts';
 
 /**
- * `shop-db` for `db`; the name itself if a service has it, even an invalid one, or no stack. `orNode`: a node's id has precedence too.
- * Throws `invalid_argument` if several stacks have the name.
+ * Returns the full name of a service: `shop-db` for `db`; the name itself if a service has it, even an invalid one, or no stack. `orNode`:
+ * a node's id has precedence too. Throws `invalid_argument` if several stacks have the name.
  * @role viewer for stacks
  */
 export async function completeName(context: OpContext, { name, orNode }: { name: string; orNode?: boolean }): Promise<string> {

@@ -34,8 +34,8 @@ export interface DeletedVolume {
 }
 
 /**
- * Throws `not_found`; `unsupported` with the reason if it refuses, and then nothing is deleted; `conflict` if a container uses the volume
- * or a record has changed meanwhile; and the errors of `Agents`.
+ * Deletes the data of a volume. Throws `not_found`; `unsupported` with the reason if it refuses, and then nothing is deleted; `conflict` if
+ * a container uses the volume or a record has changed meanwhile; and the errors of `Agents`.
  * @role operator for stacks, changes
  */
 export async function deleteVolume(context: AgentsContext, input: DeleteVolumeInput): Promise<DeletedVolume[]> {

@@ -23,12 +23,12 @@ export interface Volumes {
 /** An agent needs three seconds if it measures a size. */
 const answerMs = 8000;
 
-/** The volumes of all nodes, sorted by name and node. Throws `api_denied`. @role viewer for stacks */
+/** Returns the volumes of all nodes, sorted by name and node. Throws `api_denied`. @role viewer for stacks */
 export function listVolumes(context: AgentsContext): AsyncGenerator<VolumeEvent, VolumeRow[]> {
   return selectVolumes(context, ({ rows }) => rows);
 }
 
-/** The volume on each node that has it. Throws as `rowsNamed`, and `api_denied`. @role viewer for stacks */
+/** Returns the volume on each node that has it. Throws as `rowsNamed`, and `api_denied`. @role viewer for stacks */
 export function showVolume(context: AgentsContext, { name }: { name: string }): AsyncGenerator<VolumeEvent, VolumeRow[]> {
   return selectVolumes(context, (found) => rowsNamed(found, name));
 }

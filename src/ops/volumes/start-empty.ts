@@ -26,8 +26,8 @@ export interface StartedEmpty {
 }
 
 /**
- * `slots`: `SERVICE`, `SERVICE/SLOT`, or a path that `install --restore` has listed. Throws `invalid_argument` unless that path, or the data
- * of exactly one of these slots, is missing.
+ * Lets a slot start without its missing data. `slots`: `SERVICE`, `SERVICE/SLOT`, or a path that `install --restore` has listed. Throws
+ * `invalid_argument` unless that path, or the data of exactly one of these slots, is missing.
  * @role operator, changes
  */
 export async function startEmpty(context: OpContext, { slots }: { slots: string }): Promise<StartedEmpty> {

@@ -114,11 +114,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     noteBackup: (status) => presence.noteBackup(status),
     close: async () => {
       for (const task of tasks) task.cancel();
-      for (const part of [keyring, etcdTlsCheck, presence]) await part.close();
-      people.close();
-      await listener.close();
-      repositories.close();
-      await relay.close();
+      for (const part of [keyring, etcdTlsCheck, presence, people, listener, repositories, relay]) await part.close();
       await machines.idle();
       await signing.close();
       await refusals.flush();

@@ -71,8 +71,8 @@ export class SnapshotMaker {
   #taken: readonly number[] = [];
   /** Results of the last `#portsInUse`, by key and address. */
   #freePorts: ReadonlyMap<string, boolean> = new Map();
-  /** Of this machine, as of the last full pass. */
-  #addresses: readonly string[] = [];
+  /** Of this machine. Each full pass forgets them. */
+  #addresses: readonly string[] | undefined;
   #isShuttingDown = false;
   #caddyPendingSinceMs: number | undefined;
   #caddyBehindSinceMs: number | undefined;
@@ -88,7 +88,7 @@ export class SnapshotMaker {
   async make(request: SnapshotRequest): Promise<{ snapshot: NodeSnapshot }> {
     const { reading, storeOutage, executor, probes, full, dependencies, isShuttingDown } = request;
     this.#isShuttingDown = isShuttingDown;
-    if (full) this.#addresses = machineAddresses();
+    if (full) this.#addresses = undefined;
     const { interfaces, config, secretCache, secretFiles, users } = this.#context;
     const { clock } = interfaces;
     const busy = new Set(executor.busy());
@@ -118,7 +118,7 @@ export class SnapshotMaker {
       isShuttingDown,
       dependencies,
       policy: interfaces.policy.rules(),
-      ownPorts: ownPortsOf(config, interfaces, reading.desired.table, this.#addresses),
+      ownPorts: ownPortsOf(config, interfaces, reading.desired.table, () => (this.#addresses ??= machineAddresses())),
       assignments: reading.desired.assignments,
       broken: new Set(reading.desired.broken),
       leaving: reading.desired.leaving,

@@ -8,23 +8,24 @@ import type { AgentConfig } from '#agent/config/config.ts';
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import { namesPortRange } from '#agent/network/firewall/names-ports.ts';
 import { wireguardPort } from '#model/network/wireguard.ts';
+import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 
 /** The default: the agent does not know the settings of a controller. */
 const controllerHealth = `:${installPorts.controllerHealth}`;
-const namesPorts = Array.from({ length: namesPortRange.count }, (_, at) => [namesPortRange.first + at, 'the sidecar'] as const);
+const isNamesPort = (port: number): boolean => port >= namesPortRange.first && port < namesPortRange.first + namesPortRange.count;
 
 /** Lists the addresses of this machine. With many containers that takes milliseconds, and waits while the kernel changes an interface. */
 export function machineAddresses(): string[] {
   return Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
 }
 
-/** `table`: the routes of this node, if it serves any. `own`: the addresses of this machine. */
+/** `table`: the routes of this node, if it serves any. `own` returns the addresses of this machine. */
 export function ownPortsOf(
   { agent_api: api, caddy, cluster, health, mesh }: AgentConfig,
   { controllers, storeEndpoints, wireguard }: Pick<AgentInterfaces, 'controllers' | 'storeEndpoints' | 'wireguard'>,
   table: IngressTable | undefined,
-  own: readonly string[],
-): Map<number, string> {
+  own: () => readonly string[],
+): NonNullable<NodeSnapshot['ownPorts']> {
   const isHere = (url: string): boolean => mayLeadTo(own, url);
   const apis = (controllers?.apis() ?? []).filter(isHere);
   const members = storeEndpoints?.() ?? cluster.endpoints;
@@ -38,11 +39,13 @@ export function ownPortsOf(
   };
   const portsIn = (address: string): number[] => /:(\d+)\/?$/.exec(address)?.slice(1).map(Number) ?? [];
   const named = Object.entries(addresses).flatMap(([name, all]) => all.flatMap(portsIn).map((port) => [port, name] as const));
-  return new Map([...namesPorts, ...named]);
+  const owners = new Map(named);
+  const get = (port: number): string | undefined => owners.get(port) ?? (isNamesPort(port) ? 'the sidecar' : undefined);
+  return { get, has: (port) => get(port) !== undefined };
 }
 
 /** A host name may lead to any machine. */
-function mayLeadTo(own: readonly string[], url: string): boolean {
+function mayLeadTo(own: () => readonly string[], url: string): boolean {
   const host = URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? '';
-  return isIP(host) === 0 || host.startsWith('127.') || own.includes(host);
+  return isIP(host) === 0 || host.startsWith('127.') || own().includes(host);
 }

@@ -94,11 +94,8 @@ export interface ParsedKey {
   ids: Record<string, string>;
 }
 
-const kindsBySize = new Map<number, Kind[]>();
-for (const kind of Object.keys(kinds) as Kind[]) {
-  const size = segmentsOf[kind].length;
-  kindsBySize.set(size, [...(kindsBySize.get(size) ?? []), kind]);
-}
+/** By the first segment of their keys, which is never an id. */
+const kindsByTop = Map.groupBy(Object.keys(kinds) as Kind[], (kind) => segmentsOf[kind][0]);
 
 /** Kind and ids of a key, or undefined if it is not the key of a record of this cluster. */
 export function parseKey(clusterId: string, key: string): ParsedKey | undefined {
@@ -106,8 +103,8 @@ export function parseKey(clusterId: string, key: string): ParsedKey | undefined 
   const prefix = `${above}/${clusterId}/`;
   if (above === undefined || !key.startsWith(prefix)) return undefined;
   const found = key.slice(prefix.length).split('/');
-  for (const kind of kindsBySize.get(found.length) ?? []) {
-    if (rootOf(kind) !== above) continue;
+  for (const kind of kindsByTop.get(found[0]) ?? []) {
+    if (segmentsOf[kind].length !== found.length || rootOf(kind) !== above) continue;
     const ids = match(segmentsOf[kind], found);
     if (ids) return { kind, ids };
   }

@@ -330,7 +330,7 @@ export interface NodeSnapshot {
   /** What the agent's configuration allows. */
   policy: NodePolicy;
   /** Ports of the cluster's programs on this machine, with their names. No app gets them, also while these programs are stopped. */
-  ownPorts?: ReadonlyMap<number, string>;
+  ownPorts?: Pick<ReadonlyMap<number, string>, 'get' | 'has'>;
   /** Those of `newPortsOf` at which another program listens. Checked only if the agent uses the packet filter. */
   portsInUse?: readonly NewPort[];
   /** The copies of volumes on which no app starts. */

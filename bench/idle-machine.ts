@@ -1,4 +1,4 @@
-// The cost of one idle machine with 20 containers: a whole cluster with its ingress, and Swarm on a second machine at the same time.
+// The cost of one machine with 20 containers, idle and at work: a whole cluster with its ingress, and Swarm on a second machine.
 // Counts our programs, Caddy, dockerd and containerd. The containers and their shims are the same on both machines.
 import { readFileSync, readlinkSync } from 'node:fs';
 import { basename } from 'node:path';
@@ -17,6 +17,7 @@ import { allowSwarm } from '#bench/harness/swarm.ts';
 
 const services = Array.from({ length: 10 }, (_, at) => `app-${at}`);
 const replicas = 2;
+const containers = services.length * replicas;
 // By then the garbage of the start has been collected.
 const settleMs = 60_000;
 const measuredS = 60;
@@ -36,12 +37,8 @@ export async function idleMachine(): Promise<Figure[]> {
   try {
     await Promise.all([startOurs(cluster), startSwarm(cluster.machine(2))]);
     await sleep(settleMs);
-    const [ours, swarm] = await Promise.all([costsOf(cluster.first), costsOf(cluster.machine(2))]);
-    const rows = [...ours, ...swarm.map((one) => ({ ...one, program: `${one.program} of Swarm` }))];
-    printTable('idle programs', [
-      ['program', 'ms a second', 'own MiB', 'MiB of files'],
-      ...rows.map(({ program, cpuMs, ownMiB, fileMiB }) => [program, ...[cpuMs, ownMiB, fileMiB].map((value) => String(round(value)))]),
-    ]);
+    const [ours, swarm] = await Promise.all([costsOf(cluster.first, measuredS), costsOf(cluster.machine(2), measuredS)]);
+    printCosts('idle programs', ours, swarm);
     const both = (total: (costs: Cost[]) => number) => ({ value: total(ours), peer: 'Swarm', peerValue: total(swarm) });
     return [
       { name: 'CPU of an idle machine', unit: 'ms/s', ...both(cpuOf), compared: 'ratio' },
@@ -52,8 +49,66 @@ export async function idleMachine(): Promise<Figure[]> {
   }
 }
 
-async function startOurs({ admin, first }: InstalledCluster): Promise<void> {
-  const records = services.map((name) => ({
+/** Measures the start of 20 replicas, the ten seconds that begin ten seconds later, and an update. The machines take turns. */
+export async function replicasOnMachine(): Promise<Figure[]> {
+  const cluster = await installCluster({ name: 'bench-replicas', machines: [{ roles: 'ingress' }, { joins: false }] });
+  try {
+    const peer = cluster.machine(2);
+    await allowSwarm(peer);
+    await peer.must(`docker swarm init --advertise-addr ${peer.ip}`);
+    const apply = (version: number) => {
+      const run = { driver: 'docker', image: busyboxImage, env: { VERSION: String(version) }, stop_timeout_s: 0 };
+      const update = { order: 'start-first', max_surge: 5, max_unavailable: 0 };
+      return cluster.admin.apply([{ ...serviceOf('web'), replicas: containers, run, update }], '--wait');
+    };
+    const ours = await deploy(
+      cluster.first,
+      () => apply(1),
+      () => apply(2),
+    );
+    const settings = '--stop-grace-period 0s --update-order start-first --update-parallelism 5 --update-monitor 1ms';
+    const swarm = await deploy(
+      peer,
+      () => peer.must(`docker service create -d --no-resolve-image --name web --replicas ${containers} ${settings} ${busyboxImage}`),
+      () => peer.must('docker service update -d --no-resolve-image --env-add VERSION=2 web'),
+    );
+    printCosts('programs ten seconds after the start', ours.costs, swarm.costs);
+    const both = (of: (side: typeof ours) => number) =>
+      ({ value: of(ours), peer: 'Swarm', peerValue: of(swarm), compared: 'ratio' }) as const;
+    return [
+      { name: `start of ${containers} replicas`, unit: 's', ...both(({ startS }) => startS), target: { at_most: 1 } },
+      { name: 'CPU ten seconds later', unit: 'ms/s', ...both(({ costs }) => cpuOf(costs)) },
+      { name: 'their update, five at a time', unit: 's', ...both(({ updateS }) => updateS), target: { at_most: 1 } },
+    ];
+  } finally {
+    await cluster.stop();
+  }
+}
+
+/** Times a start until all containers have started, and an update until all previous ones have exited. Each also waits for its command. */
+async function deploy(machine: Machine, start: () => Promise<unknown>, update: () => Promise<unknown>) {
+  const secondsOf = async (command: () => Promise<unknown>, event: string): Promise<number> => {
+    const events = `timeout 300 docker events --since ${Date.now() / 1000} --filter type=container --filter event=${event}`;
+    const begin = performance.now();
+    await Promise.all([command(), machine.must(`bash -c '[ $(head -n ${containers} <(${events} 2>&1) | wc -l) = ${containers} ]'`)]);
+    return (performance.now() - begin) / 1000;
+  };
+  const startS = await secondsOf(start, 'start');
+  await sleep(10_000);
+  const costs = await costsOf(machine, 10);
+  return { startS, costs, updateS: await secondsOf(update, 'die') };
+}
+
+function printCosts(title: string, ours: readonly Cost[], swarm: readonly Cost[]): void {
+  const rows = [...ours, ...swarm.map((one) => ({ ...one, program: `${one.program} of Swarm` }))];
+  printTable(title, [
+    ['program', 'ms a second', 'own MiB', 'MiB of files'],
+    ...rows.map(({ program, cpuMs, ownMiB, fileMiB }) => [program, ...[cpuMs, ownMiB, fileMiB].map((value) => String(round(value)))]),
+  ]);
+}
+
+function serviceOf(name: string) {
+  return {
     name,
     protocol: 'http',
     ports: { http: 8080 },
@@ -61,11 +116,14 @@ async function startOurs({ admin, first }: InstalledCluster): Promise<void> {
     run: { driver: 'docker', image: busyboxImage },
     routes: [{ host: `${name}.test`, path: '/' }],
     health: { path: '/healthz' },
-  }));
+  };
+}
+
+async function startOurs({ admin, first }: InstalledCluster): Promise<void> {
   // The long leases of tests would hide the cost of renewing them.
   await setTimings(admin.ctl, { lease_s: timingsOf(undefined).lease_s });
   await revokeLease(admin, `liveness/${first.name}`);
-  await admin.apply(records, '--wait');
+  await admin.apply(services.map(serviceOf), '--wait');
 }
 
 async function startSwarm(machine: Machine): Promise<void> {
@@ -73,7 +131,7 @@ async function startSwarm(machine: Machine): Promise<void> {
   await machine.must(`docker swarm init --advertise-addr ${machine.ip}`);
   for (const name of services)
     await machine.must(`docker service create -d --no-resolve-image --name ${name} --replicas ${replicas} ${busyboxImage}`);
-  await waitFor("Swarm's containers", async () => Number(await machine.must('docker ps -q | wc -l')) === services.length * replicas);
+  await waitFor("Swarm's containers", async () => Number(await machine.must('docker ps -q | wc -l')) === containers);
 }
 
 /** The name of a program that counts; undefined for other processes, and for those that have ended. */
@@ -87,15 +145,15 @@ function programOf(pid: number): string | undefined {
   }
 }
 
-async function costsOf(machine: Machine): Promise<Cost[]> {
+async function costsOf(machine: Machine, seconds: number): Promise<Cost[]> {
   const found = cgroupPids(basename(machine.dir)).flatMap((pid) => {
     const program = programOf(pid);
     return program === undefined ? [] : [{ pid, program, beforeMs: spentMs(pid) }];
   });
-  await sleep(measuredS * 1000);
+  await sleep(seconds * 1000);
   return found.map(({ pid, program, beforeMs }) => ({
     program,
-    cpuMs: (spentMs(pid) - beforeMs) / measuredS,
+    cpuMs: (spentMs(pid) - beforeMs) / seconds,
     ownMiB: residentMiB(pid, 'RssAnon'),
     fileMiB: residentMiB(pid, 'RssFile'),
     executable: readlinkSync(`/proc/${pid}/exe`),

@@ -6,7 +6,7 @@ import { chainfire } from './chainfire.ts';
 import { convergence } from './convergence.ts';
 import { failover } from './failover.ts';
 import { idle } from './idle.ts';
-import { idleMachine } from './idle-machine.ts';
+import { idleMachine, replicasOnMachine } from './idle-machine.ts';
 import { identity } from './certificates/identity.ts';
 import { install } from './install.ts';
 import { localCalls } from './calls/local.ts';
@@ -34,6 +34,7 @@ const sections: Record<string, () => Promise<Figure[]>> = {
   idle,
   install,
   'idle-machine': idleMachine,
+  replicas: replicasOnMachine,
   convergence: () => convergence(values.trace),
   failover,
   rolling,

@@ -4,7 +4,7 @@ import { createPublicKey, type KeyObject } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { PhotonError } from '#model/core/errors.ts';
 import type { NodePolicy } from '#model/core/generated.ts';
-import type { MissingSignature } from '#model/access/reasons.ts';
+import type { MissingSignature } from '#model/grants/reasons.ts';
 import { checkSignatures } from '#registry/cosign.ts';
 import type { PolicyRefusal } from '#plan/grants/node-policy.ts';
 import { registryHostOf } from '#plan/images/reference.ts';

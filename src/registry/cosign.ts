@@ -2,7 +2,7 @@
 // of earlier versions. Without I/O.
 // Guarantees: any text may be passed. Only signed bytes decide that an image is signed: lists and annotations merely say where to look.
 import { type KeyObject, verify } from 'node:crypto';
-import type { MissingSignature } from '#model/access/reasons.ts';
+import type { MissingSignature } from '#model/grants/reasons.ts';
 import { isDigest, parsedObject } from './protocol.ts';
 
 /** Something unverified that a registry has beside an image. `signature` is in base64. `skipped`: not worth a download. */

@@ -3,7 +3,7 @@
 // details that `reasonOf` made fit into a record.
 import type { ErrorFacts } from '#model/core/errors.ts';
 import type { Condition, ReasonDetails, ServiceInstance } from '#model/core/generated.ts';
-import { accessReasons } from '#model/access/reasons.ts';
+import { accessReasons } from '#model/grants/reasons.ts';
 import { appReasons } from '#model/apps/reasons.ts';
 import { backupReasons } from '#model/backups/reasons.ts';
 import { certificateReasons } from '#model/certificates/reasons.ts';

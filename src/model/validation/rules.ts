@@ -1,5 +1,5 @@
 // Applies the rules that JSON Schema can't express, because they concern several fields of a record. Each subject has its `rules.ts`.
-import { checkGrant } from '#model/access/rules.ts';
+import { checkGrant } from '#model/grants/rules.ts';
 import { calledProtocolOf, hasEveryPort } from '#model/network/ports.ts';
 import { checkHealth, checkManagedOnly, checkUpdate } from '#model/apps/rules.ts';
 import { checkAssignment, checkRun, checkRunSpec } from '#model/apps/run-rules.ts';

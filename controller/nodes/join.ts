@@ -261,7 +261,7 @@ export class Joining {
     const verdict = checkJoin(record.admission, candidate, existing, clock.now());
     if (!verdict.ok) {
       if (request.token !== undefined && verdict.reason.startsWith('token_')) throw new SpentToken('api_denied', verdict.reason);
-      throw refusalOf(verdict.reason, nodeId);
+      throw joinError(verdict.reason, nodeId);
     }
     const place = await this.#place(nodeId, facts);
     const signed = this.#signing.issue(identity, csr.publicKey);
@@ -327,7 +327,7 @@ function nodeWrites(clusterId: string, kv: KeyValue | undefined, node: Node, pla
 }
 
 /** The caller of a valid token gets advice, except that it does not learn that the token is used up. */
-function refusalOf(reason: JoinRefusal, nodeId: string): PhotonError {
+function joinError(reason: JoinRefusal, nodeId: string): PhotonError {
   const again = `photoncloud-ctl node token create --node ${nodeId}`;
   const advice: Partial<Record<JoinRefusal, [message: string, next: string]>> = {
     node_not_named: [`this token is for the node ${nodeId}`, `Leave out --node-id, or set it to ${nodeId}`],

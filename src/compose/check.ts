@@ -2,7 +2,7 @@
 import type { ErrorObject } from 'ajv';
 import type { Service } from '#model/core/generated.ts';
 import { describeProblem } from '#model/core/problem.ts';
-import { problemOf, refusalOf, unknownOf } from '#model/validation/schema-problems.ts';
+import { problemOf, unknownFieldProblem, unknownOf } from '#model/validation/schema-problems.ts';
 import { checkSchema } from '#model/validation/schema.ts';
 import { fieldsOf, itemsOf, type Part, plainOf } from './file/part.ts';
 import type { Report } from './file/findings.ts';
@@ -22,7 +22,7 @@ export function checkModel(model: Part, report: Report): boolean {
   }
   for (const error of worst.values()) {
     const isUnknown = error.keyword === 'additionalProperties';
-    const problem = isUnknown ? refusalOf(unknownOf(error, value, {}), 'the Compose Specification') : problemOf(error, value);
+    const problem = isUnknown ? unknownFieldProblem(unknownOf(error, value, {}), 'the Compose Specification') : problemOf(error, value);
     if (!problem) continue;
     report(
       'refused',

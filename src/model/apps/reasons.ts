@@ -1,9 +1,9 @@
 // Reasons that are about services, their rollouts and their instances.
-import { bytesText } from '#model/core/bytes.ts';
+import { bytesText, cpusText } from '#model/core/bytes.ts';
+import { deleteCommand, editCommand } from '#model/core/commands.ts';
 import { failure } from '#model/core/failures.ts';
-import { because, memoryKeys, nodeLogs } from '#model/core/phrases.ts';
+import { because, cpuKeys, memoryKeys, nodeLogs } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
-import { deleteCommand } from '#model/core/commands.ts';
 
 const rollout = fact({ service: 'text', revision: 'text', previous: 'text?' }, ({ revision, previous }) =>
   previous === undefined ? `revision ${revision}` : `from revision ${previous} to ${revision}`,
@@ -138,6 +138,34 @@ export const appReasons = {
     ({ instance }) => `${instance} is registered for an app that another program starts, but its service has run now`,
     (_, { instance }) => `remove run from the service, or end the registration as an operator: ${deleteCommand(instance)}`,
   ),
+  // Quotas and sizes.
+  /** `resource`: a field of `resources`. */
+  quota_exceeded: row(
+    { stack: 'text', resource: 'text', quota: 'number', desired: 'number' },
+    ({ desired, quota, resource, stack }) => {
+      const [name, text] = resource === 'memory_bytes' ? [' of memory', bytesText] : ['', cpusText];
+      return `the stack ${stack} would need ${text(desired)}${name}, and its quota is ${text(quota)}`;
+    },
+    (_, { stack }) => `lower replicas or resources in the stack; or an operator raises the quota: ${editCommand('quota', stack)}`,
+  ),
+  quota_needs_resources: row(
+    { stack: 'text', resource: 'text', service: 'text?' },
+    ({ resource, service = 'the service', stack }) =>
+      `the stack ${stack} has a quota, so ${service} needs a ${resourceWord(resource)} limit`,
+    (_, { resource }) => `set it: ${resource === 'memory_bytes' ? memoryKeys : cpuKeys}`,
+  ),
+  quota_in_use: row(
+    { stack: 'text', resource: 'text' },
+    ({ resource, stack }) => `instances that still end use the ${resourceWord(resource)} quota of the stack ${stack}`,
+    'wait until they have ended; drain_s and run.stop_timeout_s limit that time',
+  ),
+  /** `scope`: `service` or `stack`. `bytes`: of all these instances together. */
+  size_exceeded: row(
+    { scope: 'text', name: 'text', instances: 'number', bytes: 'number', most: 'number' },
+    ({ bytes, instances, most, name, scope }) =>
+      `the ${scope} ${name} is too large: the files, variables and commands of ${instances} instances would take ${bytesText(bytes)}, and the limit is ${bytesText(most)}`,
+    'run fewer instances, or move large files into the image or a volume',
+  ),
   // Rollouts.
   min_ready: row(
     { after_s: 'number' },
@@ -218,3 +246,7 @@ export const appReasons = {
   rollout_resumed: rollout,
   rollout_complete: rollout,
 } as const;
+
+function resourceWord(resource: string): string {
+  return resource === 'memory_bytes' ? 'memory' : 'CPU';
+}

@@ -3,7 +3,6 @@
 // details that `reasonOf` made fit into a record.
 import type { ErrorFacts } from '#model/core/errors.ts';
 import type { Condition, ReasonDetails, ServiceInstance } from '#model/core/generated.ts';
-import { accessReasons } from '#model/grants/reasons.ts';
 import { appReasons } from '#model/apps/reasons.ts';
 import { backupReasons } from '#model/backups/reasons.ts';
 import { certificateReasons } from '#model/certificates/reasons.ts';
@@ -12,6 +11,7 @@ import { type Details, fits, type Row, type Shape } from '#model/core/reason-row
 import { recordReasons } from '#model/core/reasons.ts';
 import { alertReasons } from './alert-reasons.ts';
 import { databaseReasons } from '#model/databases/reasons.ts';
+import { grantReasons } from '#model/grants/reasons.ts';
 import { imageReasons } from '#model/images/reasons.ts';
 import { ingressReasons } from '#model/ingress/reasons.ts';
 import { installReasons } from '#model/install/reasons.ts';
@@ -20,6 +20,7 @@ import { moveReasons } from '#model/moves/reasons.ts';
 import { networkReasons } from '#model/network/reasons.ts';
 import { nodeReasons } from '#model/nodes/reasons.ts';
 import { placementReasons } from '#model/placement/reasons.ts';
+import { rebootReasons } from '#model/reboots/reasons.ts';
 import { secretReasons } from '#model/secrets/reasons.ts';
 import { distrustReasons, storeReasons } from '#model/store/reasons.ts';
 import { volumeReasons } from '#model/volumes/reasons.ts';
@@ -31,7 +32,7 @@ const reasons = {
   ...storeReasons,
   ...certificateReasons,
   ...secretReasons,
-  ...accessReasons,
+  ...grantReasons,
   ...imageReasons,
   ...volumeReasons,
   ...networkReasons,
@@ -43,6 +44,7 @@ const reasons = {
   ...moveReasons,
   ...backupReasons,
   ...databaseReasons,
+  ...rebootReasons,
   ...installReasons,
   ...alertReasons,
 } as const;

@@ -1,8 +1,5 @@
-// Reasons that are about what a service may do: grants, quotas, and the policy of a node.
-import { bytesText, cpusText } from '#model/core/bytes.ts';
-import { cpuKeys, memoryKeys } from '#model/core/phrases.ts';
+// Reasons that are about the access of a service to its machine: grants, and the policy of a node.
 import { row } from '#model/core/reason-row.ts';
-import { editCommand } from '#model/core/commands.ts';
 
 function signatureAdvice(image: string, found: string | undefined): string {
   const sign = `sign it with a key of policy.signed_by: cosign sign --key cosign.key ${image}. The agent checks again`;
@@ -33,11 +30,7 @@ const grantedInstead: Readonly<Record<string, string>> = {
   revision: 'the requested revision, not for the previous one',
 };
 
-function resourceWord(resource: string): string {
-  return resource === 'memory_bytes' ? 'memory' : 'CPU';
-}
-
-export const accessReasons = {
+export const grantReasons = {
   /** `lacks`: one of `GrantGap`; `access`: what is not granted; `spec_sha256`: the digest that a grant needs. */
   grant_missing: row(
     { service: 'text', lacks: 'text', access: 'texts', spec_sha256: 'text?' },
@@ -67,32 +60,5 @@ export const accessReasons = {
       if (rule === 'signed_by') return signatureAdvice(value, found);
       return `allow it with policy.${rule} in the agent's configuration and restart the agent, or change the service`;
     },
-  ),
-  /** `resource`: a field of `resources`. */
-  quota_exceeded: row(
-    { stack: 'text', resource: 'text', quota: 'number', desired: 'number' },
-    ({ desired, quota, resource, stack }) => {
-      const [name, text] = resource === 'memory_bytes' ? [' of memory', bytesText] : ['', cpusText];
-      return `the stack ${stack} would need ${text(desired)}${name}, and its quota is ${text(quota)}`;
-    },
-    (_, { stack }) => `lower replicas or resources in the stack; or an operator raises the quota: ${editCommand('quota', stack)}`,
-  ),
-  quota_needs_resources: row(
-    { stack: 'text', resource: 'text', service: 'text?' },
-    ({ resource, service = 'the service', stack }) =>
-      `the stack ${stack} has a quota, so ${service} needs a ${resourceWord(resource)} limit`,
-    (_, { resource }) => `set it: ${resource === 'memory_bytes' ? memoryKeys : cpuKeys}`,
-  ),
-  quota_in_use: row(
-    { stack: 'text', resource: 'text' },
-    ({ resource, stack }) => `instances that still end use the ${resourceWord(resource)} quota of the stack ${stack}`,
-    'wait until they have ended; drain_s and run.stop_timeout_s limit that time',
-  ),
-  /** `scope`: `service` or `stack`. `bytes`: of all these instances together. */
-  size_exceeded: row(
-    { scope: 'text', name: 'text', instances: 'number', bytes: 'number', most: 'number' },
-    ({ bytes, instances, most, name, scope }) =>
-      `the ${scope} ${name} is too large: the files, variables and commands of ${instances} instances would take ${bytesText(bytes)}, and the limit is ${bytesText(most)}`,
-    'run fewer instances, or move large files into the image or a volume',
   ),
 } as const;

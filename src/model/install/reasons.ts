@@ -1,6 +1,5 @@
-// Reasons that are about the control plane, the backup of the cluster, and reboots.
+// Reasons that are about the control plane and the backup of the cluster.
 import { row } from '#model/core/reason-row.ts';
-import { uncordonCommand } from '#model/core/commands.ts';
 
 export const installReasons = {
   // Controllers.
@@ -44,47 +43,5 @@ export const installReasons = {
     {},
     () => 'the controllers encrypt their backups for different recovery keys',
     'give all of them a new one: photoncloud-ctl cluster recovery-key',
-  ),
-  // Reboots.
-  reboot_pending: row(
-    { node: 'text', runs: 'text', causes: 'texts' },
-    ({ node, runs, causes }) => `${node} runs ${runs}, and needs a reboot: ${causes.join(', and ')}`,
-    'photoncloud-ctl node reboot --all --if-required',
-  ),
-  reboot_draining: row(
-    {},
-    () => 'it is drained for a reboot',
-    ({ node }) => `if the rolling reboot has stopped, run node reboot again. To cancel the reboot: ${uncordonCommand(node)}`,
-  ),
-  reboot_ordered: row(
-    {},
-    () => 'its reboot is ordered, and it has not returned yet',
-    ({ node }) =>
-      `if the machine does not return, check its console and journalctl -u photoncloud-agent. To cancel the reboot: ${uncordonCommand(node)}`,
-  ),
-  reboot_turn: row(
-    { node: 'text', progress: 'text' },
-    ({ node, progress }) => `the rolling reboot is at ${node}: ${progress}`,
-    'nothing: it continues by itself. To cancel it: photoncloud-ctl node reboot --cancel',
-  ),
-  reboot_stopped: row(
-    { node: 'text', problem: 'text' },
-    ({ node, problem }) => `the rolling reboot has stopped at ${node}: ${problem}`,
-    'fix the cause, and run node reboot again. To acknowledge it instead: photoncloud-ctl node reboot --cancel',
-  ),
-  reboot_routes: row(
-    {},
-    () => 'it does not serve its routes yet after its reboot',
-    ({ node }) => `nothing if it has just booted; otherwise see its other conditions: photoncloud-ctl why node/${node}`,
-  ),
-  reboot_refused: row(
-    { problem: 'text', requested_at: 'text' },
-    ({ problem }) => `its agent could not reboot the machine: ${problem}`,
-    'fix the cause, or drain the node and reboot it by hand',
-  ),
-  rebooting: row(
-    {},
-    () => 'its machine shuts down or has just booted; the app starts again there',
-    ({ node }) => `wait for the machine; if it is up, see photoncloud-ctl why node/${node}`,
   ),
 } as const;

@@ -145,7 +145,7 @@ function findElsewhere(name: string, schema: Schema, path: string): string | und
 }
 
 /** An unknown field as a problem, for callers that refuse unknown fields. */
-export function refusalOf(field: UnknownField, known: string): Problem {
+export function unknownFieldProblem(field: UnknownField, known: string): Problem {
   const hint = field.nearest === undefined ? '' : `; did you mean ${field.nearest}?`;
   return { ...field, found: 'an unknown field', rule: 'unknown_field', message: `is not a field of ${known}${hint}` };
 }

@@ -4,7 +4,7 @@ import { canonicalJson } from '#model/core/digest.ts';
 import { specIdOf } from '#model/apps/revision.ts';
 import type { Assignment, Service } from '#model/core/generated.ts';
 import { type AnyRecord, type Kind, kinds, type RecordByKind } from '#model/core/kinds.ts';
-import { problemOf, refusalOf, unknownOf } from './schema-problems.ts';
+import { problemOf, unknownFieldProblem, unknownOf } from './schema-problems.ts';
 import { largestPart, type Problem, type UnknownField } from '#model/core/problem.ts';
 import { checkRules } from './rules.ts';
 import { checkSchema, schemaOf } from './schema.ts';
@@ -33,7 +33,7 @@ export function validateRecord<K extends Kind>(kind: K, value: unknown, options:
   const unknown = errors.slice(0, maxProblems).map((error) => unknownOf(error, value, schemaOf(kind)));
   const problems = faults.slice(0, maxProblems).flatMap((error) => problemOf(error, value) ?? []);
   if (unknown.length > 0 && options.bytes !== undefined && sizeOf(value) === undefined) problems.push(tooDeep);
-  if (options.unknownFields === 'refuse') problems.push(...unknown.map((field) => refusalOf(field, kinds[kind].title)));
+  if (options.unknownFields === 'refuse') problems.push(...unknown.map((field) => unknownFieldProblem(field, kinds[kind].title)));
   if (faults.length === 0) {
     problems.push(...checkRules(kind, value as AnyRecord));
     if (options.unknownFields === 'refuse' && kind === 'service') problems.push(...checkStartable(value as Service));

@@ -18,7 +18,7 @@ function sizeOf(value: unknown): number {
   return size;
 }
 
-function refusalOf(thrown: unknown): ParseAnswer {
+function failedAnswer(thrown: unknown): ParseAnswer {
   const { cause, code, expected, facts, message, next, where } = asPhotonError(thrown);
   return { error: { code, message, cause, facts, ...(where && { where }), ...(expected && { expected }), ...(next && { next }) } };
 }
@@ -27,7 +27,7 @@ function answerOf(parse: () => unknown): ParseAnswer {
   try {
     return { value: parse() };
   } catch (thrown) {
-    return refusalOf(thrown);
+    return failedAnswer(thrown);
   }
 }
 
@@ -42,6 +42,6 @@ async function answer({ input, mostMs, name }: ParseRequest): Promise<ParseAnswe
 
 process.on('message', (request: ParseRequest) => {
   void answer(request)
-    .catch(refusalOf)
+    .catch(failedAnswer)
     .then((result) => process.send?.(result));
 });

@@ -22,7 +22,7 @@ import type { Engines } from './engines.ts';
 import type { LocalPolicy } from './policy.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import type { Platform } from '#plan/apps/instances/report.ts';
-import type { LocalNetwork } from '#agent/ingress/local-names/responder.ts';
+import type { LocalNetwork } from './local-network.ts';
 import type { Part } from './part.ts';
 import type { ConditionView } from '#plan/core/conditions.ts';
 

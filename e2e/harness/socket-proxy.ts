@@ -6,7 +6,7 @@ import { Agent, createServer, type IncomingMessage, request, type Server, type S
 import { connect, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
 import { usedApi } from '#agent/drivers/docker/client.ts';
-import { familyOf } from '#agent/drivers/docker/errors.ts';
+import { familyOf } from '#agent/drivers/docker/api/errors.ts';
 
 export interface SocketProxy {
   /** Throws if the proxy has refused a request. */

@@ -10,7 +10,7 @@ import { test } from 'node:test';
 import { createEngineServer } from '#agent/testing/engine-server.ts';
 import { isAtLeast } from '#plan/apps/instances/engine-api.ts';
 import { dockerClient, usedApi } from './client.ts';
-import { familyOf } from './errors.ts';
+import { familyOf } from '#agent/drivers/docker/api/errors.ts';
 
 const page = readFileSync(join(import.meta.dirname, '../../../docs/settings.md'), 'utf8');
 

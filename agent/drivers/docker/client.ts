@@ -5,7 +5,7 @@
 import { callbackify, promisify } from 'node:util';
 import Docker from 'dockerode';
 import { type EngineVersion, negotiateApi } from '#plan/apps/instances/engine-api.ts';
-import { type EngineRequest, isVersionRefused, statusOf } from './errors.ts';
+import { type EngineRequest, isVersionRefused, statusOf } from '#agent/drivers/docker/api/errors.ts';
 import { speakPodman } from './podman/dialect.ts';
 import type { Dialer, Request } from './podman/requests.ts';
 

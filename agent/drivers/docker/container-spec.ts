@@ -11,7 +11,7 @@ import type { FileMount, UnitCheck } from '#plan/core/unit.ts';
 import type { ContainerCreateOptions, HealthConfig, HostConfig, MountSettings } from 'dockerode';
 import { isNetworkFile } from '#model/apps/joins.ts';
 import { pinsDirectory } from './pins.ts';
-import { confinedCalls } from './system-calls.ts';
+import { confinedCalls } from '#agent/drivers/docker/api/system-calls.ts';
 
 export const labelNames = {
   cluster: 'photoncloud.cluster',

@@ -5,7 +5,7 @@ import { hostname } from 'node:os';
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/core/errors.ts';
 import { missingMountOf } from '#platform/system/fstab.ts';
-import { engineError } from './errors.ts';
+import { engineError } from '#agent/drivers/docker/api/errors.ts';
 
 export class DataRoot {
   readonly #docker: Docker;

@@ -6,7 +6,7 @@ import type { Duplex } from 'node:stream';
 import type Docker from 'dockerode';
 import { dockerClient, type EngineSocket } from './client.ts';
 import { type DebugSpec, debugContainerBody, debugLabel, debugRunOf, labelNames, withoutLimits } from './container-spec.ts';
-import { engineError, statusOf } from './errors.ts';
+import { engineError, statusOf } from '#agent/drivers/docker/api/errors.ts';
 import { connectedRun, startCopy, startExec } from './exec.ts';
 import type { HeldStarts } from './held-starts.ts';
 import type { DockerImages } from './images.ts';

@@ -21,7 +21,7 @@ import { healthOf } from '#model/apps/defaults.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { probeTargetOf } from '#plan/apps/health/probing.ts';
 import { createDockerEngine } from './engine.ts';
-import { confinedCalls } from './system-calls.ts';
+import { confinedCalls } from '#agent/drivers/docker/api/system-calls.ts';
 import { DockerNetworks } from './networks.ts';
 import { createProber } from '#agent/apps/health/probe.ts';
 import { overlaps, parseSubnet } from '#plan/core/subnet.ts';

@@ -14,7 +14,14 @@ import type { FileMount } from '#plan/core/unit.ts';
 import type { Clock, ContainerEngine, Log, Output, Unit, UnitSpec } from '#platform/ports.ts';
 import { apiVersionOf, dockerClient, type EngineSocket, forgetApiVersion } from './client.ts';
 import { DataRoot } from './data-root.ts';
-import { containerWithoutLayer, engineError, isAddressTaken, isSourceMissing, statusOf, wordsOf } from './errors.ts';
+import {
+  containerWithoutLayer,
+  engineError,
+  isAddressTaken,
+  isSourceMissing,
+  statusOf,
+  wordsOf,
+} from '#agent/drivers/docker/api/errors.ts';
 import { DockerEvents } from './events.ts';
 import { checkPortsFree } from './free-ports.ts';
 import { VolumeFills } from './fill.ts';

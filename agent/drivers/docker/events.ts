@@ -5,7 +5,7 @@ import type { Readable } from 'node:stream';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Log, Timer } from '#platform/ports.ts';
 import type Docker from 'dockerode';
-import { refusalOf, wordsOf } from './errors.ts';
+import { refusalOf, wordsOf } from '#agent/drivers/docker/api/errors.ts';
 import { labelNames } from './container-spec.ts';
 
 export interface EventOptions {

@@ -8,7 +8,7 @@ import { type CopyRequest, type DebugRequest, outputStreams } from '#api/debug-p
 import { PhotonError } from '#model/core/errors.ts';
 import { FrameSplitter } from '#plan/logs/docker-frames.ts';
 import type { Clock } from '#platform/ports.ts';
-import { engineError, refusalOf } from './errors.ts';
+import { engineError, refusalOf } from '#agent/drivers/docker/api/errors.ts';
 
 /** A running container. */
 export interface ExecTarget {

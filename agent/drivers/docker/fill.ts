@@ -13,8 +13,8 @@ import { normalizePath } from '#model/core/path.ts';
 import { releaseVolumeCommand } from '#model/core/commands.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { fillContainerBody } from './container-spec.ts';
-import { engineError, statusOf } from './errors.ts';
-import { copyFromImage, type Fill, unpackArchive } from './podman/fill.ts';
+import { engineError, statusOf } from '#agent/drivers/docker/api/errors.ts';
+import { copyFromImage, type Fill, unpackArchive } from './podman-fill.ts';
 import type { DockerVolumes } from './volumes.ts';
 
 /** The caller must create no other container with the volumes of a spec while one of these methods runs. */

@@ -10,7 +10,7 @@ import { beyondCeiling } from '#plan/grants/node-policy.ts';
 import { type DataQuery, type ForeignData, howToStop, isSystemPath, sharingLabel } from '#plan/volumes/foreign.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { labelsOf } from './container-spec.ts';
-import { engineError } from './errors.ts';
+import { engineError } from '#agent/drivers/docker/api/errors.ts';
 import { isPlain } from './volumes.ts';
 
 /** `source`: the name of a volume, or a path. `path`: where its files are. */

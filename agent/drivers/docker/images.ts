@@ -14,7 +14,7 @@ import type { PullGuard } from '#agent/network/firewall/pull-guard.ts';
 import type { PushStore } from '#agent/core/driver.ts';
 import { fullReference, isImageId, isTagged, referenceOf, registryHostOf, repositoryOf } from '#plan/images/reference.ts';
 import { labelNames } from './container-spec.ts';
-import { engineError, pullAdvice, pullProblem, statusOf, wordsOf } from './errors.ts';
+import { engineError, pullAdvice, pullProblem, statusOf, wordsOf } from '#agent/drivers/docker/api/errors.ts';
 import { findLogin } from '#registry/logins.ts';
 import { imageReference } from '#model/apps/startable.ts';
 

@@ -9,7 +9,7 @@ import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { DockerFrames, positionOf, sinceFor } from '#plan/logs/docker-frames.ts';
 import { dockerClient, type EngineSocket } from './client.ts';
 import { isAttached, labelsOf } from './container-spec.ts';
-import { engineError, statusOf } from './errors.ts';
+import { engineError, statusOf } from '#agent/drivers/docker/api/errors.ts';
 import { openLogs } from './stream.ts';
 
 export interface DockerLogsOptions extends EngineSocket {

@@ -16,7 +16,7 @@ import { type TargetMount, targetProblem, userFileProblem } from '#plan/grants/m
 import { isRuncFixed, runcVersionOf } from '#plan/grants/runc.ts';
 import type { Log, UnitSpec } from '#platform/ports.ts';
 import { orderOf } from './container-spec.ts';
-import { engineError } from './errors.ts';
+import { engineError } from '#agent/drivers/docker/api/errors.ts';
 import { type ContainerMounts, isFileOfVolume, mayStartUnchecked } from './mounts.ts';
 import { joinedOf } from './observed-unit.ts';
 import { isLayerInUse } from './pins.ts';

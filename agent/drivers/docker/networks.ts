@@ -6,7 +6,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { hostSubnets, interfaceNames, isOwnAddress } from '#platform/net/host-subnets.ts';
 import type { NetworkStore, UnitNetwork } from '#platform/ports.ts';
 import { restoreDockerChains } from '#platform/system/local-calls.ts';
-import { engineError, statusOf, wordsOf } from './errors.ts';
+import { engineError, statusOf, wordsOf } from '#agent/drivers/docker/api/errors.ts';
 import { labelNames, networkName } from './container-spec.ts';
 import { gatewayOf, overlaps, parseSubnet, type Subnet, subnetText } from '#plan/core/subnet.ts';
 import { freeSubnets, ipv6SubnetOf, parsePool } from './subnets.ts';

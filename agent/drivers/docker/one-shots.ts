@@ -7,7 +7,7 @@ import { outputStreams } from '#api/debug-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { imageVolumesOf, labelNames, orderOf } from './container-spec.ts';
-import { engineError, statusOf } from './errors.ts';
+import { engineError, statusOf } from '#agent/drivers/docker/api/errors.ts';
 import { connectedRun } from './exec.ts';
 import type { DockerImages } from './images.ts';
 

@@ -21,7 +21,7 @@ import { systemClock } from '#platform/time/clock.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import { dockerClient } from './client.ts';
 import { labelNames, resolvConfTarget } from './container-spec.ts';
-import { engineError } from './errors.ts';
+import { engineError } from '#agent/drivers/docker/api/errors.ts';
 import { DockerNetworks } from './networks.ts';
 import type Docker from 'dockerode';
 

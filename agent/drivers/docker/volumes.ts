@@ -16,7 +16,7 @@ import { defaultPool, type Pool } from '#plan/volumes/pools.ts';
 import { identityBeside, replaceIfMissing } from '#agent/volumes/find-copy.ts';
 import { anyCopy } from '#plan/volumes/copy-ids.ts';
 import { boundTo, labelsOf, volumeLabelsOf } from './container-spec.ts';
-import { engineError, statusOf } from './errors.ts';
+import { engineError, statusOf } from '#agent/drivers/docker/api/errors.ts';
 import { checkPlace, checkPool, createPlace, type Place, poolPathOf, Pools, removePlace } from './pools.ts';
 
 const poolLabel = 'photoncloud.pool';

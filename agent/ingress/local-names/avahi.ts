@@ -3,7 +3,7 @@
 import { connect } from 'node:net';
 import dbus from '@homebridge/dbus-native';
 import type { Lan } from '#plan/ingress/node/lan.ts';
-import type { Announcement, Responder } from './responder.ts';
+import type { Announcement, Responder } from '#agent/core/local-network.ts';
 
 /** The package declares only some of its functions. */
 interface Bus {

@@ -6,7 +6,7 @@ import { sha256Hex } from '#model/core/digest.ts';
 import { installPorts } from '#model/install/installation.ts';
 import type { Lan } from '#plan/ingress/node/lan.ts';
 import { packetGuard } from './packet-guard.ts';
-import type { Announcement, Responder } from './responder.ts';
+import type { Announcement, Responder } from '#agent/core/local-network.ts';
 
 /** A private part of ciao. */
 interface Server {

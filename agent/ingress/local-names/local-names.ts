@@ -8,7 +8,7 @@ import { chooseLan, type Lan } from '#plan/ingress/node/lan.ts';
 import type { Timer } from '#platform/ports.ts';
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
-import type { Announcement, LocalNetwork, Responder } from './responder.ts';
+import type { Announcement, LocalNetwork, Responder } from '#agent/core/local-network.ts';
 
 type Report = NonNullable<NodeReport['local_names']>;
 type States = NonNullable<Report['hosts']>;

@@ -3,7 +3,7 @@ import { access, readFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import { hasDefaultRoute, isCard, uplinkBridges } from '#agent/network/firewall/uplinks.ts';
 import type { MachineInterface } from '#plan/ingress/node/lan.ts';
-import type { LocalNetwork } from './responder.ts';
+import type { LocalNetwork } from '#agent/core/local-network.ts';
 
 const ethernet = 1;
 const multicastFlag = 0x10_00;

@@ -9,7 +9,7 @@ import { sameJson } from '#model/core/json.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import { type AgentPaths, pathsOf } from '#model/nodes/node-files.ts';
 import { explain } from '#model/explain/reasons.ts';
-import { listeningStreams } from '#plan/ingress/node/streams.ts';
+import { listeningStreams } from '#plan/network/sidecars/streams.ts';
 import type { ConditionView } from '#plan/core/conditions.ts';
 import { hostsOf, type Peers, peersIn } from '#plan/network/wireguard/addresses.ts';
 import { seenEndpoints, type WireguardState, withPeers } from '#plan/network/wireguard/interface.ts';

@@ -1,5 +1,5 @@
 // The local network of the simulated machines, with the rule of multicast DNS: a name belongs to its first holder.
-import type { Announcement, LocalNetwork, Responder } from '#agent/ingress/local-names/responder.ts';
+import type { Announcement, LocalNetwork, Responder } from '#agent/core/local-network.ts';
 import type { Life } from '#agent/testing/simulated/gate.ts';
 
 export class SimulatedLan {

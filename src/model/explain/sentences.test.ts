@@ -17,7 +17,7 @@ const reads = new RegExp(
 /** Files that read such text, and why they may. */
 const exceptions: Readonly<Record<string, string>> = {
   'agent/ingress/route-certificates.ts': 'errors of Caddy',
-  'agent/drivers/docker/errors.ts': 'errors of the Docker Engine',
+  'agent/drivers/docker/api/errors.ts': 'errors of the Docker Engine',
   'agent/drivers/docker/mounts.ts': 'errors of the Docker Engine',
   'agent/grants/host-paths.ts': 'removes the path from an error of Node.js',
   'controller/nodes/join.ts': 'a code, not a sentence',

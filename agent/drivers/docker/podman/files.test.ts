@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { DockerFrames } from '#plan/logs/docker-frames.ts';
-import { directoryIn } from './fill.ts';
+import { directoryIn } from '#agent/drivers/docker/podman-fill.ts';
 import { type LogsQuery, openLogFile } from './logs.ts';
 
 async function scratch(t: TestContext): Promise<string> {

@@ -1,6 +1,6 @@
 // Requests to Podman's socket, which serves two APIs: Docker's, and its own.
 // Guarantees: an error has the status and the words that Docker has for the same problem.
-import { statusOf, wordsOf } from '#agent/drivers/docker/errors.ts';
+import { statusOf, wordsOf } from '#agent/drivers/docker/api/errors.ts';
 
 /** A request as the client of Docker describes it. */
 export interface Request {

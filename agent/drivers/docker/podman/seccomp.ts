@@ -1,6 +1,6 @@
 // The seccomp profile of Podman's containers. Podman's own lets each container create user namespaces, mount, and use the kernel's keyrings.
 // Guarantees: a container without a granted capability gets the calls of `confinedCalls`; one with it, at most what Docker adds for it.
-import { allow, allowWith, confinedCalls, noSuchCall } from '#agent/drivers/docker/system-calls.ts';
+import { allow, allowWith, confinedCalls, noSuchCall } from '#agent/drivers/docker/api/system-calls.ts';
 
 const notPermitted = 1;
 const ofCapabilities = {

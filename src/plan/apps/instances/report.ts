@@ -26,7 +26,7 @@ import { isTransientFailure, lastingAttempts } from '#plan/core/backoff.ts';
 import { type ConditionView, mergeConditions } from '#plan/core/conditions.ts';
 import { mostSources } from '#model/volumes/slot-volumes.ts';
 import { sameJson } from '#model/core/json.ts';
-import { closedStreams, servedStreams } from '#plan/ingress/node/streams.ts';
+import { closedStreams, servedStreams } from '#plan/network/sidecars/streams.ts';
 import { isSlow, observedPart, withListeningPorts } from '#plan/core/observed-instance.ts';
 import {
   type CopyIds,

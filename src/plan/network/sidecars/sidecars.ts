@@ -25,7 +25,7 @@ import {
   networkOf,
   portOf,
 } from '#plan/network/addresses/service-addresses.ts';
-import { streamTables } from '#plan/ingress/node/streams.ts';
+import { streamTables } from './streams.ts';
 import { isReplaceDue, whyReplaced } from '#plan/certificates/replacement.ts';
 import { hasBundle } from '#plan/certificates/trust-bundle.ts';
 import {

@@ -3,7 +3,7 @@ import type { Liveness } from '#model/core/generated.ts';
 import type { AgentPaths } from '#agent/config/config.ts';
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import type { Part } from '#agent/core/part.ts';
-import { currentAddress } from './machine-address.ts';
+import { currentAddress } from '#agent/nodes/machine-address.ts';
 import { agentUid } from '#agent/store/persisted-state.ts';
 
 interface AgentIdentityOptions extends Pick<AgentInterfaces, 'addresses' | 'facts' | 'files' | 'random' | 'version'> {

@@ -5,12 +5,12 @@ import { createReadStream } from 'node:fs';
 import { lstat, readlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import type Docker from 'dockerode';
-import { fillContainerBody } from '#agent/drivers/docker/container-spec.ts';
+import { fillContainerBody } from './container-spec.ts';
 import { archiveRoot } from '#api/agent-protocol.ts';
 import { normalizePath } from '#model/core/path.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';
-import type { Dialer } from './requests.ts';
+import type { Dialer } from '#agent/drivers/docker/podman/requests.ts';
 
 /** The caller removes the container `to`, and the empty directory `staging`. */
 export interface Fill {

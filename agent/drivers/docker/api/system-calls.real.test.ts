@@ -4,15 +4,15 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type Docker from 'dockerode';
-import { dockerClient } from './client.ts';
+import { dockerClient } from '#agent/drivers/docker/client.ts';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { createScratch } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { dockerCapabilities } from '#model/apps/run.ts';
 import type { UnitSpec } from '#platform/ports.ts';
-import { debugContainerBody } from './container-spec.ts';
-import { createDockerEngine } from './engine.ts';
+import { debugContainerBody } from '#agent/drivers/docker/container-spec.ts';
+import { createDockerEngine } from '#agent/drivers/docker/engine.ts';
 
 const image = 'localhost/probes:1';
 const scratch = await createScratch('calls');

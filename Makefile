@@ -52,6 +52,7 @@ check: $(validators) ## Check types, lint and import rules, format, dead code, g
 	node schemas/generators/etcd-messages.ts --check
 	node .ci/words.ts
 	node .ci/drivers.ts
+	node .ci/folders.ts
 	node schemas/generators/docs.ts --check
 
 # The tests run beside the checks, some of which use a single processor.

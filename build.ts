@@ -6,18 +6,9 @@ import { builtinModules, createRequire } from 'node:module';
 import { dirname, join, relative } from 'node:path';
 import { build, type Metafile, type Plugin } from 'esbuild';
 import { bundleDashboard } from '#controller/dashboard/bundle.ts';
+import { nativeName, type ProgramName, programs } from '#package/programs.ts';
 
 const root = import.meta.dirname;
-
-/** Executables and their main modules. */
-export const programs = {
-  'photoncloud-ctl': 'src/cli/main.ts',
-  'photoncloud-controller': 'controller/main.ts',
-  'photoncloud-agent': 'agent/main.ts',
-  'photoncloud-mesh-agent': 'mesh-agent/main.ts',
-  'photoncloud-chainfire': 'src/chainfire/main.ts',
-} as const;
-export type ProgramName = keyof typeof programs;
 
 const minNodeVersion = 24;
 
@@ -227,9 +218,6 @@ const withoutRemoteShell: Plugin = {
     }));
   },
 };
-
-/** The native part of LMDB, in the same directory as the store's program. */
-export const nativeName = 'photoncloud-chainfire.node';
 
 function nativeLmdb(): string {
   const directory = dirname(createRequire(join(root, 'package.json')).resolve(`@lmdb/lmdb-${process.platform}-${process.arch}`));

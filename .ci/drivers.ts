@@ -23,14 +23,21 @@ const otherMeanings = [
   "contain('process'",
   "{ host: 'docker' }",
   "dockerProgram = 'docker'",
+  "chain('docker'",
+  // A kind of host access, and the owner of a port.
+  "access.join() === 'process'",
+  "program: 'process' |",
+  "'host_container' : 'process'",
   // Sections of the agent's configuration.
   "section('docker'",
   "(agentConfig))['docker']",
   "AgentConfig, 'node' | 'process'",
 ];
 
-/** Tests, and the simulated machines, may name the driver that they test. */
-const mayName = new RegExp(`\\.test\\.ts$|/testing/|^agent/drivers/${name}/|^(?:${table}|${list}|src/model/core/generated.ts)$`);
+/** Tests, and the simulated machines, may name the driver that they test. Two kinds of host access have the names of drivers. */
+const mayName = new RegExp(
+  `\\.test\\.ts$|/testing/|^agent/drivers/${name}/|^(?:${table}|${list}|src/model/core/generated.ts|src/plan/grants/describe-access.ts)$`,
+);
 
 const folders = ['src', 'agent', 'controller', 'mesh-agent'];
 const files = execFileSync('git', ['ls-files', '-co', '--exclude-standard', ...folders], { encoding: 'utf8' }).split('\n');

@@ -5,7 +5,8 @@ import { copyFile, mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { buildPrograms, type ProgramName, programs } from '#build.ts';
+import { buildPrograms } from '#build.ts';
+import { type ProgramName, programs } from '#package/programs.ts';
 import { version } from '#platform/version.ts';
 import { startStore } from '#e2e/harness/etcd.ts';
 

@@ -28,7 +28,7 @@ import { SecretCache } from '#agent/secrets/cache.ts';
 import { InstanceFiles } from '#agent/secrets/instance-files.ts';
 import { adminSocket, MeshStore } from '#agent/network/sidecars/sidecar.ts';
 import { ServiceUsers } from '#agent/processes/service-users.ts';
-import { AgentIdentity } from './agent-identity.ts';
+import { AgentIdentity } from '#agent/store/agent-identity.ts';
 import { Dependencies } from '#agent/apps/dependencies.ts';
 import { DesiredStateReader } from '#agent/store/desired.ts';
 import { DiskWatch } from '#agent/volumes/disk-watch.ts';

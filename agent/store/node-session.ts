@@ -8,7 +8,7 @@ import type { EventRecorder } from '#store/events.ts';
 import type { AgentPaths } from '#agent/config/config.ts';
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import type { Part, StoreReading } from '#agent/core/part.ts';
-import type { AgentIdentity } from '#agent/loops/agent-identity.ts';
+import type { AgentIdentity } from './agent-identity.ts';
 import { openSession, type Session } from './session.ts';
 
 interface NodeSessionOptions extends Pick<AgentInterfaces, 'clock' | 'files' | 'log' | 'random' | 'store'> {

@@ -1,7 +1,7 @@
 // Makes a man page for each program from its help, so that both always agree.
 import { join } from 'node:path';
 import type { CommandUnknownOpts } from '@commander-js/extra-typings';
-import { programs } from '#build.ts';
+import { programs } from './programs.ts';
 import { describeProgram } from '#cli/program.ts';
 import { runProgram } from '#platform/system/exec.ts';
 

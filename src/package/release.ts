@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { copyFile, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { nativeName, programs } from '#build.ts';
+import { nativeName, programs } from './programs.ts';
 import { scripts } from '#cli/completion/scripts.ts';
 import type { Architecture, ReleaseInfo } from '#model/install/installation.ts';
 import { runProgram } from '#platform/system/exec.ts';

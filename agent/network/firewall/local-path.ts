@@ -32,8 +32,8 @@ export class LocalPath implements Part {
     return this.#state.path;
   }
 
-  follow({ snapshot }: PassResult): void {
-    const probe = this.#options.clock.monotonic() >= this.#dueMs && localProbeOf(snapshot, this.#state.failures);
+  follow({ snapshot, work }: PassResult): void {
+    const probe = this.#options.clock.monotonic() >= this.#dueMs && localProbeOf(snapshot, work, this.#state.failures);
     if (probe) void this.#send(probe);
   }
 

@@ -23,7 +23,7 @@ before(async () => {
   handle = await startPrivateDocker();
   docker = dockerClient({ socketPath: handle.socketPath });
   await ensureBenchImage(handle);
-  const sources = { calls: 'system-calls.c', sockets: '../../../e2e/machines/attacks/sockets.c' };
+  const sources = { calls: 'system-calls.c', sockets: '../../../../e2e/machines/attacks/sockets.c' };
   for (const [name, source] of Object.entries(sources))
     execFileSync('musl-gcc', ['-static', '-o', join(scratch.dir, name), join(import.meta.dirname, source)]);
   const base = await docker.createContainer({ Image: benchImage });

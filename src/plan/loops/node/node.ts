@@ -26,7 +26,7 @@ export function planNode(snapshot: NodeSnapshot, work: readonly LocalInstance[] 
   const parts: Steps[] = [
     planTrust(snapshot),
     planIdentity(snapshot),
-    planPacketFilter(snapshot),
+    planPacketFilter(snapshot, work),
     planResolvConf(snapshot),
     planNetworks(snapshot, work),
     planMesh(snapshot, work),

@@ -12,6 +12,10 @@ import { planPacketFilter } from './packet-filter.ts';
 import type { FilterView, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
 import { tableScript } from '#plan/network/nftables/table.ts';
+import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
+
+const planFilter = (snapshot: NodeSnapshot) => planPacketFilter(snapshot, localInstancesOf(snapshot));
+const probeOf = (snapshot: NodeSnapshot, turn: number) => localProbeOf(snapshot, localInstancesOf(snapshot), turn);
 
 const address = '10.210.0.66';
 const networks = [
@@ -56,7 +60,7 @@ function node(
 }
 
 const rulesOf = (snapshot: NodeSnapshot): FirewallRules =>
-  planPacketFilter(snapshot).actions.find((one) => one.kind === 'write_packet_filter')?.rules ?? assert.fail('no rules are written');
+  planFilter(snapshot).actions.find((one) => one.kind === 'write_packet_filter')?.rules ?? assert.fail('no rules are written');
 
 function wayOf(snapshot: NodeSnapshot): string {
   const script = tableScript('t', rulesOf(snapshot));
@@ -112,16 +116,16 @@ test('test packets go from a running caller, take turns, and continue while call
     return node(change, filter, { table: 'current', written: { rules: rulesOf(node(change, filter)) } });
   };
   const blocked = running(['web-0'], { localPath: 'sidecars' });
-  assert.deepEqual(localProbeOf(blocked, 0), { source: 'web', target: 'db', pid: 10, address: '10.211.0.7' });
+  assert.deepEqual(probeOf(blocked, 0), { source: 'web', target: 'db', pid: 10, address: '10.211.0.7' });
   assert.deepEqual(localCallsProblem(blocked)?.details, { cause: 'dropped' });
   assert.equal(localCallsProblem(running(['web-0'])), undefined);
-  assert.deepEqual(new Set([0, 1, 2].map((turn) => localProbeOf(running(['web-0', 'web-1']), turn)?.pid)), new Set([10, 11]));
-  assert.equal(localProbeOf(running([]), 0), undefined);
-  assert.equal(localProbeOf(running(['web-0'], { local: local([]) }), 0), undefined);
+  assert.deepEqual(new Set([0, 1, 2].map((turn) => probeOf(running(['web-0', 'web-1']), turn)?.pid)), new Set([10, 11]));
+  assert.equal(probeOf(running([]), 0), undefined);
+  assert.equal(probeOf(running(['web-0'], { local: local([]) }), 0), undefined);
 });
 
 test("Docker's chains are neither changed nor restored if its backend is nftables, or while it does not answer", () => {
-  const kinds = (snapshot: NodeSnapshot) => planPacketFilter(snapshot).actions.filter(({ key }) => key === 'local-calls').length;
+  const kinds = (snapshot: NodeSnapshot) => planFilter(snapshot).actions.filter(({ key }) => key === 'local-calls').length;
   for (const stale of [{ forwarding: 'closed' }, { isDockerFlushed: true }] as const) {
     const value = withoutDockerChains({ table: 'absent', isLocal: false, ...stale });
     assert.equal(kinds(node({}, {}, stale)), 1);
@@ -139,7 +143,7 @@ test('only a container of a stack is reached at every port, and over UDP', () =>
 
 test('without the store the rules stay, but lead to no container that has ended', () => {
   const view = { table: 'current', isLocal: true, written: { rules: rulesOf(node()), range: '10.211.0.0/16' } } as const;
-  assert.deepEqual(planPacketFilter(node({ trustLevel: 'frozen' }, {}, view)).actions, []);
+  assert.deepEqual(planFilter(node({ trustLevel: 'frozen' }, {}, view)).actions, []);
   assert.equal(wayOf(node({ trustLevel: 'frozen', engines: exited }, {}, view)), 'sidecar, open calls continue');
 });
 

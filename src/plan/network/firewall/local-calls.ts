@@ -3,7 +3,6 @@
 // if its target drains or gets instances elsewhere.
 import { driversThat, appAbilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment } from '#model/core/generated.ts';
-import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 import { isEnding, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import { needsMesh } from '#plan/network/addresses/service-addresses.ts';
 import { type NodeAction, type NodeSnapshot, writtenRulesOf } from '#plan/core/node/snapshot.ts';
@@ -27,20 +26,20 @@ export function planDockerRule({ engines, packetFilter, policy, trustLevel }: No
 export function localCallRulesOf(
   snapshot: NodeSnapshot,
   packetFilter: PacketFilterSnapshot,
-  { hasNames, networks }: { hasNames: boolean; networks: readonly UnitNetwork[] },
+  { hasNames, networks, work }: { hasNames: boolean; networks: readonly UnitNetwork[]; work: readonly LocalInstance[] },
 ): LocalCallRules | undefined {
   if (networks.length === 0) return undefined;
   const { addresses, local, view } = packetFilter;
   const [allowed, routes] = [{} as Record<string, string[]>, [] as LocalRoute[]];
   if (!local || snapshot.policy.local_calls === false) return { callers: allowed, routes, isProven: false };
-  const work = Map.groupBy(localInstancesOf(snapshot), ({ assignment }) => assignment.service);
+  const byService = Map.groupBy(work, ({ assignment }) => assignment.service);
   const own = Map.groupBy(networks, ({ service }) => service);
   // An operator who revokes the identity of a service for good also ends its calls.
   const bridgesOf = (service: string): string[] =>
     snapshot.mesh.barred.has(service) ? [] : (own.get(service) ?? []).flatMap(({ bridge }) => bridge ?? []);
   const mayForward = hasNames && view.known && view.value.forwarding === 'open';
   for (const [service, sources] of local.callers) {
-    const instances = work.get(service) ?? [];
+    const instances = byService.get(service) ?? [];
     const [callers, bridges] = [sources.flatMap(bridgesOf).sort(), bridgesOf(service)];
     if (callers.length === 0 || bridges.length === 0 || instances.some(({ assignment }) => assignment.mesh.needs_sidecars)) continue;
     for (const bridge of bridges) allowed[bridge] = callers;
@@ -77,13 +76,13 @@ export interface LocalProbe {
 }
 
 /** Returns a test packet that the current table forwards; undefined if there is none. The next `turn` has other services, if possible. */
-export function localProbeOf(snapshot: NodeSnapshot, turn: number): LocalProbe | undefined {
+export function localProbeOf(snapshot: NodeSnapshot, work: readonly LocalInstance[], turn: number): LocalProbe | undefined {
   const { addresses, lastNetworks = [], local, view } = snapshot.packetFilter ?? {};
   const rules = view?.known && view.value.table === 'current' ? writtenRulesOf(snapshot) : undefined;
   const probed = new Set(rules?.localCalls?.routes.map(({ address }) => address));
   if (!local || probed.size === 0) return undefined;
   const bridges = Map.groupBy(lastNetworks, ({ service }) => service);
-  const running = localInstancesOf(snapshot).flatMap(({ assignment: { service }, memory: { address }, unit }) => {
+  const running = work.flatMap(({ assignment: { service }, memory: { address }, unit }) => {
     const pid = unit.known && unit.value?.state === 'running' ? unit.value.pid : undefined;
     const bridge = address === undefined ? undefined : networkAt(lastNetworks, address)?.bridge;
     return pid === undefined || bridge === undefined ? [] : [{ service, pid, bridge }];

@@ -23,6 +23,9 @@ import { sameJson } from '#model/core/json.ts';
 import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
 import type { SidecarConfig, SidecarFile } from '#plan/core/node/sidecar-config.ts';
 import { tableScript } from '#plan/network/nftables/table.ts';
+import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
+
+const planFilter = (snapshot: NodeSnapshot) => planPacketFilter(snapshot, localInstancesOf(snapshot));
 
 const range = '10.211.0.0/16';
 const bridge = 'br-0123456789ab';
@@ -60,7 +63,7 @@ function node(
 
 /** Returns the rules that the plan writes; undefined if it writes none. */
 function planned(snapshot: NodeSnapshot): FirewallRules | undefined {
-  return planPacketFilter(snapshot).actions.find((one) => one.kind === 'write_packet_filter')?.rules;
+  return planFilter(snapshot).actions.find((one) => one.kind === 'write_packet_filter')?.rules;
 }
 
 /** Returns them as nftables gets them. */
@@ -361,7 +364,7 @@ test('calls to an extra port get its own address, which has no name', () => {
   ]);
   const state = node({}, { addresses, hosts: { text: '', hasNames: true } });
   assert.match(rulesIn(state) ?? '', /map extra_ports \{.*elements = \{ 10\.211\.0\.8 \. 9443 : 10\.211\.0\.9 \}; \}/);
-  const hosts = planPacketFilter(state).actions.find(({ kind }) => kind === 'write_hosts');
+  const hosts = planFilter(state).actions.find(({ kind }) => kind === 'write_hosts');
   assert.match(hosts?.kind === 'write_hosts' ? hosts.content : '', /\n10\.211\.0\.8 web\.mesh web\.c\.mesh\n# END/);
 });
 
@@ -445,7 +448,7 @@ test('without names, apps are still protected, and the node says why', () => {
 
 test('after the node was removed, the rules go with its last app', () => {
   const kinds = (units: NodeSnapshot['engines']): string[] =>
-    planPacketFilter(node({ table: 'current' }, { isNodeDeleted: true }, { trustLevel: 'frozen', engines: units })).actions.map(
+    planFilter(node({ table: 'current' }, { isNodeDeleted: true }, { trustLevel: 'frozen', engines: units })).actions.map(
       ({ kind }) => kind,
     );
   const none = { known: true, value: [] } as const;
@@ -456,7 +459,7 @@ test('after the node was removed, the rules go with its last app', () => {
 
 test('names are in the hosts file only while the operator wants them there, and other lines stay', () => {
   const after = (text: string, hasNames: boolean): string => {
-    const action = planPacketFilter(node({}, { hosts: { text, hasNames } })).actions.find(({ kind }) => kind === 'write_hosts');
+    const action = planFilter(node({}, { hosts: { text, hasNames } })).actions.find(({ kind }) => kind === 'write_hosts');
     return action?.kind === 'write_hosts' ? action.content : text;
   };
   const own = '127.0.0.1 localhost\n';

@@ -6,7 +6,7 @@ import { parseCalledName } from '#model/core/address.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { dnsAddressOf } from '#model/network/service-range.ts';
-import type { Steps } from '#plan/core/node/local-instance.ts';
+import type { LocalInstance, Steps } from '#plan/core/node/local-instance.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
 import { containerNetworkOf } from '#plan/network/addresses/service-addresses.ts';
 import { downAfterExits, meshKey, meshProcessOf, type NodeAction, type NodeSnapshot, writtenRulesOf } from '#plan/core/node/snapshot.ts';
@@ -141,18 +141,18 @@ export function filterProblem({
 }
 
 /** Writes the table and the hosts file if they differ from the desired ones; removes them from a deleted node. */
-export function planPacketFilter(snapshot: NodeSnapshot): Steps {
+export function planPacketFilter(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Steps {
   const { packetFilter, trustLevel } = snapshot;
   const actions = planDockerRule(snapshot);
   if (packetFilter?.isNodeDeleted) actions.push(...stepsOfRemoval(snapshot, packetFilter));
-  else if (packetFilter && trustLevel !== 'waiting') actions.push(...stepsOfRules(snapshot, packetFilter));
+  else if (packetFilter && trustLevel !== 'waiting') actions.push(...stepsOfRules(snapshot, packetFilter, work));
   const hosts = packetFilter && (trustLevel === 'trusted' || packetFilter.isNodeDeleted) ? hostsText(snapshot, packetFilter) : undefined;
   if (hosts !== undefined && hosts !== packetFilter?.hosts.text)
     actions.push({ kind: 'write_hosts', key: hostsKey, content: hosts, reason: 'addresses of services have changed' });
   return { actions, blocked: [] };
 }
 
-function stepsOfRules(snapshot: NodeSnapshot, packetFilter: PacketFilterSnapshot): NodeAction[] {
+function stepsOfRules(snapshot: NodeSnapshot, packetFilter: PacketFilterSnapshot, work: readonly LocalInstance[]): NodeAction[] {
   if (!packetFilter.view.known) return [];
   const { isLocal, table, written } = packetFilter.view.value;
   // Rules from the saved desired state are better than none.
@@ -164,7 +164,7 @@ function stepsOfRules(snapshot: NodeSnapshot, packetFilter: PacketFilterSnapshot
   // Only the other rules make a bridge prove its service.
   const guarded = new Set<string | undefined>(others.bridges.map(({ bridge }) => bridge));
   const networks = (networksOf(snapshot) ?? []).filter(({ bridge }) => guarded.has(bridge));
-  const rules = { ...others, localCalls: localCallRulesOf(snapshot, packetFilter, { networks, hasNames: range !== undefined }) };
+  const rules = { ...others, localCalls: localCallRulesOf(snapshot, packetFilter, { networks, work, hasNames: range !== undefined }) };
   const isSame = sameJson(rules, written?.rules);
   if (isSame && table === 'current' && (range === undefined || isLocal)) return [];
   const reason = !written ? 'the agent has started' : isSame ? 'another program changed them' : 'services here have changed';

@@ -4,7 +4,7 @@ import type { AgentPaths } from '#agent/config/config.ts';
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import type { Part } from '#agent/core/part.ts';
 import { currentAddress } from '#agent/nodes/machine-address.ts';
-import { agentUid } from '#agent/store/persisted-state.ts';
+import { agentUid } from './persisted-state.ts';
 
 interface AgentIdentityOptions extends Pick<AgentInterfaces, 'addresses' | 'facts' | 'files' | 'random' | 'version'> {
   clusterId: string;

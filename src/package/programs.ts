@@ -1,0 +1,15 @@
+// The executables of a release.
+
+/** Executables and their main modules. */
+export const programs = {
+  'photoncloud-ctl': 'src/cli/main.ts',
+  'photoncloud-controller': 'controller/main.ts',
+  'photoncloud-agent': 'agent/main.ts',
+  'photoncloud-mesh-agent': 'mesh-agent/main.ts',
+  'photoncloud-chainfire': 'src/chainfire/main.ts',
+} as const;
+
+export type ProgramName = keyof typeof programs;
+
+/** The native part of LMDB, in the same directory as the store's program. */
+export const nativeName = 'photoncloud-chainfire.node';

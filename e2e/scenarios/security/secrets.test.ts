@@ -159,7 +159,7 @@ test('another node and the service of another stack get no value, whatever they 
   }
   const { version } = first(await cluster.ctlJson<{ version: string }[]>(['secret', 'history', 'shop/token']));
   await must(
-    ['put', 'service', '--force'],
+    ['put', 'service', '--force', '--allow-host-access'],
     JSON.stringify({ ...serviceOf('blog', 'b', [{ name: 'token', version }]), name: 'blog-thief' }),
   );
   await eventually(cluster, 'the reason', async () => (await cluster.ctl(['why', 'blog-thief'])).stdout.includes('secret_missing'));

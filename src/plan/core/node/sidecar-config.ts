@@ -28,7 +28,7 @@ export interface SidecarStore {
   password_file?: string;
 }
 
-/** Has the keys of the TOML file, which `mesh-agent/config-schema.ts` describes. */
+/** Has the keys of the TOML file, which `mesh-agent/config/config-schema.ts` describes. */
 export interface SidecarConfig {
   service: { name: string; protocol?: Service['protocol']; control_addr?: string; forward_dns?: false; control_allow?: string[] };
   instance?: SidecarInstance[];

@@ -91,13 +91,16 @@ export const pid: Rule = (part, scope) => {
 /** The service, and those that it joins, directly or through others. */
 function withTargets(service: Service, all: readonly Service[], follows: (one: Service) => boolean = () => true): Service[] {
   const found = new Set([service]);
-  for (const one of found) for (const other of all) if (other.name === one.run?.join?.service && follows(one)) found.add(other);
+  for (const one of found) {
+    const target = one.run?.join && follows(one) && all.find(({ name }) => name === one.run?.join?.service);
+    if (target) found.add(target);
+  }
   return [...found];
 }
 
 /** A target must be placed where its joiners can run, and ends before its successor starts, because they can't be in both. */
 function asTarget(service: Service, all: readonly Service[]): Service {
-  const joiners = all.filter((one) => one !== service && withTargets(one, all).includes(service));
+  const joiners = all.filter((one) => one !== service && one.run?.join && withTargets(one, all).includes(service));
   if (joiners.length === 0) return service;
   const constraints = [...new Set([service, ...joiners].flatMap(({ placement }) => placement?.constraints ?? []))];
   const placement = constraints.length > 0 && { placement: { ...service.placement, constraints } };

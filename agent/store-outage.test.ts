@@ -207,25 +207,29 @@ test('a foreign store is not trusted', () =>
     assert.match(run.agent.unready() ?? '', /not trusted: it is another store/);
   }));
 
-test('with a newer format, even in a meta record that is invalid here, an agent stops and writes nothing until the format returns', () =>
-  withBed(async (bed) => {
-    const run = bed.run();
-    await ready(bed, 'web-0');
-    const meta = await bed.read<object>(metaKey);
-    await bed.put(metaKey, { ...meta, format: 99, environment: 'invented later' });
-    await bed.clock.until(() => run.agent.unready() !== undefined, 60_000, 'the agent to freeze');
-    const writers: string[] = [];
-    bed.store.onWritten = (client) => void writers.push(client);
-    await bed.delete(keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0'));
-    await untouched(bed, 'a newer format');
-    assert.match(run.agent.unready() ?? '', /the cluster has format 99, but this program supports only format 2.*Upgrade this program/);
-    assert.deepEqual(
-      writers.filter((client) => client.startsWith('node-1')),
-      [],
-    );
-    await bed.put(metaKey, { ...meta });
-    await bed.clock.until(() => bed.units().length === 0, 60_000, 'the agent to follow the store again');
-  }));
+for (const [format, advice] of [
+  [2, 'no migration'],
+  [99, 'Upgrade this program'],
+])
+  test(`with the format ${format}, even in a meta record that is invalid here, an agent stops and writes nothing until the format returns`, () =>
+    withBed(async (bed) => {
+      const run = bed.run();
+      await ready(bed, 'web-0');
+      const meta = await bed.read<object>(metaKey);
+      await bed.put(metaKey, { ...meta, format, environment: 'invented later' });
+      await bed.clock.until(() => run.agent.unready() !== undefined, 60_000, 'the agent to freeze');
+      const writers: string[] = [];
+      bed.store.onWritten = (client) => void writers.push(client);
+      await bed.delete(keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0'));
+      await untouched(bed, 'another format');
+      assert.match(run.agent.unready() ?? '', new RegExp(`has format ${format}, but this program supports only format 3.*${advice}`));
+      assert.deepEqual(
+        writers.filter((client) => client.startsWith('node-1')),
+        [],
+      );
+      await bed.put(metaKey, { ...meta });
+      await bed.clock.until(() => bed.units().length === 0, 60_000, 'the agent to follow the store again');
+    }));
 
 test('if its Node record is missing or invalid, an agent stops nothing', () =>
   withBed(async (bed) => {

@@ -281,17 +281,17 @@ test('a service with an invalid record keeps its instances, also after a restart
   await bed.close();
 });
 
-test('with a newer format, a controller releases the lead and writes nothing until the format returns', async () => {
-  for (const more of [{}, { environment: 'invented later' }]) {
+test('with another format, a controller releases the lead and writes nothing until the format returns', async () => {
+  for (const more of [{ format: 2 }, { format: 99 }, { format: 99, environment: 'invented later' }]) {
     const bed = new Bed();
     await bed.meta({ uid: 'aaaaaaaa' });
     await bed.nodes('a');
     const { controller } = await bed.start('one');
     await bed.service('web', { replicas: 1 });
     await bed.count('web', 1);
-    await bed.meta({ uid: 'aaaaaaaa', format: 99, ...more });
+    await bed.meta({ uid: 'aaaaaaaa', ...more });
     await bed.clock.until(async () => !(await bed.operator.get(leaderKey(clusterId))).kv, 10_000, 'the lead to be free');
-    assert.match(controller.unready() ?? '', /the cluster has format 99, but this program supports only format 2.*Upgrade this program/);
+    assert.match(controller.unready() ?? '', /the cluster has format (99, but .* format 3.*Upgrade this program|2, but .*no migration)/);
     await bed.service('web', { replicas: 2 });
     const { revision } = bed.server;
     await bed.clock.advance(600_000);

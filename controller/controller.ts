@@ -141,7 +141,7 @@ class ClusterController implements Controller {
   readonly #applier: Applier;
   readonly #copying: CopyPorts;
   readonly #runner: Runner;
-  /** Undefined while the cluster has a newer format: a frozen leader would keep upgraded controllers from leading. */
+  /** Undefined while the cluster has an unsupported format: a frozen leader would keep upgraded controllers from leading. */
   #election: Election | undefined;
   readonly #compaction: { stop(): void };
   readonly #events: EventRecorder;
@@ -347,12 +347,12 @@ class ClusterController implements Controller {
     return markInMs === undefined ? next : { againInMs: Math.min(markInMs, next.againInMs ?? markInMs) };
   }
 
-  /** Leaves the election while the cluster has a newer format, and takes part again afterwards. */
+  /** Leaves the election while the cluster has an unsupported format, and takes part again afterwards. */
   async #followFormat(): Promise<void> {
     const election = this.#election;
-    const isNewer = this.#refusal?.code === 'newer_format';
-    this.#election = isNewer ? undefined : (election ?? this.#campaign());
-    if (isNewer) await election?.close();
+    const isUnsupported = this.#refusal?.code === 'unsupported_format';
+    this.#election = isUnsupported ? undefined : (election ?? this.#campaign());
+    if (isUnsupported) await election?.close();
   }
 
   /** Whether this controller trusts the store. Reports each change. */

@@ -58,7 +58,7 @@ class Bed {
       environment: 'test',
       created_at: '2026-01-01T00:00:00Z',
       uid: 'aaaaaaaa',
-      format: 2,
+      format: 3,
     });
     for (const [at, id] of ['a', 'b'].entries()) {
       const roles = id === 'a' ? ['ingress'] : [];

@@ -24,8 +24,8 @@ export interface ServedService {
   closed_streams?: Record<string, string> | undefined;
 }
 
-/** With the recent calls, which a process of version 1.0.0 does not count. */
-export interface InboundCount extends Partial<CallCount> {
+/** The connections and the recent calls of a service or an instance. */
+export interface InboundCount extends CallCount {
   /** Open connections. */
   inbound: number;
   /** Whether new connections are accepted. */

@@ -164,7 +164,7 @@ export class MeshAgent implements Serving {
     const inbound = found.inboundOf(instance);
     if (instance !== undefined && inbound.length === 0) return undefined;
     const counts = inbound.map((one) => ({ inbound: one.open, accepting: one.listening, ...one.calls() }));
-    return countedTogether(counts) ?? { inbound: 0, accepting: false };
+    return countedTogether(counts) ?? { inbound: 0, accepting: false, calls: 0, failed: 0 };
   }
 
   live(service: string): ConnectionView[] {

@@ -57,7 +57,7 @@ const driverSettings: Partial<Record<DriverName, Record<string, object>>> = {
     user,
     uid_range: section({ from: uid(66_000), to: uid(79_999) }),
   },
-  // Few machines have wasmer, and controllers of 1.0.0 refuse the report of a node with this driver.
+  // Few machines have wasmer.
   wasi: { enabled: { ...flag, default: false } },
 };
 

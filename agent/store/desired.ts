@@ -194,8 +194,8 @@ export class DesiredStateReader {
       if (trusted) this.#meta = parsed.entry.record;
       return parsed.entry.record;
     }
-    // A record of a newer format is not damaged: the refusal of the store reports it.
-    if (parsed && !parsed.ok && parsed.invalid.newerFormat === undefined && kv.modRevision !== this.#brokenMeta) {
+    // A record of another format is not damaged: the refusal of the store reports it.
+    if (parsed && !parsed.ok && parsed.invalid.unsupportedFormat === undefined && kv.modRevision !== this.#brokenMeta) {
       this.#brokenMeta = kv.modRevision;
       const [problem] = parsed.invalid.problems;
       this.#options.log.error(

@@ -161,8 +161,7 @@ export class MachineRoutes {
       return { status: 202, body: { retry_after_s: waitingRetryS, key_sha256: outcome.waitingKeySha256 } };
     }
     if ('keyNeededFor' in outcome) {
-      const message = 'this cluster has a WireGuard mesh, which needs PhotonCloud 1.1 or newer';
-      return { status: 428, body: { wireguard_range: outcome.keyNeededFor, message } satisfies KeyNeededAnswer };
+      return { status: 428, body: { wireguard_range: outcome.keyNeededFor } satisfies KeyNeededAnswer };
     }
     const { leaf, chainPem, nodeId, wireguard } = outcome.joined;
     onOutcome?.('issued');

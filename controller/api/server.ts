@@ -58,14 +58,14 @@ export interface Api {
 export async function createApi(options: ApiOptions): Promise<Api> {
   const { authorities, clock, clusterId, names = [] } = options;
   const known = followCluster(options);
-  let distrust: Controller['distrust'];
+  let refusal: StoreRefusal | undefined;
   const refusals = new Refusals(options);
   const signing = new Signing({ ...options, known });
   const know: Listener['know'] = (socket, client) => listener.know(socket, client);
   const relay = new AgentRelay(options);
-  const keyring = new Keyring({ ...options, known, isTrusted: () => !distrust });
+  const keyring = new Keyring({ ...options, known, isTrusted: () => !refusal });
   await keyring.open();
-  const keys = new KeyApi({ ...options, known, isTrusted: () => !distrust, keyring, refusals });
+  const keys = new KeyApi({ ...options, known, isTrusted: () => !refusal, keyring, refusals });
   const vault = new Vault({ ...options, keys: keyring });
   const secrets = new SecretsApi({ ...options, refusals, vault });
   const joining = new Joining({ ...options, known }, signing);
@@ -89,13 +89,13 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const etcdTlsCheck = new EtcdTlsCheck({ endpoints, authorities, clusterId, clock, onChange: () => presence.tell() });
   const presence = announce({
     ...options,
-    ofOurStore: () => known.ofOurStore(),
+    ofOurStore: () => (isOlderFormat(refusal) ? undefined : known.ofOurStore()),
     api: () => advertised(options.listen, names, listener.address.port),
     nodeAddresses: () => known.nodeAddresses(),
     caIds: () => authorities.caIds(),
     masterKeyIds: () => keyring.reported(),
     storeTrust: () => etcdTlsCheck.current(),
-    distrust: () => distrust,
+    distrust: () => refusal && explainDistrust(refusal),
     missingPrograms,
   });
   keyring.start(() => presence.tell());
@@ -107,8 +107,8 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     secrets,
     repositories,
     routes: people.routes,
-    noteTrust: (refusal) => {
-      distrust = refusal && explainDistrust(refusal);
+    noteTrust: (latest) => {
+      refusal = latest;
       presence.tell();
     },
     noteBackup: (status) => presence.noteBackup(status),
@@ -142,7 +142,14 @@ function followCluster(options: ApiOptions): ClusterCache {
   return { ...known, close };
 }
 
+/** Returns whether the cluster is too old for this controller, which then does not even write its own record. */
+function isOlderFormat(refusal: StoreRefusal | undefined): boolean {
+  return refusal?.code === 'unsupported_format' && refusal.details.format < refusal.details.supported;
+}
+
 /** Other programs show this reason, so it can't speak of "this program". */
 function explainDistrust(refusal: StoreRefusal): Controller['distrust'] {
-  return explainReason(refusal.code === 'newer_format' ? withDetails(refusal, { program: `the controller on ${hostname()}` }) : refusal);
+  return explainReason(
+    refusal.code === 'unsupported_format' ? withDetails(refusal, { program: `the controller on ${hostname()}` }) : refusal,
+  );
 }

@@ -28,7 +28,7 @@ test('a controller configured with http uses TLS, and names https endpoints to a
   }
 });
 
-test('with a newer format, the store of a controller accepts only the record of that controller', async (t) => {
+test('with a newer format, the store of a controller accepts only the record of that controller; with an older one, nothing', async (t) => {
   const server = await startChainfire();
   const cluster = { cluster_id: 'demo', endpoints: [server.url] };
   const { store, users } = openOwnStore(cluster, { authorities: undefined, directory: undefined, log: new TestLog() });
@@ -40,6 +40,8 @@ test('with a newer format, the store of a controller accepts only the record of 
   const put = (key: string) => store.transact([], [{ type: 'put', key, value: '{}' }]);
   await put(keyOf('demo', 'node', 'a'));
   await operator.transact([], [{ type: 'put', key: keyOf('demo', 'cluster'), value: '{"format":99}' }]);
-  for (const key of [keyOf('demo', 'node', 'b'), leaderKey('demo')]) await assert.rejects(put(key), { code: 'store_too_new' });
+  for (const key of [keyOf('demo', 'node', 'b'), leaderKey('demo')]) await assert.rejects(put(key), { code: 'store_unsupported' });
   assert.ok((await put(keyOf('demo', 'controller', 'c-1'))).succeeded);
+  await operator.transact([], [{ type: 'put', key: keyOf('demo', 'cluster'), value: '{"format":2}' }]);
+  await assert.rejects(put(keyOf('demo', 'controller', 'c-1')), { code: 'store_unsupported' });
 });

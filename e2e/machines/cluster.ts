@@ -46,8 +46,6 @@ export interface InstallOptions {
   storeFlags?: string;
   /** More flags for `install`, such as `--network wireguard`. */
   flags?: string;
-  /** The package to install; by default that of this checkout. */
-  deb?: string;
   /** Default: the one that `SYSTEM` names. */
   system?: SystemName;
 }
@@ -88,8 +86,8 @@ export interface InstalledCluster extends Stored, Site {
 const agentFile = '/etc/photoncloud/node-agent.toml';
 
 /** Installs the package, `node` and `busyboxImage` on a new machine. */
-export async function installPrograms(machine: Machine, deb?: string): Promise<void> {
-  await installPackage(machine, deb);
+export async function installPrograms(machine: Machine): Promise<void> {
+  await installPackage(machine);
   await machine.must('ln /usr/lib/photoncloud/node /usr/local/bin/node');
   await addBusyboxImage(machine);
 }
@@ -107,7 +105,6 @@ export async function installCluster({
   machines: setups = [{}],
   storeFlags,
   flags = '',
-  deb,
   system,
 }: InstallOptions): Promise<InstalledCluster> {
   const hostnames = setups.map((setup, at) => setup.name ?? `node-${at + 1}`);
@@ -115,7 +112,7 @@ export async function installCluster({
   const machine = (number: number): Machine => site.machines[number - 1] ?? assert.fail(`the cluster has no machine ${number}`);
   const first = machine(1);
   try {
-    await onAll(site.machines, (one) => installPrograms(one, deb));
+    await onAll(site.machines, installPrograms);
     const [own, ...others] = setups;
     // `install` keeps these settings.
     if (storeFlags !== undefined)

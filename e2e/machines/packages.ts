@@ -9,14 +9,19 @@ import { packDeb } from '#package/formats.ts';
 import { buildRelease } from '#package/release.ts';
 import { version as ownVersion } from '#platform/version.ts';
 import type { Shell } from './shell.ts';
+import { quote } from '#install/ssh/shell.ts';
 
 const root = join(import.meta.dirname, '../..');
 const cache = join(root, '.work/packages');
 
 /** Returns a .deb of the programs in a directory, as `buildPrograms` writes it. */
-export async function buildDeb(programs: string, outDir: string, { version = ownVersion, format = formatVersion } = {}): Promise<string> {
-  const dir = join(outDir, `release-${version}`);
-  const release = await buildRelease(programs, dir, { version, format, arch: process.arch === 'arm64' ? 'arm64' : 'amd64' });
+async function buildDeb(programs: string, outDir: string): Promise<string> {
+  const dir = join(outDir, `release-${ownVersion}`);
+  const release = await buildRelease(programs, dir, {
+    version: ownVersion,
+    format: formatVersion,
+    arch: process.arch === 'arm64' ? 'arm64' : 'amd64',
+  });
   const file = await packDeb(release, outDir, 'none');
   await rm(dir, { recursive: true });
   return file;
@@ -49,10 +54,27 @@ export async function copyTo(machine: Shell, file: string, path: string): Promis
   await machine.must(`cat >${path}`, { input: createReadStream(file) });
 }
 
-/** Installs a package with dpkg; by default that of this checkout. */
-export async function installPackage(machine: Shell, file?: string): Promise<void> {
-  await copyTo(machine, file ?? (await ownDeb()), '/tmp/photoncloud.deb');
+/** Installs the package of this checkout with dpkg. */
+export async function installPackage(machine: Shell): Promise<void> {
+  await copyTo(machine, await ownDeb(), '/tmp/photoncloud.deb');
   await machine.must('dpkg --install /tmp/photoncloud.deb; rm /tmp/photoncloud.deb');
+}
+
+/** Copies the package of this checkout to /srv/base.deb, and unpacks it in /srv/base. */
+export async function unpackBase(machine: Shell): Promise<void> {
+  await copyTo(machine, await ownDeb(), '/srv/base.deb');
+  await machine.must('dpkg-deb --raw-extract /srv/base.deb /srv/base');
+}
+
+/** Writes /srv/VERSION.deb, another release of the same code, after `unpackBase`. `first`: code that a program runs before its own. */
+export async function buildVariant(machine: Shell, version: string, newFormat: number, first: Record<string, string> = {}): Promise<void> {
+  const inserts = Object.entries(first).map(([program, code]) => `sed -i ${quote(`2a ${code}`)} photoncloud-${program}`);
+  await machine.must(`cp -al /srv/base /srv/tree; cd /srv/tree/usr/lib/photoncloud
+    sed -i -E 's/formatVersion=${formatVersion}\\b/formatVersion=${newFormat}/; s/\\{version:"${ownVersion}"\\}/{version:"${version}"}/' $(ls photoncloud-* | grep -v node)
+    sed -i 's/"${ownVersion}/"${version}/g; s/"format":${formatVersion}/"format":${newFormat}/' release.json
+    ${inserts.join('\n')}
+    cd /srv; sed -i 's/^Version: .*/Version: ${version}/' tree/DEBIAN/control
+    dpkg-deb -Znone --build tree ${version}.deb; rm -r tree`);
 }
 
 /** Lets a user of one machine log in on others as `as`, with a key, and without a question about their host keys. */

@@ -10,9 +10,8 @@ import { formatVersion as format } from '#model/store/format.ts';
 import { version as base } from '#platform/version.ts';
 import { type InstalledCluster, installCluster, type Person } from './cluster.ts';
 import { busyboxImage } from './images.ts';
-import { quote } from '#install/ssh/shell.ts';
 import { type Machine, onAll } from './machine.ts';
-import { copyTo, ownDeb, trustSsh } from './packages.ts';
+import { buildVariant, trustSsh, unpackBase } from './packages.ts';
 
 let cluster: InstalledCluster;
 let one: Machine;
@@ -30,17 +29,6 @@ const hang = `{process.on('SIGTERM',()=>{});
   process.getBuiltinModule('child_process').execFileSync('systemd-notify',['--ready']);process.getBuiltinModule('fs').writeFileSync('/run/hangs','');
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)),0,0)}`.replaceAll('\n', '');
 const crash = `throw new Error('this release is broken');`;
-
-/** Writes /srv/VERSION.deb, from the package that dpkg has unpacked in /srv/base. `first`: code that a program runs before its own. */
-async function buildVariant(machine: Machine, version: string, newFormat: number, first: Record<string, string> = {}): Promise<void> {
-  const inserts = Object.entries(first).map(([program, code]) => `sed -i ${quote(`2a ${code}`)} photoncloud-${program}`);
-  await machine.must(`cp -al /srv/base /srv/tree; cd /srv/tree/usr/lib/photoncloud
-    sed -i -E 's/formatVersion=${format}\\b/formatVersion=${newFormat}/; s/\\{version:"${base}"\\}/{version:"${version}"}/' $(ls photoncloud-* | grep -v node)
-    sed -i 's/"${base}/"${version}/g; s/"format":${format}/"format":${newFormat}/' release.json
-    ${inserts.join('\n')}
-    cd /srv; sed -i 's/^Version: .*/Version: ${version}/' tree/DEBIAN/control
-    dpkg-deb -Znone --build tree ${version}.deb; rm -r tree`);
-}
 
 const upgrade = (...args: string[]): Promise<Output> => operator.ctl(['upgrade', '--ssh-user', 'root', ...args]);
 const containersOf = (machine: Machine): Promise<string> =>
@@ -90,8 +78,7 @@ before(async () => {
   await one.write('/etc/sudoers.d/operator', `${operator.user} ALL=(ALL) NOPASSWD: ALL\n`, 0o440);
   await trustSsh(one, [two], { user: operator.user });
   await onAll([one, two], async (machine) => {
-    await copyTo(machine, await ownDeb(), '/srv/base.deb');
-    await machine.must('dpkg-deb --raw-extract /srv/base.deb /srv/base');
+    await unpackBase(machine);
     await buildVariant(machine, next, format + 1, { agent: `if(process.getBuiltinModule('fs').existsSync('/etc/hang'))${hang}` });
   });
   const service = serviceOf('web', { mode: 'global', replicas: undefined, routes: [{ host }] }, { image: busyboxImage });

@@ -135,32 +135,36 @@ test('a backup made after a raised epoch is recognised as an older state too', a
   await discovery.close();
 });
 
-test('with a newer format, a sidecar keeps the instances that it knows until the format returns', async () => {
-  const { clock, discovery, put, meta } = await restoredStore();
-  const instance = (id: string, ip: string, state: string) =>
-    put(keyOf(clusterId, 'instance', 'web', id), {
-      instance_id: id,
-      service: 'web',
-      node_id: 'node-1',
-      ip,
-      port: 80,
-      mesh_port: 81,
-      state,
-    });
-  const known = (): number => discovery.target('web')?.endpoints.length ?? 0;
-  await put(keyOf(clusterId, 'call-target', 'web'), { service: 'web', spec });
-  await instance('web-1', '10.0.0.1', 'ready');
-  await clock.until(() => known() === 1, 10_000, 'the instance');
-  await put(keyOf(clusterId, 'cluster'), { ...meta, format: 99, environment: 'invented later' });
-  await instance('web-2', '10.0.0.2', 'ready');
-  await clock.advance(600_000);
-  assert.equal(known(), 1);
-  assert.match(discovery.problems().join(), /the cluster has format 99, but this program supports only format 2.*Upgrade this program/);
-  await put(keyOf(clusterId, 'cluster'), meta);
-  await clock.until(() => known() === 2, 10_000, 'the sidecar to follow the store again');
-  assert.deepEqual(discovery.problems(), []);
-  await discovery.close();
-});
+for (const [format, advice] of [
+  [2, 'no migration'],
+  [99, 'Upgrade this program'],
+])
+  test(`with the format ${format}, a sidecar keeps the instances that it knows until the format returns`, async () => {
+    const { clock, discovery, put, meta } = await restoredStore();
+    const instance = (id: string, ip: string, state: string) =>
+      put(keyOf(clusterId, 'instance', 'web', id), {
+        instance_id: id,
+        service: 'web',
+        node_id: 'node-1',
+        ip,
+        port: 80,
+        mesh_port: 81,
+        state,
+      });
+    const known = (): number => discovery.target('web')?.endpoints.length ?? 0;
+    await put(keyOf(clusterId, 'call-target', 'web'), { service: 'web', spec });
+    await instance('web-1', '10.0.0.1', 'ready');
+    await clock.until(() => known() === 1, 10_000, 'the instance');
+    await put(keyOf(clusterId, 'cluster'), { ...meta, format, environment: 'invented later' });
+    await instance('web-2', '10.0.0.2', 'ready');
+    await clock.advance(600_000);
+    assert.equal(known(), 1);
+    assert.match(discovery.problems().join(), new RegExp(`has format ${format}, but this program supports only format 3.*${advice}`));
+    await put(keyOf(clusterId, 'cluster'), meta);
+    await clock.until(() => known() === 2, 10_000, 'the sidecar to follow the store again');
+    assert.deepEqual(discovery.problems(), []);
+    await discovery.close();
+  });
 
 test('a service is unknown while it has an instance but no record, and if its record says that it is invalid', async () => {
   const { clock, discovery, put } = await restoredStore();

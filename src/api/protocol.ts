@@ -72,7 +72,7 @@ export interface JoinRequest {
   /** Address for other nodes; by default the address that the controller sees. */
   ip?: string;
   capacity?: { cpu_millicores?: number; memory_bytes?: number };
-  /** Its public key. Only after a `KeyNeededAnswer`: controllers of 1.0.0 refuse the field. */
+  /** Its public key. Only after a `KeyNeededAnswer`, once the machine has checked that it can run WireGuard. */
   wireguard_key?: string;
   csr_pem: string;
 }
@@ -94,8 +94,6 @@ export interface JoinAnswer extends CertificateAnswer, ClusterFacts {
 /** Sent with the status 428: the cluster has a WireGuard mesh, so the machine must ask again with a key. */
 export interface KeyNeededAnswer {
   wireguard_range: string;
-  /** For agents of 1.0.0, which print it. */
-  message: string;
 }
 
 /** Sent with the status 202: the machine waits for an operator's approval. */

@@ -127,13 +127,13 @@ test('a damaged file, or one of another format, is refused and not changed', asy
   assert.match(await spoil('other', (path) => writeFileSync(path, 'hello '.repeat(5000))), /its header is damaged/);
   const zeroPages = (path: string): void => writeFileSync(path, readFileSync(path).fill(0, 8192));
   assert.match(await spoil('lost', zeroPages), /it is damaged at byte \d+/);
-  for (const format of [0, 3]) {
+  for (const format of [2, 4]) {
     const said = await spoil(`format-${format}`, async (path) => {
       const root = open({ path, keyEncoding: 'binary', encoding: 'binary' });
       await root.openDB({ name: 'meta', keyEncoding: 'binary', encoding: 'binary' }).put(Buffer.from('format'), Buffer.from([format]));
       await root.close();
     });
-    assert.match(said, new RegExp(`the file has format ${format}, but this program supports only format 2.*Use the version .* that wrote`));
+    assert.match(said, new RegExp(`the file has format ${format}, but this program supports only format 3.*Use the version .* that wrote`));
   }
   program = startChainfireProgram(scratch, url);
   (await answering(url)).close();

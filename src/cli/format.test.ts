@@ -11,7 +11,11 @@ import { runHere } from './testing/run.ts';
 
 const metaKey = keyOf('demo', 'cluster');
 const web = { name: 'web', protocol: 'http', ports: { http: 80 }, run: { image: 'x' } };
-const tooNew = /the cluster has format 99, but this program supports only format 2/;
+const unsupported = [
+  { age: 'an older', format: 2, advice: /no migration from that format/ },
+  { age: 'a newer', format: 99, advice: /upgrade this program/i },
+];
+const refusalFor = (format: number): RegExp => new RegExp(`the cluster has format ${format}, but this program supports only format 3`);
 
 /** An empty store, and ctl for the cluster `demo` in it. */
 async function emptyStore(t: TestContext) {
@@ -48,60 +52,79 @@ async function withCluster(t: TestContext): ReturnType<typeof emptyStore> {
 test('init records the format, and apply, edit and put neither remove nor raise it', async (t) => {
   const { ctl, meta } = await withCluster(t);
   const document = { kind: 'ClusterMeta', cluster_id: 'demo', environment: 'dev' };
-  assert.equal((await meta())['format'], 2);
+  assert.equal((await meta())['format'], 3);
   assert.equal((await ctl(['apply', '-f', '-'], document)).code, 0);
-  assert.match((await ctl(['apply', '-f', '-'], { ...document, format: 3 })).text, /\$\.format is ignored: only an upgrade changes it/);
-  const refusal = /\$\.format changes only with an upgrade; expected format: 2/;
-  for (const script of ['/format/s/2/3/', '/format/d'])
+  assert.match((await ctl(['apply', '-f', '-'], { ...document, format: 4 })).text, /\$\.format is ignored: only an upgrade changes it/);
+  const refusal = /\$\.format changes only with an upgrade; expected format: 3/;
+  for (const script of ['/format/s/3/4/', '/format/d'])
     assert.match((await ctl(['edit', 'cluster'], undefined, { EDITOR: `sed -i '${script}'` })).text, refusal);
-  assert.match((await ctl(['put', 'cluster', '--force'], { ...(await meta()), format: 3 })).text, refusal);
+  assert.match((await ctl(['put', 'cluster', '--force'], { ...(await meta()), format: 4 })).text, refusal);
   assert.equal((await ctl(['edit', 'cluster'], undefined, { EDITOR: "sed -i '/^environment/s/dev/stg/'" })).code, 0);
   const { environment, format } = await meta();
-  assert.deepEqual([environment, format], ['stg', 2]);
+  assert.deepEqual([environment, format], ['stg', 3]);
 });
 
-for (const [name, more] of Object.entries({ valid: {}, invalid: { environment: 'invented later' } }))
-  test(`with a newer format in a meta record that is ${name} here, ctl writes nothing, and status, why and doctor say so`, async (t) => {
-    const { ctl, meta, putMeta, revision } = await withCluster(t);
-    const current = await meta();
-    await putMeta({ ...current, ...more, format: 99 });
-    const before = await revision();
-    const writes: [string[], object?][] = [
-      [['apply', '-f', '-'], { kind: 'Service', ...web, replicas: 3 }],
-      [['delete', 'service', 'web']],
-      [['volume', 'delete', 'data', '--force']],
-      [['put', 'cluster', '--force'], current],
+for (const { advice, age, format } of unsupported)
+  for (const [name, more] of Object.entries({ valid: {}, invalid: { environment: 'invented later' } }))
+    test(`with ${age} format in a meta record that is ${name} here, ctl writes nothing, and status, why and doctor say so`, async (t) => {
+      const { ctl, meta, putMeta, revision } = await withCluster(t);
+      const current = await meta();
+      await putMeta({ ...current, ...more, format });
+      const before = await revision();
+      const writes: [string[], object?][] = [
+        [['apply', '-f', '-'], { kind: 'Service', ...web, replicas: 3 }],
+        [['delete', 'service', 'web']],
+        [['volume', 'delete', 'data', '--force']],
+        [['put', 'cluster', '--force'], current],
+      ];
+      for (const [args, input] of writes) {
+        const { code, text } = await ctl(args, input);
+        assert.match(text, refusalFor(format));
+        assert.match(text, advice);
+        assert.equal(code, 1, text);
+      }
+      for (const args of [['status'], ['why', 'web'], ['doctor', 'store']]) {
+        const { text } = await ctl(args);
+        assert.match(text, refusalFor(format));
+        assert.match(text, advice);
+        assert.doesNotMatch(text, /edit cluster/, 'the record needs no repair');
+      }
+      assert.equal(await revision(), before);
+      await putMeta(current);
+      assert.equal((await ctl(['delete', 'service', 'web'])).code, 0);
+    });
+
+for (const { advice, age, format } of unsupported)
+  test(`an export or a cluster of ${age} format is neither imported, copied nor overwritten`, async (t) => {
+    const [source, target] = [await withCluster(t), await emptyStore(t)];
+    const empty = await target.revision();
+    const [file, directory, ofOther] = ['all.jsonl', 'all/', 'other.jsonl'].map((name) => join(source.dir, name)) as [
+      string,
+      string,
+      string,
     ];
-    for (const [args, input] of writes) {
-      const { code, text } = await ctl(args, input);
-      assert.match(text, tooNew);
-      assert.match(text, /Upgrade this program/);
-      assert.equal(code, 1, text);
-    }
-    for (const args of [['status'], ['why', 'web'], ['doctor', 'store']]) {
-      const { text } = await ctl(args);
-      assert.match(text, tooNew);
-      assert.match(text, /upgrade this program/);
-      assert.doesNotMatch(text, /edit cluster/, 'the record needs no repair');
-    }
-    assert.equal(await revision(), before);
-    await putMeta(current);
-    assert.equal((await ctl(['delete', 'service', 'web'])).code, 0);
+    for (const path of [file, directory]) await source.ctl(['store', 'export', path]);
+    await source.putMeta({ ...(await source.meta()), format });
+    assert.match((await source.ctl(['store', 'import', file, '--force'])).text, refusalFor(format));
+    assert.match((await source.ctl(['store', 'copy', '--to', target.url])).text, refusalFor(format));
+    assert.equal((await source.ctl(['store', 'export', ofOther])).code, 0, 'a backup is always possible');
+    assert.match((await target.ctl(['store', 'import', ofOther])).text, refusalFor(format));
+    for (const head of [file, join(directory, '%export')])
+      writeFileSync(head, readFileSync(head, 'utf8').replace(/("photoncloud_export": ?)3/, `$1${format}`));
+    for (const path of [file, directory])
+      assert.match(
+        (await target.ctl(['store', 'import', path])).text,
+        new RegExp(`the export has format ${format}, but .*${advice.source}`, 'i'),
+      );
+    assert.equal(await target.revision(), empty);
   });
 
-test('an export or a cluster of a newer format is neither imported, copied nor overwritten', async (t) => {
-  const [source, target] = [await withCluster(t), await emptyStore(t)];
-  const empty = await target.revision();
-  const [file, directory, ofNewer] = ['all.jsonl', 'all/', 'newer.jsonl'].map((name) => join(source.dir, name)) as [string, string, string];
-  for (const path of [file, directory]) await source.ctl(['store', 'export', path]);
-  await source.putMeta({ ...(await source.meta()), format: 99 });
-  assert.match((await source.ctl(['store', 'import', file, '--force'])).text, tooNew);
-  assert.match((await source.ctl(['store', 'copy', '--to', target.url])).text, tooNew);
-  assert.equal((await source.ctl(['store', 'export', ofNewer])).code, 0, 'a backup is always possible');
-  assert.match((await target.ctl(['store', 'import', ofNewer])).text, tooNew);
-  for (const head of [file, join(directory, '%export')])
-    writeFileSync(head, readFileSync(head, 'utf8').replace(/("photoncloud_export": ?)2/, '$199'));
-  for (const path of [file, directory])
-    assert.match((await target.ctl(['store', 'import', path])).text, /the export has format 99, but .* Upgrade this program/);
-  assert.equal(await target.revision(), empty);
+test('a cluster whose meta record a person wrote without a format is accepted, and its export too', async (t) => {
+  const [source, target] = [await emptyStore(t), await emptyStore(t)];
+  await source.putMeta({ cluster_id: 'demo', environment: 'test', created_at: '2026-01-01T00:00:00Z' });
+  assert.equal((await source.ctl(['put', 'service'], web)).code, 0);
+  assert.match((await source.ctl(['status'])).text, /format 3$/m);
+  const file = join(source.dir, 'all.jsonl');
+  await source.ctl(['store', 'export', file]);
+  assert.equal((await target.ctl(['store', 'import', file])).code, 0);
 });

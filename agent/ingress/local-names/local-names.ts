@@ -61,7 +61,7 @@ export class LocalNames implements Part {
     const routed = new Set(table?.routes.map(({ host }) => host).filter(isLocalName));
     if (routed.size === 0 && !this.#desired.isUsed) return;
     const listen = table && caddy.mode !== 'off' && !isShuttingDown ? caddyAddressesOf(table, caddy) : [];
-    // A controller of 1.0.0 keeps the list while it changes the routes.
+    // The list also has names whose route has got no port on this node.
     const desired = { isUsed: routed.size > 0, hosts: (table?.announces ?? []).filter((host) => routed.has(host)), listen };
     if (reading.node) this.#nodeIp = reading.node.ip;
     if (sameJson(desired, this.#desired)) return;

@@ -102,8 +102,7 @@ function askingPorts(ask: Ask): Required<Omit<CallerPorts<unknown>, 'local'>> {
     findImage: async (image) => ({
       name: image,
       id: await ask({ what: 'image_id', image }, isId),
-      // A client of version 1.0.0 cannot answer.
-      arch: await ask({ what: 'image_arch', image }, isText).catch(() => undefined),
+      arch: (await ask({ what: 'image_arch', image }, orNull(isText))) ?? undefined,
       open: async () => ({
         sizes: await ask({ what: 'image_sizes', image }, listOf(isCount)),
         read: () => read({ what: 'read_image', image }),

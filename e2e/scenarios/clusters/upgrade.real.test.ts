@@ -157,3 +157,23 @@ test('no call fails while the cluster has a newer format: all programs say so, a
     await apply(cluster, serviceOf('thawed', {}, demo()));
     await readyInstances(cluster, 'thawed', 1);
   }));
+
+test('programs that start on a cluster of an older format say so, and write nothing', () =>
+  failsNothing(async () => {
+    const meta = await readRecord(cluster, 'meta');
+    const programs = [...cluster.controllers, ...cluster.agents];
+    for (const { program } of programs) assert.equal(await program.stop('SIGTERM'), 0);
+    await putByHand(cluster, 'meta', { ...meta, format: 2 });
+    const { records } = await readStore(cluster, '');
+    for (const one of programs) one.start();
+    for (const { healthUrl } of programs)
+      await eventually(cluster, `${healthUrl} to refuse`, async () =>
+        /has format 2, .*no migration/.test(await (await fetch(`${healthUrl}/readyz`)).text()),
+      );
+    // Records with a lease may have expired meanwhile.
+    const written = [...(await readStore(cluster, '')).records].filter(([key, text]) => records.get(key) !== text);
+    assert.deepEqual(written, []);
+    await putByHand(cluster, 'meta', { ...meta });
+    await apply(cluster, serviceOf('returned', {}, demo()));
+    await readyInstances(cluster, 'returned', 1);
+  }));

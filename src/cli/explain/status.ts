@@ -2,7 +2,7 @@
 import type { Command } from '@commander-js/extra-typings';
 import { count } from '#model/core/count.ts';
 import { exitCodes } from '#model/core/errors.ts';
-import { formatVersion } from '#model/store/format.ts';
+import { formatVersion, oldestFormat } from '#model/store/format.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { ClusterStatus } from '#plan/explain/status/status.ts';
@@ -34,7 +34,8 @@ function versionsText({ format, versions }: ClusterStatus): string {
   const names = (programs: string[]): string =>
     programs.length > 3 ? `${programs.slice(0, 2).join(', ')} and ${programs.length - 2} more` : programs.join(', ');
   const texts = versions.map((one) => (versions.length > 1 ? `${one.version} (${names(one.programs)})` : one.version));
-  const isUnfinished = format !== null && format < formatVersion && versions.length === 1 && versions[0]?.version === version;
+  const isUnfinished =
+    format !== null && format >= oldestFormat && format < formatVersion && versions.length === 1 && versions[0]?.version === version;
   const next = isUnfinished ? '. To raise it: photoncloud-ctl upgrade --finish' : '';
   return visible([...texts, `format ${format ?? 'unknown'}${next}`].join('; '));
 }
@@ -54,7 +55,7 @@ async function printStatus(context: Context, status: ClusterStatus): Promise<voi
   const troubles = {
     invalid: ` has an invalid meta record: ${adviceOn('invalid_meta')}`,
     missing: ` has no meta record: ${adviceOn('no_meta')}`,
-    newer: ' has a newer format: this overview may be wrong',
+    unsupported: ' has an unsupported format: this overview may be wrong',
   };
   out(`cluster    ${clusterId}${meta === 'valid' ? ` (${environment})` : paint(troubles[meta], 'bad', colour)}\n`);
   out(`leader     ${leader === null ? paint('none: no controller leads', 'bad', colour) : visible(leader)}\n`);

@@ -6,7 +6,7 @@ import { Readable } from 'node:stream';
 import { createGzip, gunzipSync } from 'node:zlib';
 import { Decrypter, Encrypter, generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { PhotonError } from '#model/core/errors.ts';
-import { isNewerFormat, newerFormatError } from '#model/store/format.ts';
+import { isUnsupportedFormat, formatError } from '#model/store/format.ts';
 import { type BackupKeys, backupKeysText, recoveryFileIn } from '#pki/ca/recovery-file.ts';
 import { diskFiles, fileError } from '#platform/system/files.ts';
 import { asUser } from '#install/machine/access.ts';
@@ -109,6 +109,6 @@ export async function openBackupFile(encrypted: Buffer, where: string, keyText: 
   const text = gunzipSync(packed);
   const end = text.indexOf('\n');
   const head = JSON.parse(text.toString('utf8', 0, end)) as BackupHead;
-  if (isNewerFormat(head.photoncloud_backup)) throw newerFormatError('invalid_argument', 'the backup', head.photoncloud_backup, where);
+  if (isUnsupportedFormat(head.photoncloud_backup)) throw formatError('invalid_argument', 'the backup', head.photoncloud_backup, where);
   return { head, store: text.subarray(end + 1), keys };
 }

@@ -26,7 +26,7 @@ import { firstAddressOf } from '#plan/network/wireguard/addresses.ts';
 import type { ClusterSection } from '#platform/config.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { openEtcd } from '#store/etcd/client.ts';
-import { refuseNewerCluster } from '#store/format-guard.ts';
+import { checkClusterFormat } from '#store/format-guard.ts';
 
 /** Full access to the store. */
 type Admin = Pick<InstallContext, 'clock' | 'clusterId' | 'connection' | 'store'>;
@@ -48,7 +48,7 @@ export async function connectAndWriteBackup(
   if (!connection) throw noAccess(endpoints);
   const store = openEtcd(connection);
   try {
-    await refuseNewerCluster(store, clusterId);
+    await checkClusterFormat(store, clusterId);
     await writeBackup({ ...reach, connection, store }, ca, file);
   } finally {
     await store.close();

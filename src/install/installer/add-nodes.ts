@@ -17,7 +17,7 @@ import {
   refuseOtherInstallation,
   type RemoteMachine,
 } from '#plan/install/remote.ts';
-import { checkFit, checkMeshFit } from '#plan/install/upgrade/upgrade.ts';
+import { checkFit } from '#plan/install/upgrade/upgrade.ts';
 import { ownRelease, type Release } from '#platform/system/release.ts';
 import { insist } from '#install/machine/admin.ts';
 import { rememberDestination, rememberedDestination } from '#install/ssh/destinations.ts';
@@ -25,6 +25,7 @@ import { copyRelease, withReleases } from '#install/ssh/releases.ts';
 import { checkDestination, openShell, quote, type RootShell } from '#install/ssh/shell.ts';
 import { visible } from '#platform/terminal.ts';
 import type { InstallContext } from '#install/context.ts';
+import { oldestFormat } from '#model/store/format.ts';
 
 export interface AddOptions extends NewNodeOptions {
   /** Packages, for machines of another architecture. */
@@ -99,8 +100,7 @@ async function examine(
       throw new PhotonError('invalid_argument', `this machine has no release for ${machine.arch}`, {
         next: `Name a package: --release photoncloud_VERSION_${machine.arch}.tar.gz`,
       });
-    checkFit(release, meta.format ?? 1);
-    checkMeshFit([release], meta);
+    checkFit(release, meta.format ?? oldestFormat);
     const nodes = (await readNodes(context)).map(async (one) => ({
       ...one,
       wasAddedThere: (await rememberedDestination({ ...context, env: options.env }, one)) === shell.name,

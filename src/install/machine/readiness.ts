@@ -14,6 +14,7 @@ import { isAlive } from '#platform/system/procfs.ts';
 import { currentRelease, type Release, releaseOfProcess } from '#platform/system/release.ts';
 import { readUnitState, systemctl } from '#platform/system/systemd.ts';
 import { visible } from '#platform/terminal.ts';
+import { oldestFormat } from '#model/store/format.ts';
 
 /** The store has no such page by default: the others are ready only if it answers. */
 const healthPorts: Partial<Record<UnitProgram, number>> = {
@@ -93,7 +94,7 @@ async function whySidecarsPending({ id }: Release): Promise<string | undefined> 
 export async function knownFormat(): Promise<number | undefined> {
   const paths = await agentPaths();
   const known = paths && (await readState<{ format?: number; meta?: { format?: number } }>(paths.store));
-  return known?.format ?? (known?.meta && (known.meta.format ?? 1));
+  return known?.format ?? (known?.meta && (known.meta.format ?? oldestFormat));
 }
 
 /** What the flags of `install` have decided. `ingressId`: the id of this node, if it has the role ingress. */

@@ -4,7 +4,7 @@ import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { CertificateAuthorities } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { openStoreAccess, type StoreAccess } from '#store/etcd/access.ts';
-import { refuseNewerCluster } from '#store/format-guard.ts';
+import { checkClusterFormat } from '#store/format-guard.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { saveCredentials } from './client-config.ts';
 import { entryOf, readOne } from '#ops/store/read.ts';
@@ -44,7 +44,7 @@ export async function findAdministrator(
   return { ...common, connection: await administering(context, common) };
 }
 
-/** Runs `act` with full access, then closes the connections. Throws as `findAdministrator`, and as `refuseNewerCluster`. */
+/** Runs `act` with full access, then closes the connections. Throws as `findAdministrator`, and as `checkClusterFormat`. */
 export async function asAdministrator<T, C extends InstallContext>(
   context: Reach & { store: Store; over(connection: StoreOptions): C },
   source: CaSource,
@@ -61,8 +61,8 @@ export async function asAdministrator<T, C extends InstallContext>(
   const admin = context.over(connection);
   const access = openStoreAccess(context.clusterId, connection);
   try {
-    // The permissions of a newer format would look like excess ones.
-    await refuseNewerCluster(admin.store, context.clusterId);
+    // The permissions of another format would look like excess ones.
+    await checkClusterFormat(admin.store, context.clusterId);
     storeCa.learn(await authoritiesIn(admin));
     return await act({ ...common, admin, access });
   } finally {

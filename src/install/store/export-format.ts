@@ -8,7 +8,7 @@ import { pipeline } from 'node:stream/promises';
 import { fileError } from '#platform/system/files.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { formatMisfit, formatVersion, isNewerFormat, newerFormatError } from '#model/store/format.ts';
+import { formatVersion, isUnsupportedFormat, formatError } from '#model/store/format.ts';
 import type { SavedUsers } from '#plan/access/user-changes.ts';
 import { compareSums, type Item, type Sum, Summing } from '#store/etcd/copy.ts';
 
@@ -33,8 +33,8 @@ const cutOff = (where: string): PhotonError =>
   });
 
 function checkFormat({ photoncloud_export: format }: Partial<Head>, where: string): void {
-  if (isNewerFormat(format)) throw newerFormatError('invalid_argument', 'the export', format, where);
-  if (!Number.isSafeInteger(format) || formatMisfit(Number(format))) throw cutOff(where);
+  if (isUnsupportedFormat(format)) throw formatError('invalid_argument', 'the export', format, where);
+  if (!Number.isSafeInteger(format)) throw cutOff(where);
 }
 
 export async function isDirectory(path: string): Promise<boolean> {

@@ -3,7 +3,7 @@
 // cluster, so that its programs accept the store.
 import type { Clock } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { formatIn, formatVersion, newerFormatError, newerFormatIn } from '#model/store/format.ts';
+import { formatIn, formatVersion, oldestFormat, formatError, unsupportedFormatIn } from '#model/store/format.ts';
 import { clusterIn } from '#model/core/keys.ts';
 import { isChainAhead, kindOf, withRaisedEpoch } from '#plan/store/migration.ts';
 import type { SavedUsers } from '#plan/access/user-changes.ts';
@@ -68,8 +68,8 @@ export async function exportStore(connection: StoreOptions, path: string): Promi
 /** Until an upgrade is finished, the previous release can import an export too. */
 async function formatOfExport(items: AsyncIterable<Item>): Promise<number> {
   for await (const { key, value } of items)
-    if (kindOf(key.toString()) === 'cluster' && (formatIn(value.toString()) ?? 1) >= formatVersion) return formatVersion;
-  return Math.max(1, formatVersion - 1);
+    if (kindOf(key.toString()) === 'cluster' && (formatIn(value.toString()) ?? oldestFormat) >= formatVersion) return formatVersion;
+  return oldestFormat;
 }
 
 /** Writes an export into a store. */
@@ -82,7 +82,7 @@ export async function importStore(
   const target = new Transfer(context.connection);
   try {
     // This also reads the whole export before the first write, and so refuses a truncated one.
-    await refuseNewerClusters(read(path), target);
+    await checkClusterFormats(read(path), target);
     const users = await readAccess(path);
     const { sum, clusters } = await fill(target, read(path), { ...context, force });
     const rights = await restoreRights(context.connection, users);
@@ -97,7 +97,7 @@ export async function copyBetween(from: StoreOptions, to: StoreOptions, options:
   const [source, target] = [new Transfer(from), new Transfer(to)];
   try {
     const seen = { leased: 0, revision: 0 };
-    await refuseNewerClusters(itemsOf(source, { ...seen }), target);
+    await checkClusterFormats(itemsOf(source, { ...seen }), target);
     const { sum, clusters } = await fill(target, itemsOf(source, seen), { ...options, endpoints: to.endpoints });
     return { ...sum, ...seen, clusters, ...(await restoreRights(to, await saveUsers(from))) };
   } finally {
@@ -106,12 +106,12 @@ export async function copyBetween(from: StoreOptions, to: StoreOptions, options:
   }
 }
 
-/** Throws `store_too_new` if a cluster among the items has a newer format, there or in the target. */
-async function refuseNewerClusters(items: AsyncIterable<Item>, target: Transfer): Promise<void> {
+/** Throws `store_unsupported` if a cluster among the items has an unsupported format, there or in the target. */
+async function checkClusterFormats(items: AsyncIterable<Item>, target: Transfer): Promise<void> {
   for await (const { key, value } of items) {
     if (kindOf(key.toString()) !== 'cluster') continue;
-    const format = newerFormatIn(value.toString()) ?? newerFormatIn((await target.get(key))?.toString() ?? '');
-    if (format !== undefined) throw newerFormatError('store_too_new', 'the cluster', format, key.toString());
+    const format = unsupportedFormatIn(value.toString()) ?? unsupportedFormatIn((await target.get(key))?.toString() ?? '');
+    if (format !== undefined) throw formatError('store_unsupported', 'the cluster', format, key.toString());
   }
 }
 

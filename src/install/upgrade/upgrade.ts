@@ -5,7 +5,6 @@ import { count } from '#model/core/count.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { installPaths, type ReleaseInfo } from '#model/install/installation.ts';
 import { timestamp } from '#model/core/time.ts';
-import { readMeta } from '#ops/network/meta.ts';
 import { finishUpgrade, readUpgradeState } from '#ops/install/upgrade.ts';
 import { version } from '#platform/version.ts';
 import { insist } from '#install/machine/admin.ts';
@@ -62,7 +61,6 @@ export function upgrade(run: Run, files: readonly string[]): Promise<Upgraded> {
     plan.checkPackages(releases);
     return withMachines(run, async (machines, format) => {
       const switches = plan.planUpgrade(machines, releases, format);
-      plan.checkMeshFit(releases, await readMeta(run));
       const backups = switches.length > 0 ? await backUp(run, machines) : [];
       const switched = await switchAll(run, switches, copyRelease);
       const mayFinish = releases.some((release) => release.format > format);

@@ -20,7 +20,7 @@ const catalogue = {
   store_denied: 'terminal',
   store_compacted: 'retryable',
   store_foreign: 'terminal',
-  store_too_new: 'terminal',
+  store_unsupported: 'terminal',
   lease_lost: 'retryable',
   identity_taken: 'conflict',
   engine_unreachable: 'retryable',

@@ -2025,7 +2025,7 @@ export interface Traffic {
    */
   try_timeout_ms?: number;
   /**
-   * Retries of an idempotent request that an app may have received. It reaches at most one more instance, so `apply` refuses more than 1, and a higher stored value counts as 1.
+   * Retries of an idempotent request that an app may have received. It reaches at most one more instance.
    */
   retries?: number;
   /**
@@ -2168,7 +2168,7 @@ export interface ClusterMeta {
     is_drill?: boolean;
   };
   /**
-   * Format version of the cluster's records and protocols. A program that supports only older formats freezes. `init` sets it, and `upgrade --finish` raises it; `apply` and `edit` do not change it.
+   * Format version of the cluster's records and protocols. A program that does not support it freezes. Absent: the oldest that the programs support. `init` sets it, and `upgrade --finish` raises it; `apply` and `edit` do not change it.
    */
   format?: number;
   /**

@@ -156,7 +156,7 @@ export const ingressReasons = {
   local_name_pending: row(
     { host: 'text' },
     ({ host }) => `${host} is not announced on the local network yet`,
-    'wait a minute; if it stays, check that an ingress node has a later version than 1.0.0, and that routes have at most 64 such names',
+    'wait a minute; if it stays, check that an ingress node is on that network, and that routes have at most 64 such names',
     'notice',
   ),
   local_name_taken: row(

@@ -1,6 +1,4 @@
 // The forms of a placement constraint: a comparison of a label, an expression in CEL, and `beside SERVICE`.
-// Guarantees: a text that version 1.0.0 reads as a comparison is the same comparison here. That version refuses a service with one of the
-// other forms as invalid, so it never places it by a part of its constraints.
 import type { Service } from '#model/core/generated.ts';
 
 export type Constraint =

@@ -36,7 +36,7 @@ export interface InvalidRecord {
   /** The stored text, truncated. */
   text?: string;
   /** Of a meta record: the format that it names, if that is newer than this version's. */
-  newerFormat?: number;
+  unsupportedFormat?: number;
   /** Of a service: its record, if only an expression is invalid. */
   service?: RecordByKind['service'];
 }

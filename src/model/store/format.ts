@@ -3,9 +3,18 @@ import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import { isObject } from '#model/core/json.ts';
 
 /** The newest format that this version understands. */
-export const formatVersion = 2;
+export const formatVersion = 3;
 
-/** The format that the text of a meta record names; undefined if none. Reads only that field: a newer record may be invalid here. */
+/** Earlier formats were never published. */
+const firstFormat = 3;
+
+/** Returns the oldest format that a program supports: that before its own, so that a cluster can be upgraded machine by machine. */
+const oldestFormatOf = (own: number): number => Math.max(firstFormat, own - 1);
+
+/** The oldest format that this version understands. A meta record that a person wrote without `format` counts as having it. */
+export const oldestFormat = oldestFormatOf(formatVersion);
+
+/** Returns the format that the text of a meta record names; undefined if none. Reads only that field: a newer record may be invalid here. */
 export function formatIn(metaText: string): number | undefined {
   let meta: unknown;
   try {
@@ -17,27 +26,34 @@ export function formatIn(metaText: string): number | undefined {
   return Number.isSafeInteger(format) && Number(format) >= 1 ? Number(format) : undefined;
 }
 
-/** The same, only if it is newer than `formatVersion`. */
-export function newerFormatIn(metaText: string): number | undefined {
+/** Returns the format that the text of a meta record names, if this version does not understand it. */
+export function unsupportedFormatIn(metaText: string): number | undefined {
   const format = formatIn(metaText);
-  return isNewerFormat(format) ? format : undefined;
+  return isUnsupportedFormat(format) ? format : undefined;
 }
 
-/** Whether a value is the number of a format that this version does not understand. */
-export function isNewerFormat(format: unknown): format is number {
-  return Number.isSafeInteger(format) && Number(format) > formatVersion;
+/** Returns whether a value is the number of a format that this version does not understand. */
+export function isUnsupportedFormat(format: unknown): format is number {
+  return Number.isSafeInteger(format) && formatMisfit(Number(format)) !== undefined;
 }
 
-/** Why a program whose newest format is `own` cannot use data of a format; undefined if it can. It also supports the format before its own. */
+/** Returns why a program whose newest format is `own` cannot use data of a format; undefined if it can. */
 export function formatMisfit(format: number, own = formatVersion): 'too_old' | 'too_new' | undefined {
   if (own < format) return 'too_old';
-  return format < Math.max(1, own - 1) ? 'too_new' : undefined;
+  return format < oldestFormatOf(own) ? 'too_new' : undefined;
 }
 
-/** The refusal to touch data of a newer format. `what`: such as `the export`. `where`: its key or path. */
-export function newerFormatError(code: ErrorCode, what: string, format: number, where: string): PhotonError {
+/** Returns what an operator does with a cluster whose format is too old for a program. */
+export function adviceOnOlderFormat(format: number): string {
+  return format < firstFormat
+    ? 'create a new cluster, and apply your records to it: there is no migration from that format'
+    : `upgrade to a release with format ${format + 1} first, and run photoncloud-ctl upgrade --finish`;
+}
+
+/** Returns the refusal to touch data of an unsupported format. `what`: such as `the export`. `where`: its key or path. */
+export function formatError(code: ErrorCode, what: string, format: number, where: string): PhotonError {
   return new PhotonError(code, `${what} has format ${format}, but this program supports only format ${formatVersion}`, {
     where,
-    next: 'Nothing was changed. Upgrade this program',
+    next: `Nothing was changed. ${format > formatVersion ? 'Upgrade this program' : `To continue, ${adviceOnOlderFormat(format)}`}`,
   });
 }

@@ -2,6 +2,7 @@
 import { bytesText } from '#model/core/bytes.ts';
 import { editMeta } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
+import { adviceOnOlderFormat } from './format.ts';
 
 function raise(epoch: number): string {
   return `raise epoch above ${epoch}: ${editMeta}`;
@@ -48,11 +49,12 @@ export const distrustReasons = {
     'critical',
   ),
   /** `program`: set if another program shows the reason. */
-  newer_format: row(
+  unsupported_format: row(
     { format: 'number', supported: 'number', program: 'text?' },
     ({ format, supported, program = 'this program' }) =>
       `the cluster has format ${format}, but ${program} supports only format ${supported}`,
-    (_, { program = 'this program' }) => `upgrade ${program}: until then it changes nothing`,
+    (_, { format = 0, program = 'this program', supported = 0 }) =>
+      format < supported ? adviceOnOlderFormat(format) : `upgrade ${program}: until then it changes nothing`,
     'critical',
   ),
   no_node_record: row(

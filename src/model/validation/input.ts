@@ -9,15 +9,9 @@ import { type Validated, validateRecord } from './validate.ts';
 /** Returns new input as a record of its kind, or its problems. */
 export function validateInput<K extends Kind>(kind: K, value: unknown): Validated<RecordByKind[K]> {
   const result = validateRecord(kind, value, { unknownFields: 'refuse' });
-  const checks = result.ok && kind === 'service' ? [misreadExpressions, expressionProblems, excessRetries] : [];
+  const checks = result.ok && kind === 'service' ? [misreadExpressions, expressionProblems] : [];
   const problems = checks.flatMap((check) => check(value as Service));
   return problems.length > 0 ? { ok: false, problems } : result;
-}
-
-/** The schema allows more retries, so that records of version 1.0.0 stay valid. */
-function excessRetries({ traffic: { retries = 0 } = {} }: Service): Problem[] {
-  const message = 'must be 0 or 1: a request that may crash an app reaches at most one more instance';
-  return retries > 1 ? [{ path: '$.traffic.retries', found: show(retries), rule: 'maximum', message }] : [];
 }
 
 /** Comparisons of labels that are meant as expressions. In a stored record they keep their meaning. */

@@ -3,7 +3,7 @@
 import { idFields, parseKey } from '#model/core/keys.ts';
 import type { AnyRecord, Kind } from '#model/core/kinds.ts';
 import type { ParsedEntry, StoredValue } from '#model/store/entry.ts';
-import { newerFormatIn } from '#model/store/format.ts';
+import { unsupportedFormatIn } from '#model/store/format.ts';
 import { childPath, type Problem, show } from '#model/core/problem.ts';
 import { resolveSchema, schemaOf } from './schema.ts';
 import { validateRecord } from './validate.ts';
@@ -18,8 +18,11 @@ export function parseEntry(clusterId: string, kv: StoredValue): ParsedEntry | un
   const problems = result.ok ? [...idProblems(clusterId, kind, ids, result.record), ...leaseProblems(kind, lease)] : result.problems;
   if (!result.ok || problems.length > 0) {
     const text = kv.value.length > 200 ? `${kv.value.slice(0, 199)}…` : kv.value;
-    const newerFormat = kind === 'cluster' ? newerFormatIn(kv.value) : undefined;
-    return { ok: false, invalid: { key, kind, ids, modRevision, createRevision, problems, text, ...(newerFormat && { newerFormat }) } };
+    const unsupportedFormat = kind === 'cluster' ? unsupportedFormatIn(kv.value) : undefined;
+    return {
+      ok: false,
+      invalid: { key, kind, ids, modRevision, createRevision, problems, text, ...(unsupportedFormat && { unsupportedFormat }) },
+    };
   }
   const entry = { key, modRevision, createRevision, lease, record: result.record, unknown: result.unknown };
   return { ok: true, kind, ids, entry } as ParsedEntry;

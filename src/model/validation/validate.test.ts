@@ -11,7 +11,6 @@ import { parseEntry } from './parse-entry.ts';
 import type { Run, Service } from '#model/core/generated.ts';
 import { idFields, keyOf, parseKey } from '#model/core/keys.ts';
 import { type Kind, kinds } from '#model/core/kinds.ts';
-import { validateInput } from './input.ts';
 import { describeProblem, type Problem } from '#model/core/problem.ts';
 import { resolveSchema, type Schema, schemaOf } from './schema.ts';
 
@@ -581,9 +580,7 @@ test('a port that is published on a multicast address is refused, also in a stor
   assert.deepEqual(['10.0.0.1', '224.0.0.99', '::ffff:224.0.0.99', 'ff02::1'].filter(isValid), ['10.0.0.1']);
 });
 
-test('more than one retry is refused as input, but a stored record of an earlier release stays valid', () => {
-  const service = { name: 'web', protocol: 'http', ports: { http: 80 }, traffic: { retries: 2 } };
-  assert.ok(validateRecord('service', service, { unknownFields: 'keep' }).ok);
-  const result = validateInput('service', service);
-  assert.match(result.ok ? '' : result.problems.map(describeProblem).join(), /traffic\.retries must be 0 or 1/);
+test('more than one retry is refused', () => {
+  const result = validateRecord('service', { ...service, traffic: { retries: 2 } }, { unknownFields: 'keep' });
+  assert.deepEqual(result.ok ? [] : result.problems.map(({ path, rule }) => [path, rule]), [['$.traffic.retries', 'maximum']]);
 });

@@ -30,7 +30,7 @@ export interface Agents<Channel = unknown> {
   history(nodeId: string, service: string, signal: AbortSignal): Promise<History>;
   /** The recent calls of the instances of a service on a node. */
   calls(nodeId: string, service: string, signal: AbortSignal): Promise<InstanceCalls[]>;
-  /** Both throw `not_found` if the agent is too old. */
+  /** The system and the kernel of a node. */
   system(nodeId: string, signal: AbortSignal): Promise<OsFacts>;
   /** Lets a node try its paths to others. `peers`: as in `AddressesRequest`. */
   tryPaths(nodeId: string, peers: readonly string[], signal: AbortSignal): Promise<PathFacts[]>;

@@ -1,6 +1,6 @@
 // The part of an upgrade that happens in the store. Programs reach machines only by SSH or a package manager.
 import { PhotonError } from '#model/core/errors.ts';
-import { formatVersion } from '#model/store/format.ts';
+import { formatVersion, oldestFormat } from '#model/store/format.ts';
 import type { Node } from '#model/core/generated.ts';
 import { type VersionInUse, versionsIn } from '#plan/install/upgrade/versions.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -18,7 +18,7 @@ export interface UpgradeState {
 
 /** Throws `invalid_record` if a node's record is invalid: its machine would be left out. @role viewer */
 export async function readUpgradeState(context: OpContext): Promise<UpgradeState> {
-  const { format = 1 } = await readMeta(context);
+  const { format = oldestFormat } = await readMeta(context);
   const [liveness, controllers] = [await listKind(context, 'liveness'), await listKind(context, 'controller')];
   const alive = new Set(liveness.flatMap(idsOfFound));
   const nodes: UpgradeState['nodes'] = [];
@@ -59,7 +59,7 @@ export async function finishUpgrade(context: OpContext, { version }: { version: 
       },
     );
   const { changed } = await changeRecord(context, 'cluster', [], (meta) =>
-    (meta.format ?? 1) === formatVersion ? meta : { ...meta, format: formatVersion },
+    (meta.format ?? oldestFormat) === formatVersion ? meta : { ...meta, format: formatVersion },
   );
   return { format: formatVersion, changed };
 }

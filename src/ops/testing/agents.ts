@@ -25,7 +25,6 @@ export interface MemoryNode {
   calls?: InstanceCalls[];
   volumes?: NodeVolume[];
   foreign?: ForeignData[];
-  /** Without them, the agent is of 1.0.0. */
   system?: OsFacts;
   paths?: (peers: readonly string[]) => PathFacts[];
   /** Ids of pushed images. */
@@ -74,11 +73,11 @@ export class MemoryAgents implements Agents<never> {
   }
 
   async system(nodeId: string): Promise<OsFacts> {
-    return this.#node(nodeId).system ?? Promise.reject(new PhotonError('not_found', 'no such path'));
+    return this.#node(nodeId).system ?? { kernel: '6.1', is_flagged: false };
   }
 
   async tryPaths(nodeId: string, peers: readonly string[]): Promise<PathFacts[]> {
-    return this.#node(nodeId).paths?.(peers) ?? Promise.reject(new PhotonError('not_found', 'no such path'));
+    return this.#node(nodeId).paths?.(peers) ?? [];
   }
 
   async volumes(nodeId: string): Promise<NodeVolume[]> {

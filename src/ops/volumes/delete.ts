@@ -8,7 +8,7 @@ import { machineOf } from '#plan/nodes/node-health.ts';
 import { isLeftBehind, type VolumeRow } from '#plan/explain/usage/volume-rows.ts';
 import { type Agents, type AgentsContext, withAgents } from '#ops/core/agents.ts';
 import { changeOf, commitAudited } from '#ops/store/audited-commit.ts';
-import { refuseNewerCluster } from '#store/format-guard.ts';
+import { checkClusterFormat } from '#store/format-guard.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { nameOf } from '#ops/store/kinds.ts';
 import { bytesText } from '#model/core/bytes.ts';
@@ -41,7 +41,7 @@ export interface DeletedVolume {
 export async function deleteVolume(context: AgentsContext, input: DeleteVolumeInput): Promise<DeletedVolume[]> {
   await checkExists(context);
   // Agents delete the data before any record is written.
-  await refuseNewerCluster(context.store, context.clusterId);
+  await checkClusterFormat(context.store, context.clusterId);
   return withAgents(context, (agents) => deleteThrough(context, agents, input));
 }
 

@@ -4,7 +4,6 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Node, ServiceInstance } from '#model/core/generated.ts';
 import { holderOf, type LeftOver } from '#plan/placement/drain.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { compareVersions } from '#plan/install/upgrade/upgrade.ts';
 import { forbidsReboot } from './record.ts';
 import type { RollingReboot } from '#model/core/generated.ts';
 
@@ -48,16 +47,12 @@ export function stayingOf(tables: ClusterTables, left: readonly LeftOver[]): Lef
 }
 
 /** Why the reboot of a node can't begin; undefined if it can. */
-export function rebootRefusal({ controllers, liveness, nodes }: ClusterTables, node: Node): PhotonError | undefined {
+export function rebootRefusal({ liveness, nodes }: ClusterTables, node: Node): PhotonError | undefined {
   const { machine_id: machine, node_id: id, policy } = node;
   const refusal = (code: 'conflict' | 'policy_refused' | 'unsupported', problem: string, next: string): PhotonError =>
     new PhotonError(code, `could not reboot node/${id}: ${problem}`, { next });
   if (policy?.reboot === false) return refusal('policy_refused', forbidsReboot, 'Reboot it by hand, or change its node-agent.toml');
-  const agent = liveness.get(id)?.record;
-  if (!agent) return refusal('conflict', 'it has no running agent', `For the reason: photoncloud-ctl why node/${id}`);
-  const programs = [agent, ...[...controllers.values()].map(({ record }) => record)];
-  if (programs.some(({ version }) => compareVersions(version, '1.1') < 0))
-    return refusal('unsupported', 'its agent or a controller is older than 1.1.0', 'Upgrade first: photoncloud-ctl upgrade FILE');
+  if (!liveness.has(id)) return refusal('conflict', 'it has no running agent', `For the reason: photoncloud-ctl why node/${id}`);
   const twin = [...nodes.values()].find(({ record }) => machine !== undefined && record.machine_id === machine && record.node_id !== id);
   return twin && refusal('unsupported', `node/${twin.record.node_id} runs on the same machine`, 'Drain both, and reboot it by hand');
 }

@@ -15,8 +15,8 @@ import { explain } from '#plan/explain/why/why.ts';
 
 const step: RebootStep = { node_id: 'a', boot_id: 'boot', down: [], stops_store: false };
 
-function boot(cluster: ModelCluster, id: string, bootId = 'boot', version = '1.1.0'): void {
-  cluster.put('liveness', { session: 's', agent_uid: 'u', machine_id: `machine-${id}`, boot_id: bootId, version }, id);
+function boot(cluster: ModelCluster, id: string, bootId = 'boot'): void {
+  cluster.put('liveness', { session: 's', agent_uid: 'u', machine_id: `machine-${id}`, boot_id: bootId, version: '2.0.0' }, id);
 }
 
 function change(cluster: ModelCluster, id: string, fields: Partial<Node>): void {
@@ -105,13 +105,11 @@ test('a run that has stopped continues with its machines, but a later run reboot
   assert.deepEqual(boots(), ['b boot', 'a boot', 'c boot']);
 });
 
-test('an old agent, a lost one, a policy and an unknown system refuse the run', () => {
+test('a lost agent, a policy and an unknown system refuse the run', () => {
   const cluster = clusterOf();
   assert.throws(() => plan(cluster, 'a', { systems: new Map([['a', { unknown: 'no answer', next: '' }]]) }), { code: 'conflict' });
   change(cluster, 'a', { policy: { reboot: false } });
   assert.throws(() => plan(cluster, 'a'), { code: 'policy_refused' });
-  boot(cluster, 'b', 'boot', '1.0.0');
-  assert.throws(() => plan(cluster, 'abc', { isAll: true }), { code: 'unsupported' });
   cluster.die('c');
   assert.throws(() => plan(cluster, 'c'), { code: 'conflict' });
 });

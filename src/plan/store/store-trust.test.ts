@@ -37,10 +37,12 @@ const table: [string, StoreMemory | undefined, StoreView, string][] = [
   ['a broken meta record in an older state', before, seen({ meta: 'invalid', history: historyOf('a') }), 'older_state'],
 
   ['the format of this version', before, seen({ meta: { uid: 'one', epoch: 1, format: formatVersion } }), 'trusted'],
-  ['a newer format', before, seen({ meta: { uid: 'one', epoch: 1, format: newer } }), 'newer_format'],
-  ['a newer format, seen for the first time', undefined, seen({ meta: { format: newer } }), 'newer_format'],
-  ['a newer format and a raised epoch', before, seen({ meta: { ...raised, format: newer } }), 'newer_format'],
-  ['a broken meta record after a newer format', afterNewer, seen({ meta: 'invalid' }), 'newer_format'],
+  ['a newer format', before, seen({ meta: { uid: 'one', epoch: 1, format: newer } }), 'unsupported_format'],
+  ['an older format', before, seen({ meta: { uid: 'one', epoch: 1, format: 2 } }), 'unsupported_format'],
+  ['an older format, seen for the first time', undefined, seen({ meta: { format: 1 } }), 'unsupported_format'],
+  ['a newer format, seen for the first time', undefined, seen({ meta: { format: newer } }), 'unsupported_format'],
+  ['a newer format and a raised epoch', before, seen({ meta: { ...raised, format: newer } }), 'unsupported_format'],
+  ['a broken meta record after a newer format', afterNewer, seen({ meta: 'invalid' }), 'unsupported_format'],
   ['a format that has returned', afterNewer, seen(), 'trusted'],
 
   ['another uid', before, seen({ meta: { uid: 'two', epoch: 1 } }), 'foreign_store'],

@@ -1,10 +1,10 @@
 // Decides whether a store is the one that this cluster's programs know. Agents, sidecars and controllers use the same rule. Pure.
 // Guarantees: a store of another cluster, an emptied one, or one restored from an older state is not trusted until its epoch is raised
-// above the remembered one. An unreadable record is unknown, not absent: the remembered values stay valid. A cluster of a newer format is
+// above the remembered one. An unreadable record is unknown, not absent: the remembered values stay valid. A cluster of an unsupported format is
 // not trusted, whatever its epoch, and neither is one whose restore is not confirmed.
 import type { ParsedEntry } from '#model/store/entry.ts';
 import type { ClusterMeta, StoreHistory } from '#model/core/generated.ts';
-import { formatVersion, isNewerFormat } from '#model/store/format.ts';
+import { formatVersion, isUnsupportedFormat } from '#model/store/format.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { type Reason, reasonOf, sentenceOf } from '#model/explain/reasons.ts';
 import { nextStep } from '#model/explain/advice.ts';
@@ -21,7 +21,7 @@ export interface StoreMemory {
   mark?: HistoryMark;
   /** The store was seen at a lower revision since. Its revision may grow again, but the lost data stays lost. */
   set_back?: true;
-  /** The cluster was seen with this newer format since. */
+  /** The cluster was seen with this unsupported format since. */
   format?: number;
 }
 
@@ -49,8 +49,8 @@ export function trustStore(before: StoreMemory | undefined, seen: StoreView): St
   const { revision, history } = seen;
   if (seen.meta === 'absent') return { trusted: false, memory: before, refusal: reasonOf('no_meta', { uid: before?.uid }) };
   const meta = seen.meta === 'invalid' ? (before ?? {}) : seen.meta;
-  const newer = formatRefusal(meta.format);
-  if (newer) return { trusted: false, memory: before && { ...before, format: newer.details.format }, refusal: newer };
+  const misfit = formatRefusal(meta.format);
+  if (misfit) return { trusted: false, memory: before && { ...before, format: misfit.details.format }, refusal: misfit };
   const restore = seen.meta === 'invalid' ? undefined : seen.meta.restore;
   if (restore?.confirmed === false)
     return { trusted: false, memory: before, refusal: reasonOf('restore_unconfirmed', { backup_at: restore.backup_at }) };
@@ -74,9 +74,9 @@ export function trustStore(before: StoreMemory | undefined, seen: StoreView): St
   return { trusted: true, memory, raised };
 }
 
-/** The refusal of a cluster with this format; undefined if this version understands it. */
-export function formatRefusal(format: number | undefined): Reason<'newer_format'> | undefined {
-  return isNewerFormat(format) ? reasonOf('newer_format', { format, supported: formatVersion }) : undefined;
+/** Returns the refusal of a cluster with this format; undefined if this version understands it. */
+export function formatRefusal(format: number | undefined): Reason<'unsupported_format'> | undefined {
+  return isUnsupportedFormat(format) ? reasonOf('unsupported_format', { format, supported: formatVersion }) : undefined;
 }
 
 /** Evidence that this is not the remembered store, whatever its revision. */
@@ -102,7 +102,7 @@ export function viewOfStore(clusterId: string, revision: number, read: (key: str
   };
 }
 
-/** Of an invalid meta record, only a newer format counts. */
+/** Of an invalid meta record, only an unsupported format counts. */
 function viewOfMeta(meta: ParsedEntry | undefined): StoreView['meta'] {
   if (!meta) return 'absent';
   if (meta.ok && meta.kind === 'cluster') return meta.entry.record;
@@ -110,9 +110,9 @@ function viewOfMeta(meta: ParsedEntry | undefined): StoreView['meta'] {
   return format === undefined ? 'invalid' : { format };
 }
 
-/** The format that a meta record names; of an invalid record, only a newer one. */
+/** The format that a meta record names; of an invalid record, only an unsupported one. */
 export function formatOf(meta: ParsedEntry | undefined): number | undefined {
-  if (!meta?.ok) return meta?.invalid.newerFormat;
+  if (!meta?.ok) return meta?.invalid.unsupportedFormat;
   return meta.kind === 'cluster' ? meta.entry.record.format : undefined;
 }
 
@@ -129,7 +129,7 @@ export function parseStoreMemory(value: unknown): StoreMemory | undefined {
     revision: Number(revision),
     ...(isMark && { mark: { number, id, changes } }),
     ...(setBack === true && { set_back: true }),
-    ...(isNewerFormat(format) && { format }),
+    ...(isUnsupportedFormat(format) && { format }),
   };
 }
 

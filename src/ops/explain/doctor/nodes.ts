@@ -60,8 +60,6 @@ function askEach<T>(
 
 function unknownOf(node: string, thrown: unknown): Unknown {
   const { code, message } = asPhotonError(thrown);
-  if (code === 'not_found')
-    return { unknown: `${node}: its agent or a controller is too old for this check`, next: 'photoncloud-ctl upgrade FILE' };
   const next = code === 'policy_refused' ? 'allow it in node-agent.toml of the node' : `photoncloud-ctl why node/${node}`;
   return { unknown: `${node}: ${message}`, next };
 }

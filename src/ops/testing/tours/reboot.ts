@@ -6,19 +6,19 @@ import { collect, putAs, settle } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
 export const tour: Tour = async (ops, cluster) => {
-  await putWebOn(cluster, 'n1', 'old');
-  for (const id of ['n1', 'old']) {
+  await putWebOn(cluster, 'n1', 'silent');
+  for (const id of ['n1', 'silent']) {
     const value = JSON.stringify({ session: 's', agent_uid: 'u', machine_id: id, boot_id: 'boot', version: '1.1.0' });
     await cluster.store.transact(
       [],
       [{ type: 'put', key: keyOf('demo', 'liveness', id), value, lease: await cluster.store.leaseGrant(3600) }],
     );
   }
-  const { openAgents } = new MemoryAgents({ n1: { system: { kernel: '6.1', is_flagged: true }, paths: () => [] }, old: {} });
+  const { openAgents } = new MemoryAgents({ n1: { system: { kernel: '6.1', is_flagged: true }, paths: () => [] } });
   const context = { ...cluster, openAgents };
   const findings = await ops.diagnoseCluster(context, { topics: ['network', 'os'] });
   assert.deepEqual(new Set(findings.map(({ result }) => result)), new Set(['warn']));
-  assert.equal(findings.filter(({ advice }) => advice === 'photoncloud-ctl upgrade FILE').length, 2);
+  assert.equal(findings.filter(({ message }) => message.includes('silent: ')).length, 2);
 
   await assert.rejects(ops.previewReboot(context, { ifRequired: true }), { code: 'conflict' });
   const { steps } = await ops.previewReboot(context, { nodes: ['n1'], ifRequired: true });
@@ -26,7 +26,7 @@ export const tour: Tour = async (ops, cluster) => {
   const wait = async () => (await settle(cluster, collect(ops.waitRebooted(context, input)))).result.outcome;
   assert.deepEqual(await ops.cancelReboot(context), { changed: false });
   await ops.startReboot(context, input);
-  await assert.rejects(ops.startReboot(context, { ...input, steps: steps.map((one) => ({ ...one, node_id: 'old' })) }), {
+  await assert.rejects(ops.startReboot(context, { ...input, steps: steps.map((one) => ({ ...one, node_id: 'silent' })) }), {
     code: 'conflict',
   });
   assert.deepEqual(await ops.cancelReboot(context), { changed: true });

@@ -42,12 +42,6 @@ test('a revision is in the store and in memory once for each node, until its las
   assert.deepEqual(holders(cluster, ''), []);
 });
 
-test('in a cluster of format 1, each assignment has its run', () => {
-  const old = new ModelCluster();
-  old.put('cluster', { ...(old.tables.meta?.record ?? assert.fail()), format: 1 });
-  assert.equal(holders(clusterWith(web('first'), old), 'first').length, 6);
-});
-
 test('an assignment is not written if its run spec was deleted after the plan', () => {
   const cluster = clusterWith(web('first', 2));
   cluster.put('service', web('first', 3));

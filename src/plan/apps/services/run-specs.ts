@@ -12,10 +12,8 @@ import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 /** Call it after all other parts: makes their assignments name run specs, restores lost ones, and deletes unused ones. */
 export function planRunSpecs(context: PlanContext): void {
   const named = new Set<string>();
-  const { clusterId, meta, specs } = context.snapshot.tables;
-  // Until an upgrade is finished, agents of format 1 may run, and they need `run` in the assignment.
-  if ((meta?.record.format ?? 1) > 1)
-    for (const action of context.actions) action.writes = action.writes.map((write) => withSpecId(context, action, write, named));
+  const { clusterId, specs } = context.snapshot.tables;
+  for (const action of context.actions) action.writes = action.writes.map((write) => withSpecId(context, action, write, named));
   for (const key of [...specs.unsettled.keys()].sort()) {
     const { consumers, known, stored } = specs.get(key) ?? {};
     const expect = modRevisionOf(stored);

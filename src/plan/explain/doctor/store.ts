@@ -40,8 +40,8 @@ export function checkMasterKey({ controllers, isNode, masterKeys }: StoreFacts):
 }
 
 function checkTrust({ controllers, format }: StoreFacts): Finding[] {
-  const newer = formatRefusal(format);
-  if (newer) return checkFindings('store_trust', [troubleOf(newer)], 1, '');
+  const misfit = formatRefusal(format);
+  if (misfit) return checkFindings('store_trust', [troubleOf(misfit)], 1, '');
   const troubles = troublesOf(controllers, (all) =>
     all.map(
       ({ distrust: refusal }) =>

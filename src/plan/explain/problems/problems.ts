@@ -44,9 +44,9 @@ const checks: readonly ((facts: ProblemFacts) => ClusterProblem[])[] = [
 
 export function findProblems(facts: ProblemFacts): ClusterProblem[] {
   const { all, stacks } = facts;
-  // Records of a newer format may look invalid here, and must not be repaired.
-  const newer = formatRefusal(formatOf(all.find((one) => kindOf(one) === 'cluster')));
-  if (newer) return [problemOf('store', explainReason(newer))];
+  // Records of another format may look invalid here, and must not be repaired.
+  const misfit = formatRefusal(formatOf(all.find((one) => kindOf(one) === 'cluster')));
+  if (misfit) return [problemOf('store', explainReason(misfit))];
   const [services, statuses] = [byId(all, 'service'), byId(all, 'service-status')];
   const found = new Map<string, ClusterProblem>();
   for (const problem of checks.flatMap((check) => check(facts))) {

@@ -5,11 +5,12 @@ import { findProblems } from '#plan/explain/problems/problems.ts';
 import { formatOf, formatRefusal } from '#plan/store/store-trust.ts';
 import { type VersionInUse, versionsIn } from '#plan/install/upgrade/versions.ts';
 import { byId, kindOf, recordsOf } from '#plan/core/entries.ts';
+import { oldestFormat } from '#model/store/format.ts';
 
 /** An overview of the cluster. A value is null if its record is missing or invalid; the counts include invalid records. */
 export interface ClusterStatus {
-  /** The state of the cluster's own record. `newer`: this version does not support the format that it names. */
-  meta: 'valid' | 'invalid' | 'missing' | 'newer';
+  /** The state of the cluster's own record. `unsupported`: this version does not support the format that it names. */
+  meta: 'valid' | 'invalid' | 'missing' | 'unsupported';
   cluster_id: string | null;
   environment: ClusterMeta['environment'] | null;
   uid: string | null;
@@ -33,13 +34,13 @@ export function summarizeCluster(facts: ProblemFacts & { revision: number }): Cl
   const [nodes, services, statuses] = [byId(all, 'node'), byId(all, 'service'), byId(all, 'service-status')];
   const liveness = byId(all, 'liveness');
   const ready = recordsOf(all, 'instance').filter(({ state, desired }) => state === 'ready' && (desired ?? 'running') === 'running');
-  const newer = formatRefusal(formatOf(all.find((one) => kindOf(one) === 'cluster')));
+  const misfit = formatRefusal(formatOf(all.find((one) => kindOf(one) === 'cluster')));
   return {
-    meta: newer ? 'newer' : meta ? 'valid' : byId(all, 'cluster').size > 0 ? 'invalid' : 'missing',
+    meta: misfit ? 'unsupported' : meta ? 'valid' : byId(all, 'cluster').size > 0 ? 'invalid' : 'missing',
     cluster_id: meta?.cluster_id ?? null,
     environment: meta?.environment ?? null,
     uid: meta?.uid ?? null,
-    format: newer?.details.format ?? (meta ? (meta.format ?? 1) : null),
+    format: misfit?.details.format ?? (meta ? (meta.format ?? oldestFormat) : null),
     versions: versionsIn(all),
     leader: leader ?? null,
     revision,

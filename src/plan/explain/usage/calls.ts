@@ -23,8 +23,8 @@ export function parseCallCount({ calls, failed }: Readonly<Record<string, unknow
   return isCount(calls) && isCount(failed) && failed <= calls ? { calls, failed } : undefined;
 }
 
-export function sumOfCalls(all: readonly Partial<CallCount>[]): CallCount {
-  return { calls: all.reduce((sum, { calls = 0 }) => sum + calls, 0), failed: all.reduce((sum, { failed = 0 }) => sum + failed, 0) };
+export function sumOfCalls(all: readonly CallCount[]): CallCount {
+  return { calls: all.reduce((sum, { calls }) => sum + calls, 0), failed: all.reduce((sum, { failed }) => sum + failed, 0) };
 }
 
 /** The calls of the instances of one revision. */

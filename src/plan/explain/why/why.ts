@@ -107,8 +107,8 @@ function begin(input: WhyInput): Why {
 function explainCluster(why: Why): void {
   const { context, leader, tables } = why;
   const brokenMeta = context.invalid.meta;
-  const newer = formatRefusal(tables.meta?.record.format ?? brokenMeta?.newerFormat);
-  if (newer) why.block('the store', explainReason(newer));
+  const misfit = formatRefusal(tables.meta?.record.format ?? brokenMeta?.unsupportedFormat);
+  if (misfit) why.block('the store', explainReason(misfit));
   if (why.storeFull) why.block('the store', explainCode('store_full'));
   if (!tables.meta && !brokenMeta) why.block('the store', explainCode('no_meta'));
   for (const { record } of tables.controllers.values()) if (record.distrust) why.block('the store', record.distrust);
@@ -118,7 +118,7 @@ function explainCluster(why: Why): void {
     );
     why.block('the cluster', explainCode('no_leader', last > 0 ? { last: timestamp(last) } : {}));
   }
-  if (brokenMeta && !newer) {
+  if (brokenMeta && !misfit) {
     why.block('the cluster', invalidRecordReason(brokenMeta), {
       since: brokenSince(why, brokenMeta),
       about: { edit: editCommand('cluster') },

@@ -7,7 +7,7 @@ const onLan = { ingress_revision: 1, local_names: { lan: { address: '192.168.1.2
 
 function serving(): ModelCluster {
   const cluster = new ModelCluster();
-  // The first node reports no local network, like an agent of 1.0.0.
+  // The first node reports no local network.
   cluster.addNode('n0', { roles: ['ingress'] });
   for (const id of ['n1', 'n2']) cluster.addNode(id, { roles: ['ingress'], ...onLan });
   cluster.put('service', serviceOf('web', { routes: [{ host: 'shop.local' }] }));

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ReleaseInfo } from '#model/install/installation.ts';
 import {
-  checkMeshFit,
   checkNoTrial,
   checkPackages,
   compareVersions,
@@ -13,8 +12,8 @@ import {
   type Switch,
 } from './upgrade.ts';
 
-const release = (version: string, format = 1): ReleaseInfo => ({ id: `${version}-abc`, version, format, arch: 'amd64' });
-const [oldest, old, next] = [release('0.8.0'), release('0.9.0'), release('0.10.0', 2)];
+const release = (version: string, format = 3): ReleaseInfo => ({ id: `${version}-abc`, version, format, arch: 'amd64' });
+const [oldest, old, next] = [release('0.8.0'), release('0.9.0'), release('0.10.0', 4)];
 
 function machine(id: string, current: ReleaseInfo, previous?: ReleaseInfo, ...facts: string[]): Installed {
   const lines = [`current=${JSON.stringify(current)}`, `previous=${previous ? JSON.stringify(previous) : ''}`];
@@ -29,34 +28,38 @@ const cluster = (current: ReleaseInfo, previous?: ReleaseInfo): Installed[] => [
 const steps = (switches: Switch<Installed>[]): string => switches.map(({ machine, to }) => `${machine.nodeId}:${to.version}`).join(' ');
 
 test('an upgrade begins with the store and ends with the agents; the way back is the reverse', () => {
-  assert.equal(steps(planUpgrade(cluster(old), [next], 1)), 'c:0.10.0 b:0.10.0 a:0.10.0');
-  assert.equal(steps(planUpgrade(cluster(next), [old], 1)), 'a:0.9.0 b:0.9.0 c:0.9.0');
-  assert.equal(steps(planRollback(cluster(next, old), 1)), 'a:0.9.0 b:0.9.0 c:0.9.0');
+  assert.equal(steps(planUpgrade(cluster(old), [next], 3)), 'c:0.10.0 b:0.10.0 a:0.10.0');
+  assert.equal(steps(planUpgrade(cluster(next), [old], 3)), 'a:0.9.0 b:0.9.0 c:0.9.0');
+  assert.equal(steps(planRollback(cluster(next, old), 3)), 'a:0.9.0 b:0.9.0 c:0.9.0');
 });
 
 test('a repeated upgrade skips the machines that are done, but not one whose release is not ready yet', () => {
   const machines = [machine('a', next, old), machine('b', next, old, 'trial'), machine('c', old)];
-  assert.equal(steps(planUpgrade(machines, [next], 1)), 'b:0.10.0 c:0.10.0');
+  assert.equal(steps(planUpgrade(machines, [next], 3)), 'b:0.10.0 c:0.10.0');
   assert.throws(() => checkNoTrial(machines), /node\/b is not ready yet/);
 });
 
 test('a rollback takes no machine further back or forward, however often it runs', () => {
   const machines = [machine('a', next, old), machine('b', old, next), machine('c', old, oldest)];
-  assert.equal(steps(planRollback(machines, 1)), 'a:0.9.0');
-  assert.throws(() => planRollback(machines.slice(1), 1), /node\/b runs 0.9.0, and keeps no older release/);
-  assert.throws(() => planRollback([machine('a', next, old), machine('new', next)], 1), /node\/new/);
+  assert.equal(steps(planRollback(machines, 3)), 'a:0.9.0');
+  assert.throws(() => planRollback(machines.slice(1), 3), /node\/b runs 0.9.0, and keeps no older release/);
+  assert.throws(() => planRollback([machine('a', next, old), machine('new', next)], 3), /node\/new/);
 });
 
 test('a release must have the format of the cluster, or the next one', () => {
-  assert.throws(() => planUpgrade(cluster(next), [release('0.11.0', 3)], 1), /has format 3, but the cluster has format 1/);
-  assert.throws(() => planUpgrade(cluster(next), [old], 2), /has format 1, but the cluster has format 2/);
-  assert.throws(() => planRollback(cluster(next, old), 2), /has format 1, but the cluster has format 2/);
+  assert.throws(() => planUpgrade(cluster(next), [release('0.11.0', 5)], 3), /has format 5, but the cluster has format 3/);
+  assert.throws(() => planUpgrade(cluster(next), [old], 4), /has format 3, but the cluster has format 4/);
+  assert.throws(() => planRollback(cluster(next, old), 4), /has format 3, but the cluster has format 4/);
+});
+
+test('no release upgrades a cluster of a format that was never published', () => {
+  assert.throws(() => planUpgrade(cluster(release('0.7.0', 2)), [old], 2), { next: /no migration from that format/ });
 });
 
 test('each architecture needs a package, and all must be of one release', () => {
   const machines = [machine('a', old), machine('b', { ...old, arch: 'arm64' })];
-  assert.throws(() => planUpgrade(machines, [next], 1), /node\/b needs a package for arm64/);
-  const chosen = planUpgrade(machines, [{ ...next, arch: 'arm64' }, next], 1).map(({ to }) => to.arch);
+  assert.throws(() => planUpgrade(machines, [next], 3), /node\/b needs a package for arm64/);
+  const chosen = planUpgrade(machines, [{ ...next, arch: 'arm64' }, next], 3).map(({ to }) => to.arch);
   assert.deepEqual(chosen, ['amd64', 'arm64']);
   assert.throws(() => checkPackages([next, old]), /different releases/);
 });
@@ -64,17 +67,11 @@ test('each architecture needs a package, and all must be of one release', () => 
 test('a machine puts no text of its own into a script or onto the terminal', () => {
   for (const lie of [{ id: '1; reboot' }, { id: '../x' }, { version: '1\u001b[2J' }, { arch: '\u001b' }, { format: '1' }]) {
     const hostile = machine('a', { ...old, ...lie } as ReleaseInfo);
-    assert.throws(() => planUpgrade([hostile], [next], 1), { code: 'unsupported' });
+    assert.throws(() => planUpgrade([hostile], [next], 3), { code: 'unsupported' });
   }
 });
 
 test('versions are ordered by their numbers, and a candidate precedes its release', () => {
   const ordered = ['0.9.0', '0.10.0', '1.0.0~rc1', '1.0.0~rc2', '1.0.0', '1.0.1'];
   assert.deepEqual(ordered.toReversed().sort(compareVersions), ordered);
-});
-
-test('only a cluster with a WireGuard mesh refuses version 1.0.0', () => {
-  assert.throws(() => checkMeshFit([release('1.0.0')], { network: 'wireguard' }), /1\.0\.0 has no WireGuard mesh/);
-  checkMeshFit([release('1.0.0')], {});
-  checkMeshFit([release('1.1.0')], { network: 'wireguard' });
 });

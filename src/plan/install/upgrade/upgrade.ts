@@ -1,8 +1,7 @@
 // Decides which machines an upgrade or a rollback switches, and in which order, from what each machine says about itself.
 // Guarantees: refuses before the first machine changes. A machine that lies can stop an upgrade, but chooses no release for another one.
 import { PhotonError } from '#model/core/errors.ts';
-import { formatMisfit } from '#model/store/format.ts';
-import type { ClusterMeta } from '#model/core/generated.ts';
+import { adviceOnOlderFormat, formatMisfit } from '#model/store/format.ts';
 import {
   type Architecture,
   installPaths,
@@ -55,7 +54,7 @@ function releaseIn(text = ''): ReleaseInfo | undefined {
   }
 }
 
-/** Negative if the first version is the older one. `1.0.0-rc1` is older than `1.0.0`. */
+/** Negative if the first version is the older one. `2.0.0-rc1` is older than `2.0.0`. */
 export function compareVersions(one: string, other: string): number {
   const [[first = '', firstEnd], [second = '', secondEnd]] = [one.split(/[-~]/), other.split(/[-~]/)];
   const compare = (left: string, right: string): number => left.localeCompare(right, 'en', { numeric: true });
@@ -86,19 +85,9 @@ function inOrder<M extends Installed>(machines: readonly M[]): { machine: M; fro
 export function checkFit({ format, version }: Pick<ReleaseInfo, 'format' | 'version'>, clusterFormat: number): void {
   const misfit = formatMisfit(clusterFormat, format);
   if (misfit === undefined) return;
-  const between = `Upgrade to a release with format ${clusterFormat + 1} first, and run photoncloud-ctl upgrade --finish`;
   throw new PhotonError('invalid_argument', `PhotonCloud ${version} has format ${format}, but the cluster has format ${clusterFormat}`, {
-    next: `Nothing was changed. ${misfit === 'too_old' ? 'Use a newer release: the format of a cluster never returns' : between}`,
+    next: `Nothing was changed. ${misfit === 'too_old' ? 'Use a newer release: the format of a cluster never returns' : `To continue, ${adviceOnOlderFormat(clusterFormat)}`}`,
   });
-}
-
-/** Throws `invalid_argument` if a release could not restore the cluster's WireGuard mesh at a boot. */
-export function checkMeshFit(releases: readonly Pick<ReleaseInfo, 'version'>[], { network }: Pick<ClusterMeta, 'network'>): void {
-  const old = releases.find(({ version }) => version.startsWith('1.0.'));
-  if (old && network === 'wireguard')
-    throw new PhotonError('invalid_argument', `PhotonCloud ${old.version} has no WireGuard mesh, but the cluster has one`, {
-      next: 'Nothing was changed. Use a newer release',
-    });
 }
 
 /** The machines that do not run the release yet; in reverse order if it is older than all. `releases`: one for each architecture. */

@@ -11,7 +11,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { type MasterKey, masterKeyOf } from '#pki/ca/master-keys.ts';
 import { presentedLeaf } from '#pki/verify.ts';
 import { storeUser } from '#plan/access/access-roles.ts';
-import { refusalOf } from '#plan/access/authorize.ts';
+import { whyForbidden } from '#plan/access/authorize.ts';
 import type { Person } from '#plan/access/person.ts';
 import { isSealed, type KeyAnswer, type KeyRequest, keysInUse, lostKeys, neededKeys, startRotation } from '#plan/secrets/master-keys.ts';
 import { parseShare, type Share, shareCount, sharesNeeded, shareText } from '#plan/secrets/shares.ts';
@@ -56,7 +56,7 @@ export class KeyApi {
   }
 
   async answer(person: Person, request: KeyRequest): Promise<KeyAnswer> {
-    const [user, refusal] = [person.name, refusalOf(person, { type: 'master-key' })];
+    const [user, refusal] = [person.name, whyForbidden(person, { type: 'master-key' })];
     if (refusal !== undefined) {
       this.#options.refusals.note({ actor: user, action: 'master_key_refused', subject: 'master-keys', reason: request.action });
       throw new PhotonError('api_denied', refusal);

@@ -1,7 +1,7 @@
 // The master keys of this controller: reads and saves them, fetches missing ones from other controllers, and continues a rotation.
 // Guarantees: values are encrypted only with the key that the store names in the same transaction. No key enters the store or a log.
 // Callers must: call `close`.
-import { callApi, refusalOf } from '#api/client.ts';
+import { callApi, controllerError } from '#api/client.ts';
 import { paths } from '#api/protocol.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
@@ -194,7 +194,7 @@ export class Keyring implements VaultKeys {
       apis.map(async (api) => {
         const answer = await callApi(api, call);
         const key = masterKeyOf(Buffer.from(String(answer.fields['key']), 'hex'));
-        if (key.id !== id) throw refusalOf(api, answer);
+        if (key.id !== id) throw controllerError(api, answer);
         return key;
       }),
     ).catch(({ errors }: AggregateError) => Promise.reject(asPhotonError(errors[0])));

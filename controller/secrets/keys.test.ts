@@ -31,7 +31,7 @@ import { addMasterKey } from '#store/testing/master-key.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { withTransact } from '#store/overriding.ts';
 import { createApi } from '#controller/api/server.ts';
-import { refusalOf } from '#plan/access/authorize.ts';
+import { whyForbidden } from '#plan/access/authorize.ts';
 
 const clusterId = 'demo';
 const passphrase = 'correct horse';
@@ -204,7 +204,7 @@ test('only a controller of this cluster gets the key, and only an operator rotat
   assert.deepEqual(await Promise.all(certificates.map(statusOf)), [200, 401, 401, 401, 401]);
   assert.match((await all(prefixOf(clusterId, 'audit-record'))).join(), /master_key_sent/);
   for (const roles of [[{ role: 'viewer' }], [{ role: 'deployer' }], [{ role: 'admin', stack: 'shop' }]] as const)
-    assert.match(refusalOf({ name: 'ben', roles }, { type: 'master-key' }) ?? '', /needs the role operator/);
+    assert.match(whyForbidden({ name: 'ben', roles }, { type: 'master-key' }) ?? '', /needs the role operator/);
 });
 
 test('a sealed key is on no disk, and only three different, genuine shares of it unseal the cluster', async (t) => {

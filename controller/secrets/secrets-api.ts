@@ -22,7 +22,7 @@ import { imagesOfOrder } from '#model/volumes/orders.ts';
 import { internalCa, secretTitle } from '#model/secrets/secrets.ts';
 import type { StoreInspector } from '#ops/core/context.ts';
 import { secretsOf } from '#plan/secrets/used.ts';
-import { refusalOf } from '#plan/access/authorize.ts';
+import { whyForbidden } from '#plan/access/authorize.ts';
 import { hasRole, type Person } from '#plan/access/person.ts';
 import { readJoined } from '#store/assignments.ts';
 import { decryptContent, publicKeyOf } from '#store/secrets/age.ts';
@@ -174,7 +174,7 @@ export class SecretsApi {
     if (action === 'root') return { value: (await this.#internalCa()).certPem };
     const content = { scope, name, value: Buffer.from(value, 'base64'), isEncrypted };
     const [user, isOperator] = [person.name, hasRole(person, 'operator')];
-    const refusal = refusalOf(person, {
+    const refusal = whyForbidden(person, {
       type: 'secret',
       id: { scope, name },
       isChange: ['create', 'set', 'stage', 'delete'].includes(action),

@@ -4,7 +4,7 @@ import type { DigestsRequest } from '#api/protocol.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { refusalOf } from '#plan/access/authorize.ts';
+import { whyForbidden } from '#plan/access/authorize.ts';
 import { hasRole, type Person } from '#plan/access/person.ts';
 import { loopbackPortOf } from '#plan/images/registry-addresses.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
@@ -25,7 +25,7 @@ const registries = new RegistryClient();
 
 /** Returns an answer for each tag. Throws `api_denied`. */
 export function digestsFor(ports: Ports, person: Person, { stack, tags }: DigestsRequest): Promise<ImageAnswer[]> {
-  const refusal = refusalOf(person, { type: 'operation', rule: { role: 'deployer', forStacks: true }, stack });
+  const refusal = whyForbidden(person, { type: 'operation', rule: { role: 'deployer', forStacks: true }, stack });
   if (refusal !== undefined) throw new PhotonError('api_denied', refusal);
   const answerFor = async ({ image, service }: ServiceTag): Promise<ImageAnswer> => {
     const host = registryHostOf(image);

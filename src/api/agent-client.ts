@@ -137,7 +137,7 @@ export async function openChannel({ headers, own, path, server, signal, answerMs
     });
     channel.once('unexpected-response', (_, response) => {
       inTime();
-      refusalOf(response, server, limitMs)
+      readAgentError(response, server, limitMs)
         .then(reject, reject)
         .finally(() => socket.destroy());
     });
@@ -162,7 +162,7 @@ export async function* readLines(request: AgentRequest): AsyncGenerator<Fields[]
   const { server } = request;
   const where = addressOf(server);
   const { response } = await requestUpgrade(request, {});
-  if (response.statusCode !== 200) throw await refusalOf(response, server, request.answerMs);
+  if (response.statusCode !== 200) throw await readAgentError(response, server, request.answerMs);
   let rest = '';
   try {
     for await (const text of response.setEncoding('utf8')) {
@@ -229,7 +229,7 @@ function openSocket(
 
 const codes = { 401: 'api_denied', 403: 'policy_refused', 404: 'not_found', 409: 'conflict' } as const;
 
-async function refusalOf(response: IncomingMessage, server: AgentServer, limitMs = answerMs): Promise<PhotonError> {
+async function readAgentError(response: IncomingMessage, server: AgentServer, limitMs = answerMs): Promise<PhotonError> {
   // Without a readable reason, the status is enough.
   const text = await readBody(response, { timeoutMs: limitMs, largestAnswer: longestItem }).catch(() => '');
   // A controller's own refusal has `detail`.

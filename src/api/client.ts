@@ -22,7 +22,7 @@ export interface ApiCall {
   largestAnswer?: number;
 }
 
-/** A controller's response, with any status; `refusalOf` turns an unsuccessful one into an error. */
+/** A controller's response, with any status; `controllerError` turns an unsuccessful one into an error. */
 export interface ApiAnswer {
   status: number;
   /** Fields of the JSON object; empty if the response is not an object. */
@@ -66,7 +66,7 @@ export function fieldsOf(text: string): Record<string, unknown> {
 }
 
 /** The error for an unsuccessful response; `api_unreachable` if a retry may succeed. `next`: the advice if the response has none. */
-export function refusalOf(api: string, answer: ApiAnswer, next?: string): PhotonError {
+export function controllerError(api: string, answer: ApiAnswer, next?: string): PhotonError {
   const { status, fields } = answer;
   const { message, next: advice = next } = fields;
   const reason = typeof message === 'string' ? message.slice(0, 500) : 'it gave no reason';

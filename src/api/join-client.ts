@@ -3,7 +3,7 @@
 // `api_denied`.
 import type { Clock, SignedCertificate } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { type ApiAnswer, callApi, refusalOf } from './client.ts';
+import { type ApiAnswer, callApi, controllerError } from './client.ts';
 import { type ClusterFacts, type JoinAnswer, type JoinRequest, paths } from './protocol.ts';
 import { readCertificateAnswer } from './signer-client.ts';
 
@@ -29,7 +29,7 @@ export async function askToJoin(
     return { joined: false, wireguardRange: String(answer.fields['wireguard_range']) };
   if (answer.status === 202) return readWaiting(answer);
   // Only for refused credentials: a new token does not fix an invalid request.
-  if (answer.status !== 200) throw refusalOf(api, answer, answer.status === 401 || answer.status === 403 ? next : undefined);
+  if (answer.status !== 200) throw controllerError(api, answer, answer.status === 401 || answer.status === 403 ? next : undefined);
   const { nodeId, cluster } = readFacts(api, answer);
   const identity = { clusterId: cluster.cluster_id, kind: 'node', name: nodeId } as const;
   const certificate = readCertificateAnswer(api, answer, { identity, csrPem: request.csr_pem, now: clock.now() });

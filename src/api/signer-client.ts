@@ -5,7 +5,7 @@
 import { X509Certificate } from 'node:crypto';
 import type { Clock, ClusterLogin, SignedCertificate, Signer } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import { type ApiAnswer, callApi, refusalOf } from './client.ts';
+import { type ApiAnswer, callApi, controllerError } from './client.ts';
 import { readCertificates } from '#pki/x509/certificate.ts';
 import { readCsr } from '#pki/x509/csr.ts';
 import { askForRoots } from './find-root.ts';
@@ -89,7 +89,7 @@ export function reportDebug(options: SignerOptions, report: DebugReport): Promis
 }
 
 function readNeededImages(api: string, answer: ApiAnswer): string[] {
-  if (answer.status !== 200) throw refusalOf(api, answer);
+  if (answer.status !== 200) throw controllerError(api, answer);
   const { needed } = answer.fields as ImagesAnswer;
   if (Array.isArray(needed)) return needed;
   throw new PhotonError('api_unreachable', 'this controller does not know now which images the cluster needs', { where: api });
@@ -98,7 +98,7 @@ function readNeededImages(api: string, answer: ApiAnswer): string[] {
 function readSecrets(api: string, answer: ApiAnswer): Awaited<ReturnType<Signer['secrets']>> {
   const { next, secrets } = answer.fields as Partial<InstanceSecretsAnswer> & { next?: unknown };
   if (answer.status === 200 && Array.isArray(secrets)) return secrets.map((one) => ({ ...one, value: Buffer.from(one.value, 'base64') }));
-  const { code, message } = refusalOf(api, answer);
+  const { code, message } = controllerError(api, answer);
   throw new PhotonError(code, message, { where: api, ...(typeof next === 'string' && { next: next.slice(0, 500) }) });
 }
 
@@ -117,7 +117,7 @@ export function askBackupKeys(
 function askForRoute(options: SignerOptions, body: RouteSecretRequest): Promise<Buffer> {
   return ask({ ...options, largestAnswer: secretMessageBytes }, paths.routeSecrets, body, (api, answer) => {
     const { value } = answer.fields as Partial<RouteSecretAnswer>;
-    if (answer.status !== 200 || typeof value !== 'string') throw refusalOf(api, answer);
+    if (answer.status !== 200 || typeof value !== 'string') throw controllerError(api, answer);
     return Buffer.from(value, 'base64');
   });
 }
@@ -135,7 +135,7 @@ export function reportPush(options: SignerOptions, report: PushReport): Promise<
 /** The addresses of other nodes. */
 export function askAddresses(options: SignerOptions, request: AddressesRequest): Promise<NodeAddress[]> {
   return ask(options, paths.addresses, request, (api, answer) => {
-    if (answer.status !== 200) throw refusalOf(api, answer);
+    if (answer.status !== 200) throw controllerError(api, answer);
     return answer.fields['addresses'] as NodeAddress[];
   });
 }
@@ -143,13 +143,13 @@ export function askAddresses(options: SignerOptions, request: AddressesRequest):
 /** Never rejects: a public image needs no controller. */
 export function askLogin(options: SignerOptions, request: LoginRequest): Promise<ClusterLogin> {
   return ask(options, paths.login, request, (api, answer): ClusterLogin => {
-    if (answer.status !== 200) throw refusalOf(api, answer);
+    if (answer.status !== 200) throw controllerError(api, answer);
     return answer.fields;
   }).catch((thrown: unknown) => ({ problem: asPhotonError(thrown).describe() }));
 }
 
 function checkAccepted(api: string, answer: ApiAnswer): void {
-  if (answer.status !== 204) throw refusalOf(api, answer);
+  if (answer.status !== 204) throw controllerError(api, answer);
 }
 
 function sign(options: SignerOptions, { service, csrPem, inUse }: Parameters<Signer['sign']>[0]): Promise<SignedCertificate> {
@@ -161,7 +161,7 @@ function sign(options: SignerOptions, { service, csrPem, inUse }: Parameters<Sig
   };
   const identity = identityOn(clusterId, nodeId, service);
   return ask(options, paths.certificates, body, (api, answer) => {
-    if (answer.status !== 200) throw refusalOf(api, answer);
+    if (answer.status !== 200) throw controllerError(api, answer);
     return readCertificateAnswer(api, answer, { identity, csrPem, now: clock.now() });
   });
 }
@@ -169,7 +169,7 @@ function sign(options: SignerOptions, { service, csrPem, inUse }: Parameters<Sig
 /** The store's endpoints, as the controllers reach it. */
 export function askStoreEndpoints(options: SignerOptions): Promise<string[]> {
   return ask(options, paths.cluster, undefined, (api, answer) => {
-    if (answer.status !== 200) throw refusalOf(api, answer);
+    if (answer.status !== 200) throw controllerError(api, answer);
     const { endpoints } = answer.fields as Partial<ClusterFacts>;
     if (Array.isArray(endpoints) && endpoints.every((one) => /^https?:\/\/[^/]+:\d+$/.test(one))) return endpoints;
     throw new PhotonError('api_unreachable', 'the response does not follow the API', { where: api, expected: 'endpoints of the store' });

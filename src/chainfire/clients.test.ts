@@ -29,7 +29,7 @@ const from = (localAddress: string): Client => new Client(server.url, { localAdd
 const watch = (client: Client) => client.open('Watch/Watch', wire.WatchRequest, wire.WatchResponse);
 
 /** Creates a watch. Returns why it was refused, or undefined. */
-async function refusalOf(stream: ReturnType<typeof watch>): Promise<string | undefined> {
+async function tryWatch(stream: ReturnType<typeof watch>): Promise<string | undefined> {
   stream.send({ create_request: { key } });
   const { canceled, cancel_reason: reason } = await stream.next();
   return canceled ? reason : undefined;
@@ -38,16 +38,16 @@ async function refusalOf(stream: ReturnType<typeof watch>): Promise<string | und
 test('a client gets no more watches than its limit, over all its connections; others do', async () => {
   const [first, second] = [from('127.0.0.2'), from('127.0.0.2')];
   const [many, more] = [watch(first), watch(second)];
-  for (let at = 0; at < count; at++) assert.equal(await refusalOf(many), undefined);
-  assert.equal(await refusalOf(more), 'rpc error: code = ResourceExhausted desc = etcdserver: too many watches');
-  assert.equal(await refusalOf(watch(other)), undefined);
+  for (let at = 0; at < count; at++) assert.equal(await tryWatch(many), undefined);
+  assert.equal(await tryWatch(more), 'rpc error: code = ResourceExhausted desc = etcdserver: too many watches');
+  assert.equal(await tryWatch(watch(other)), undefined);
   many.send({ cancel_request: { watch_id: 0 } });
   assert.ok((await many.next()).canceled);
-  assert.equal(await refusalOf(more), undefined);
+  assert.equal(await tryWatch(more), undefined);
   first.close();
   // Until the server has noticed it.
-  while ((await refusalOf(more)) !== undefined);
-  for (let at = 2; at < count; at++) assert.equal(await refusalOf(more), undefined);
+  while ((await tryWatch(more)) !== undefined);
+  for (let at = 2; at < count; at++) assert.equal(await tryWatch(more), undefined);
   second.close();
 });
 
@@ -72,10 +72,10 @@ test('a client gets no more open requests than its limit; others do', async () =
 test('a client that reads no events loses a connection when too many wait; others get all events', async () => {
   const deaf = Array.from({ length: 4 }, () => from('127.0.0.4'));
   const unread = deaf.flatMap((client) => Array.from({ length: 5 }, () => watch(client)));
-  for (const one of unread) assert.equal(await refusalOf(one), undefined);
+  for (const one of unread) assert.equal(await tryWatch(one), undefined);
   const closed = unread.map(({ stream }) => new Promise((resolve) => stream.pause().once('close', resolve)));
   const reader = watch(other);
-  assert.equal(await refusalOf(reader), undefined);
+  assert.equal(await tryWatch(reader), undefined);
   for (let at = 0; at < 10; at++) {
     await other.call('KV/Put', wire.PutRequest, wire.PutResponse, { key, value: Buffer.alloc(1_000_000) });
     assert.equal((await reader.next()).events.length, 1);

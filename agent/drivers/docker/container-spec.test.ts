@@ -172,12 +172,12 @@ test('Docker is asked for privileges, GPUs, any device and capability, and names
 });
 
 test("a node's policy refuses a shell beside an app whose access it no longer allows", () => {
-  const refusalOf = (HostConfig: DebugSpec['app']['HostConfig']) =>
+  const refusedAccessOf = (HostConfig: DebugSpec['app']['HostConfig']) =>
     policyRefusal({ host_access: [], strict: true }, { run: debugRunOf('busybox', { Config: { User: '' }, HostConfig }) })?.value;
-  assert.equal(refusalOf({ NetworkMode: 'bridge', CapAdd: ['CAP_KILL', 'CHOWN'] }), undefined);
+  assert.equal(refusedAccessOf({ NetworkMode: 'bridge', CapAdd: ['CAP_KILL', 'CHOWN'] }), undefined);
   const apps = [{ PidMode: 'host' }, { NetworkMode: 'host' }, { Privileged: true }, { CapAdd: ['SYS_ADMIN'] }];
-  assert.deepEqual([{ IpcMode: 'host' }, { SecurityOpt: ['label=disable'] }].map(refusalOf), ['ipc', 'unconfined:selinux']);
-  assert.deepEqual(apps.map(refusalOf), ['pid', 'network', 'privileged', 'capability:SYS_ADMIN']);
+  assert.deepEqual([{ IpcMode: 'host' }, { SecurityOpt: ['label=disable'] }].map(refusedAccessOf), ['ipc', 'unconfined:selinux']);
+  assert.deepEqual(apps.map(refusedAccessOf), ['pid', 'network', 'privileged', 'capability:SYS_ADMIN']);
 });
 
 test('the mounts below a read-only directory are read-only too, or left out', () => {

@@ -8,7 +8,7 @@ import { type CopyRequest, type DebugRequest, outputStreams } from '#api/debug-p
 import { PhotonError } from '#model/core/errors.ts';
 import { FrameSplitter } from '#plan/logs/docker-frames.ts';
 import type { Clock } from '#platform/ports.ts';
-import { engineError, refusalOf } from '#agent/drivers/docker/api/errors.ts';
+import { engineError, socketProxyError } from '#agent/drivers/docker/api/errors.ts';
 
 /** A running container. */
 export interface ExecTarget {
@@ -45,7 +45,7 @@ export function connectedRun(socket: Duplex, resizable: Pick<Docker.Exec, 'resiz
 export function startExec(target: ExecTarget, request: DebugRequest): Promise<DebugRun> {
   return attach(target, request).catch((thrown: unknown) => {
     const doing = `run a command in ${target.instance}`;
-    if (!refusalOf(thrown, doing)) throw engineError(thrown, doing);
+    if (!socketProxyError(thrown, doing)) throw engineError(thrown, doing);
     throw new PhotonError('policy_refused', `could not ${doing}: the proxy of the Docker socket on this node denies EXEC`, {
       next: `Open a shell beside the app instead: photoncloud-ctl debug ${target.instance}`,
       cause: thrown,

@@ -128,7 +128,7 @@ export class MountTargets {
     // Through such a file, the other container could change the layer after the check.
     if (found.State.Status !== 'created' && upper && lower && (await isLayerInUse(upper, lower)))
       throw new PhotonError('unit_broken', 'could not start the container safely: another one keeps its files open');
-    const refusal = await this.#refusalOf(found.Id, layers, mounts, oldRunc).catch((error: Error) =>
+    const refusal = await this.#unsafeImageError(found.Id, layers, mounts, oldRunc).catch((error: Error) =>
       unsafe(`the agent can't check its files: ${error.message}`, oldRunc),
     );
     if (refusal) throw refusal;
@@ -150,7 +150,12 @@ export class MountTargets {
     this.#hasWarned = true;
   }
 
-  async #refusalOf(id: string, layers: readonly string[], mounts: Mount[], oldRunc: string | undefined): Promise<PhotonError | undefined> {
+  async #unsafeImageError(
+    id: string,
+    layers: readonly string[],
+    mounts: Mount[],
+    oldRunc: string | undefined,
+  ): Promise<PhotonError | undefined> {
     return this.#options.mounts.withLayers(id, layers, async (root) => {
       const ofUsers = await userFileProblem(
         (path) => linkAt(`${root}/${path}`),

@@ -8,7 +8,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { CallerPorts } from '#ops/caller.ts';
 import * as operations from '#ops/index.ts';
 import type { OperationName } from '#ops/types.ts';
-import { refusalOf } from '#plan/access/authorize.ts';
+import { whyForbidden } from '#plan/access/authorize.ts';
 import { operationRules } from '#model/access/operation-rules.ts';
 import type { Log } from '#platform/ports.ts';
 import type { Callers } from './callers.ts';
@@ -40,7 +40,7 @@ export function addOperationRoutes(app: FastifyInstance, options: OperationsOpti
   for (const name of Object.keys(operations) as OperationName[]) {
     const authorize = async (request: FastifyRequest, reply: FastifyReply): Promise<void> => {
       await callers.admit(request, reply);
-      const refusal = refusalOf(callers.of(request).person, { type: 'operation', rule: operationRules[name] });
+      const refusal = whyForbidden(callers.of(request).person, { type: 'operation', rule: operationRules[name] });
       if (refusal !== undefined) throw new PhotonError('api_denied', refusal, { next: seeRoles });
     };
     app.post(operationPath(name), { onRequest: authorize, preParsing, bodyLimit: largestBodyBytes }, (request, reply) =>

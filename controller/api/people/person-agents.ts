@@ -26,7 +26,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { Agents } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { type AgentCall, refusalOf } from '#plan/access/authorize.ts';
+import { type AgentCall, whyForbidden } from '#plan/access/authorize.ts';
 import type { AgentRelay } from './relay.ts';
 import type { Caller, Callers } from './callers.ts';
 import { type RootAccess, seeRoles } from './person-store.ts';
@@ -68,7 +68,7 @@ async function identityFor(access: AgentAccess, { person, signal }: Asker, path:
   if (!call) throw new PhotonError('not_found', 'agents answer no such request');
   const { function: asked, service = '' } = call;
   const hasGrant = (asked === 'debug' || asked === 'tunnel') && (await store.get(keyOf(clusterId, 'grant', service))).kv !== undefined;
-  const refusal = await owners.decide(person, (facts) => refusalOf(person, { type: 'agent', ...call, hasGrant }, facts));
+  const refusal = await owners.decide(person, (facts) => whyForbidden(person, { type: 'agent', ...call, hasGrant }, facts));
   if (refusal !== undefined) throw new PhotonError('api_denied', refusal, { next: seeRoles });
   // Agents know no roles: they check only their node's policy.
   return relay.identityOf(person.name, signal);
@@ -93,7 +93,9 @@ export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
   const { person } = asker;
   const agents = ClusterAgents.inController(access, (path) => identityFor(access, asker, path, true));
   const shown = <T>(all: readonly T[], about: (one: T) => AgentCall): Promise<T[]> =>
-    access.owners.decide(person, (facts) => all.filter((one) => refusalOf(person, { type: 'agent', ...about(one) }, facts) === undefined));
+    access.owners.decide(person, (facts) =>
+      all.filter((one) => whyForbidden(person, { type: 'agent', ...about(one) }, facts) === undefined),
+    );
   return {
     goneInstances: async (...given) => shown(await agents.goneInstances(...given), ({ service }) => ({ function: 'logs', service })),
     volumes: async (...given) => shown(await agents.volumes(...given), ({ source }) => ({ function: 'usage', volume: source })),

@@ -6,7 +6,7 @@ import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { parseKey } from '#model/core/keys.ts';
 import type { OpContext, StackView } from '#ops/core/context.ts';
 import { nameOf } from '#ops/store/kinds.ts';
-import { type AccessFacts, isOfViewers, redactionOf, refusalOf, scopeOf } from '#plan/access/authorize.ts';
+import { type AccessFacts, isOfViewers, redactionOf, whyForbidden, scopeOf } from '#plan/access/authorize.ts';
 import { hasRole, type Person, roleIn, stacksWith } from '#plan/access/person.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { Clock, Guard, KeyValue, Operation, Store, TransactionResult, WatchEvent, WatchHandlers } from '#platform/ports.ts';
@@ -175,13 +175,13 @@ class PersonStore implements StackView {
   #readsAll(prefix: string): boolean {
     const { clusterId, owners } = this.#root;
     if (isOfViewers(clusterId, prefix)) return roleIn(this.#person) !== undefined;
-    if (refusalOf(this.#person, { type: 'read', key: prefix }, owners.facts) === undefined) return false;
+    if (whyForbidden(this.#person, { type: 'read', key: prefix }, owners.facts) === undefined) return false;
     throw new PhotonError('store_denied', `you may not read ${this.#nameOf(prefix)}`, { next: seeRoles });
   }
 
   #view(kv: KeyValue, facts: AccessFacts): KeyValue | undefined {
     const { key, value } = kv;
-    if (refusalOf(this.#person, { type: 'read', key, value }, facts) !== undefined) return undefined;
+    if (whyForbidden(this.#person, { type: 'read', key, value }, facts) !== undefined) return undefined;
     const redact = redactionOf(this.#person, key, facts);
     if (!redact) return kv;
     let redacted: string | undefined;
@@ -225,14 +225,14 @@ class PersonStore implements StackView {
         const after = operation.type === 'put' ? operation.value : undefined;
         const why =
           operation.type === 'delete' && operation.end !== undefined
-            ? refusalOf(who, { type: 'delete-range', key, end: operation.end }, facts)
-            : refusalOf(who, { type: 'write', key, before: current.get(key)?.value, after }, facts);
+            ? whyForbidden(who, { type: 'delete-range', key, end: operation.end }, facts)
+            : whyForbidden(who, { type: 'write', key, before: current.get(key)?.value, after }, facts);
         if (why !== undefined) return denied('write', key, why);
       }
       for (const { key, ...condition } of guards) {
         if ('value' in condition && redactionOf(who, key, facts)) return denied('compare', key, 'you see only a part of it');
         const isWritten = operations.some((one) => one.key === key);
-        const why = isWritten ? undefined : refusalOf(who, { type: 'read', key, value: current.get(key)?.value }, facts);
+        const why = isWritten ? undefined : whyForbidden(who, { type: 'read', key, value: current.get(key)?.value }, facts);
         if (why !== undefined) return denied('compare', key, why);
       }
       return undefined;

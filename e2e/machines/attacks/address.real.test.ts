@@ -80,7 +80,7 @@ async function reportMove(to: string, port: number): Promise<void> {
 }
 
 /** Waits until the controller refuses this address, and returns the cause. */
-function refusalOf(id: string, address: string): Promise<unknown> {
+function waitForRefusalCause(id: string, address: string): Promise<unknown> {
   return waitFor(`the refusal of ${address}`, async () => {
     const { conditions = [] } = await nodeOf(id);
     return conditions.find(({ type, details }) => type === 'address_refused' && details?.['address'] === address)?.details?.['cause'];
@@ -103,7 +103,7 @@ test('a node cannot move to loopback or to the address of another machine, in an
   ] as const;
   for (const [to, address, cause] of attempts) {
     await reportMove(to, relayPort);
-    assert.equal(await refusalOf('node-2', address), cause);
+    assert.equal(await waitForRefusalCause('node-2', address), cause);
   }
   assert.deepEqual([(await nodeOf('node-2')).ip, ...(await instances(cluster, 'web')).map(({ ip }) => ip)], [lost.ip, lost.ip]);
   assert.equal(await routed(), 'ok\n');
@@ -118,7 +118,7 @@ test('a machine cannot join at loopback, and gets no instance at the address of 
   // If the agent can bind any address, it has no objection itself.
   await machine.must(`${join} ${gateway}; echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind`);
   await startAgent(machine);
-  assert.equal(await refusalOf('node-3', gateway), 'not_there');
+  assert.equal(await waitForRefusalCause('node-3', gateway), 'not_there');
   await cluster.admin.tryApply([serviceOf('late', { placement: { constraints: ['zone==c'] } }, { image: busyboxImage })]);
   await waitFor('the status', () => readRecord(cluster, 'status/services/late'));
   assert.deepEqual(await instances(cluster, 'late'), []);
@@ -133,7 +133,7 @@ test('a node cannot move to an address where another agent answers; it can move 
   const [foreign, own] = [cluster.net.address(103), cluster.net.address(102)];
   await cluster.machine(3).must(`ip address add ${foreign}/24 dev eth0`);
   await reportMove(foreign, agentPort);
-  assert.equal(await refusalOf('node-2', foreign), 'not_there');
+  assert.equal(await waitForRefusalCause('node-2', foreign), 'not_there');
   assert.match(await cluster.first.journal(), /does not have the certificate of the node/);
   assert.doesNotMatch(await moves(), /node-2/);
 

@@ -4,7 +4,7 @@ import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { putAs } from '#ops/testing/context.ts';
 import type { Store } from '#platform/ports.ts';
-import { refusalOf } from '#plan/access/authorize.ts';
+import { whyForbidden } from '#plan/access/authorize.ts';
 import { Owners } from '#plan/access/owners.ts';
 import { ctlWith, type TestContext, testContext } from './context.ts';
 
@@ -37,7 +37,7 @@ export function deployerOf(context: TestContext): TestContext {
   const facts = { clusterId: context.clusterId, owners: new Owners() };
   return checked({ ...context, person }, (_guards, operations) => {
     for (const { key } of operations) {
-      const refusal = refusalOf(person, { type: 'write', key, before: undefined, after: '' }, facts);
+      const refusal = whyForbidden(person, { type: 'write', key, before: undefined, after: '' }, facts);
       if (refusal !== undefined) throw new PhotonError('store_denied', refusal);
     }
   });

@@ -112,11 +112,14 @@ test('delete volume is refused with both commands for volumes, also with --force
 
 test('volume release of an unknown slot names the nearest one, or says that no slot has data', async () => {
   const context = await cluster();
-  const refusalOf = (slot: string): Promise<string> =>
+  const releaseErrorText = (slot: string): Promise<string> =>
     ctl(context, 'volume', 'release', slot).then(String, (error: PhotonError) => error.explain());
-  assert.match(await refusalOf('db/1'), /there is no volume\/db\/1 in cluster demo; did you mean db\/0\?$/);
+  assert.match(await releaseErrorText('db/1'), /there is no volume\/db\/1 in cluster demo; did you mean db\/0\?$/);
   await ctl(context, 'volume', 'release', 'db/0');
-  assert.match(await refusalOf('db/0'), /there is no volume\/db\/0 in cluster demo.*No slot in this cluster has data on a node yet/s);
+  assert.match(
+    await releaseErrorText('db/0'),
+    /there is no volume\/db\/0 in cluster demo.*No slot in this cluster has data on a node yet/s,
+  );
 });
 
 test('a node with data can be deleted only after its volumes are released', async () => {

@@ -3,7 +3,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { ownField } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
-import { refusalOf } from '#plan/access/authorize.ts';
+import { whyForbidden } from '#plan/access/authorize.ts';
 import type { PersonRole, Person } from '#plan/access/person.ts';
 import { type OperationRule, operationRules } from '#model/access/operation-rules.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -50,6 +50,6 @@ export async function canI(context: OpContext, { operation, stack }: CanIInput):
       ...(near === undefined && { expected: `one of ${known.sort().join(', ')}` }),
     });
   }
-  const reason = refusalOf(await whoAmI(context), { type: 'operation', rule, stack });
+  const reason = whyForbidden(await whoAmI(context), { type: 'operation', rule, stack });
   return reason === undefined ? { allowed: true } : { allowed: false, reason };
 }

@@ -134,7 +134,7 @@ export function refuseNewDatabases(app: Service): void {
   });
 }
 
-function refusalOf(app: Service, why: string, next: string): PhotonError {
+function invalidDatabaseError(app: Service, why: string, next: string): PhotonError {
   return new PhotonError('invalid_argument', `${why}; nothing was written`, { where: `service/${app.name}`, next });
 }
 
@@ -144,7 +144,11 @@ async function partFor(own: Part, shared: Map<string, Part>, app: Service, datab
   const { server: name, stack } = database;
   if (stack === undefined) return own;
   if (services.get(`${stack}-${name}`)?.stack === stack)
-    throw refusalOf(app, `in its stack, the name ${name} means ${stack}-${name}`, `Write server: ${stack}-${name}, or rename that service`);
+    throw invalidDatabaseError(
+      app,
+      `in its stack, the name ${name} means ${stack}-${name}`,
+      `Write server: ${stack}-${name}, or rename that service`,
+    );
   const { person } = context;
   if (!person || hasRole(person, 'deployer', services.get(name)?.stack) || !hasRole(person, 'deployer', stack)) return own;
   const lent = await context.asDeployerOfServer?.(name, stack);
@@ -154,7 +158,7 @@ async function partFor(own: Part, shared: Map<string, Part>, app: Service, datab
     return shared.get(name);
   }
   if (await hasSecret(context, urlSecretOf(database))) return undefined;
-  throw refusalOf(
+  throw invalidDatabaseError(
     app,
     `it has no database on ${name} yet, and no server of that name allows the stack ${stack} to create one`,
     `Ask an operator to run: photoncloud-ctl db allow ${name} ${stack}. For a server in your stack: photoncloud-ctl db create --stack`,
@@ -162,7 +166,7 @@ async function partFor(own: Part, shared: Map<string, Part>, app: Service, datab
 }
 
 function usableServer({ services }: Part, app: Service, database: Database, isShared: boolean): Server {
-  const refusal = (why: string, next: string): PhotonError => refusalOf(app, why, next);
+  const refusal = (why: string, next: string): PhotonError => invalidDatabaseError(app, why, next);
   const { server: name, stack } = database;
   const service = services.get(name);
   const server = serverOf(service);

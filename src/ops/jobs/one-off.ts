@@ -27,7 +27,7 @@ import type { Mirror } from '#store/mirror.ts';
 import { readJobOutput } from './output.ts';
 import { isOver } from '#plan/jobs/progress.ts';
 import { createRun, forEverMs, runRows, waitRun } from './runs.ts';
-import { refusalOf } from '#plan/access/authorize.ts';
+import { whyForbidden } from '#plan/access/authorize.ts';
 
 /** A warning says what the run waits for, or what could not be deleted. */
 export type OneOffEvent = LogEvent | WarningEvent;
@@ -89,7 +89,7 @@ export async function* runOnce<Channel>(
 
 async function openAsOperator<Channel>(context: AgentsContext<Channel>, run: Run, stack?: string): Promise<Agents<Channel>> {
   if (!abilitiesOf(run).fields.includes('attached')) throw new NotAttached('the service runs as a process');
-  const refusal = context.person && refusalOf(context.person, { type: 'agent', function: 'debug', stack });
+  const refusal = context.person && whyForbidden(context.person, { type: 'agent', function: 'debug', stack });
   if (refusal !== undefined) throw new NotAttached(refusal);
   return context.openAgents();
 }

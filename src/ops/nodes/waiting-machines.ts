@@ -51,7 +51,7 @@ export async function approveMachine(
     const named = requested !== undefined || record.node_id !== undefined || replace;
     const claimed = await readClaimedNode(context, nodeId);
     const refusal = checkNodeId({ nodeId: named ? nodeId : undefined, replace }, nodeId, claimed);
-    if (refusal) throw refusalOf(refusal, nodeId, machineId);
+    if (refusal) throw takenIdError(refusal, nodeId, machineId);
     await refuseIgnoredOptions(context, nodeId, input);
     const approved = validated('waiting-machine', {
       ...record,
@@ -102,7 +102,7 @@ async function readUndecided(context: OpContext, machineId: string): ReturnType<
   });
 }
 
-function refusalOf(refusal: JoinRefusal, nodeId: string, machineId: string): PhotonError {
+function takenIdError(refusal: JoinRefusal, nodeId: string, machineId: string): PhotonError {
   const again = `photoncloud-ctl node approve ${machineId}`;
   const [message, next] =
     refusal === 'node_alive'

@@ -69,7 +69,7 @@ export interface AccessFacts {
 const noFacts: AccessFacts = { clusterId: '', owners: new Owners() };
 
 /** Why the person may not make the request; undefined if it is allowed. */
-export function refusalOf(person: Person, request: Request, facts: AccessFacts = noFacts): string | undefined {
+export function whyForbidden(person: Person, request: Request, facts: AccessFacts = noFacts): string | undefined {
   switch (request.type) {
     case 'operation': {
       const { rule, stack } = request;

@@ -9,7 +9,7 @@ import { resolveSchema, type Schema, schemaOf } from '#model/validation/schema.t
 import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
 import { Owners } from './owners.ts';
-import { refusalOf } from './authorize.ts';
+import { whyForbidden } from './authorize.ts';
 
 type Class = 'harmless' | 'executes' | 'access';
 
@@ -131,7 +131,11 @@ const deployer = { name: 'dora', roles: [{ role: 'deployer' }] } as const;
 const facts = { clusterId: 'c', owners: new Owners() };
 const writable = (Object.keys(kinds) as Kind[]).filter(
   (kind) =>
-    !refusalOf(deployer, { type: 'write', key: keyOf('c', kind, ...idFields(kind).map(() => 'x')), before: undefined, after: '' }, facts),
+    !whyForbidden(
+      deployer,
+      { type: 'write', key: keyOf('c', kind, ...idFields(kind).map(() => 'x')), before: undefined, after: '' },
+      facts,
+    ),
 );
 
 test('every field of every kind that a deployer can write has a class', () => {

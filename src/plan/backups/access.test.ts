@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { passwordSecret, targetSecret } from '#model/backups/backups.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { refusalOf, type Request } from '#plan/access/authorize.ts';
+import { whyForbidden, type Request } from '#plan/access/authorize.ts';
 import { Owners } from '#plan/access/owners.ts';
 import type { Person } from '#plan/access/person.ts';
 
@@ -24,7 +24,7 @@ const stored = { key: keyOf('c', 'backup', backup.service, '0'), value: JSON.str
 function isAllowed(roles: Person['roles'], request: Request): boolean {
   const owners = new Owners();
   owners.put(parseEntry('c', { ...stored, createRevision: 1, modRevision: 1, lease: '0' }) ?? assert.fail());
-  return refusalOf({ name: 'anna', roles }, request, { clusterId: 'c', owners }) === undefined;
+  return whyForbidden({ name: 'anna', roles }, request, { clusterId: 'c', owners }) === undefined;
 }
 
 const write = (key: string, record: object): Request => ({ type: 'write', key, before: undefined, after: JSON.stringify(record) });

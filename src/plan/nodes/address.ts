@@ -40,7 +40,7 @@ export function checkAddress(tables: ClusterTables, node: Node, report: NodeRepo
   if (!isMove && node.joined_from === undefined) return undefined;
   const address = normalizedIp(isMove ? moved.to : node.ip) ?? '';
   const caller = isMove ? undefined : normalizedIp(node.joined_from ?? '');
-  const refusal = refusalOf(tables, facts, address, caller);
+  const refusal = whyAddressIsRefused(tables, facts, address, caller);
   if (refusal) return { address, outcome: refusal };
   // The node's own connection came from there.
   if (caller === address) return { address, outcome: 'accepted' };
@@ -52,7 +52,12 @@ export function checkAddress(tables: ClusterTables, node: Node, report: NodeRepo
 }
 
 /** `caller`: the address from which the machine has joined. */
-function refusalOf(tables: ClusterTables, facts: AddressFacts, address: string, caller: string | undefined): AddressRefusal | undefined {
+function whyAddressIsRefused(
+  tables: ClusterTables,
+  facts: AddressFacts,
+  address: string,
+  caller: string | undefined,
+): AddressRefusal | undefined {
   if (tables.meta?.record.network === 'wireguard') return 'assigned';
   if (addressKindOf(address) !== 'unicast') return 'not_unicast';
   if (isInServiceRange(serviceRangeOf(tables.meta?.record), address)) return 'service_range';

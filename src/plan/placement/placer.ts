@@ -146,7 +146,7 @@ export class Placer {
     const isEnough = (order: number): boolean => (degree === 'better' ? order < 0 : order <= 0);
     this.#count(own.staying, -leaving);
     const found = this.#candidates
-      .filter((one) => one !== own && isEnough(this.#compareSpread(one, own, request)) && refusalOf(one, request) === undefined)
+      .filter((one) => one !== own && isEnough(this.#compareSpread(one, own, request)) && failedFilterOf(one, request) === undefined)
       .sort((a, b) => this.#compare(a, b, request));
     this.#count(own.staying, leaving);
     return found.map(({ use }) => use);
@@ -173,7 +173,7 @@ export class Placer {
   lateness(request: PlacementRequest): number {
     const node = this.#slots?.get(request.slot);
     const candidate = this.#candidates.find(({ use }) => use.view.id === node);
-    return candidate ? 2 * candidate.staying.count + Number(refusalOf(candidate, request) === undefined) : 0;
+    return candidate ? 2 * candidate.staying.count + Number(failedFilterOf(candidate, request) === undefined) : 0;
   }
 
   #count(staying: StayingInstances | undefined, change: number): void {
@@ -185,7 +185,7 @@ export class Placer {
   #bound(request: PlacementRequest, node: string): Candidate | undefined {
     // The node's position changes when the instance is counted.
     this.#order = undefined;
-    return this.#candidates.find((candidate) => candidate.use.view.id === node && refusalOf(candidate, request) === undefined);
+    return this.#candidates.find((candidate) => candidate.use.view.id === node && failedFilterOf(candidate, request) === undefined);
   }
 
   /** A node of an instance that this one replaces, if only max_per_node prevents the placement. */
@@ -195,7 +195,7 @@ export class Placer {
     this.#order = undefined;
     const relaxed = { ...request, placement: { ...request.placement, max_per_node: limit + 1 } };
     return this.#candidates.find(
-      (candidate) => request.replaces.includes(candidate.use.view.id) && refusalOf(candidate, relaxed) === undefined,
+      (candidate) => request.replaces.includes(candidate.use.view.id) && failedFilterOf(candidate, relaxed) === undefined,
     );
   }
 
@@ -213,7 +213,7 @@ export class Placer {
         return undefined;
       }
       first.heap.pop();
-      if (refusalOf(first.candidate, request) !== undefined) continue;
+      if (failedFilterOf(first.candidate, request) !== undefined) continue;
       this.#taken = first.candidate;
       return first.candidate;
     }
@@ -275,7 +275,7 @@ export class Placer {
     return new Map(
       this.#fleet.uses.map(({ view: { id } }, at) => {
         const candidate = candidates.get(id);
-        return [id, candidate ? refusalOf(candidate, request) : this.#excluded[at]];
+        return [id, candidate ? failedFilterOf(candidate, request) : this.#excluded[at]];
       }),
     );
   }
@@ -293,7 +293,7 @@ export class Placer {
   }
 }
 
-function refusalOf({ instancesOnNode, use }: Candidate, request: PlacementRequest): PlacementFilter | undefined {
+function failedFilterOf({ instancesOnNode, use }: Candidate, request: PlacementRequest): PlacementFilter | undefined {
   return refusedBy('instance', use, request, instancesOnNode);
 }
 

@@ -57,7 +57,7 @@ export function trustStore(before: StoreMemory | undefined, seen: StoreView): St
   const epoch = meta.epoch ?? 0;
   const raised = before !== undefined && epoch > before.epoch;
   if (before && !raised) {
-    const refusal = refusalOf(before, meta.uid, history);
+    const refusal = whyStoreIsUntrusted(before, meta.uid, history);
     if (refusal) return { trusted: false, memory: before, refusal };
     if (revision < before.revision || before.set_back)
       return { trusted: false, memory: { ...before, set_back: true }, refusal: reasonOf('older_state', { epoch: before.epoch }) };
@@ -80,7 +80,7 @@ export function formatRefusal(format: number | undefined): Reason<'unsupported_f
 }
 
 /** Evidence that this is not the remembered store, whatever its revision. */
-function refusalOf(
+function whyStoreIsUntrusted(
   { uid: known, epoch, mark }: StoreMemory,
   uid: string | undefined,
   history: StoreView['history'],

@@ -190,7 +190,7 @@ function isOfProxy({ statusCode = 0 }: EngineFailure, words: string): boolean {
 }
 
 /** The error if a proxy of the Docker socket has refused the request. */
-export function refusalOf(thrown: unknown, doing: string): PhotonError | undefined {
+export function socketProxyError(thrown: unknown, doing: string): PhotonError | undefined {
   const failure = thrown as EngineFailure;
   const { request, statusCode = 0 } = failure;
   if (!request || !refusals.has(statusCode) || !isOfProxy(failure, wordsOf(thrown))) return undefined;
@@ -214,7 +214,7 @@ export function engineError(thrown: unknown, doing: string, known: ErrorFacts = 
       ...(isUnreachable ? { next: nextStep('engine_unreachable') } : {}),
     });
   }
-  const refusal = refusalOf(thrown, doing);
+  const refusal = socketProxyError(thrown, doing);
   if (refusal) return refusal;
   if (interruptions.has(failure.statusCode) && isOfProxy(failure, words))
     return new PhotonError('engine_unreachable', `could not ${doing}: the proxy of the Docker socket does not reach the engine`, {

@@ -42,7 +42,7 @@ function openWithSheets(terminal: Terminal, parent: HTMLElement): CSSStyleSheet[
 }
 
 /** A browser hides why a websocket was refused. A plain request gets the same refusal. */
-async function refusalOf(path: string): Promise<DebugEnd> {
+async function askWhyRefused(path: string): Promise<DebugEnd> {
   const answer = await requestApi(path).catch(() => undefined);
   const body = (await answer?.json().catch(() => undefined)) as { detail?: unknown; message?: unknown } | null | undefined;
   const why = body?.detail ?? body?.message;
@@ -86,7 +86,7 @@ export function openShell(parent: HTMLElement, { instance, isInside }: Shell, on
     else terminal.write(new Uint8Array(data).subarray(1));
   });
   socket.addEventListener('close', () => {
-    if (!isRemoved) void Promise.resolve(end ?? refusalOf(path)).then((ended) => isRemoved || onEnd(ended));
+    if (!isRemoved) void Promise.resolve(end ?? askWhyRefused(path)).then((ended) => isRemoved || onEnd(ended));
   });
   terminal.onData((text) => send(new TextEncoder().encode(text)));
   terminal.onResize(() => send(JSON.stringify(size())));

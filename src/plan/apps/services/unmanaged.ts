@@ -52,13 +52,13 @@ export function planUnmanaged(context: PlanContext, entry: Entry<Service>): Serv
     revision: undefined,
     rollout: undefined,
     imageDigest: undefined,
-    blocked: [...waits.values(), ...parts.instances.filter((view) => !waits.has(view)).flatMap(refusalOf)],
+    blocked: [...waits.values(), ...parts.instances.filter((view) => !waits.has(view)).flatMap(whyCallsAreRefused)],
     conditions: [],
   };
 }
 
 /** Why its node passes no calls to a registered instance. */
-function refusalOf({ isEnding, record }: InstanceView): Explained[] {
+function whyCallsAreRefused({ isEnding, record }: InstanceView): Explained[] {
   const reason = isEnding ? undefined : readReason(record.reason_code, record.reason_details);
   return reason?.code === 'policy_refused' || reason?.code === 'grant_missing' ? [explainReason(reason)] : [];
 }

@@ -3,27 +3,27 @@ import type { CertificateAuthorities } from '#model/core/generated.ts';
 
 export type AuthorityRecord = CertificateAuthorities['authorities'][number];
 
-/** Whether a CA issues certificates; otherwise it is a root. */
+/** Checks whether a CA issues certificates; otherwise it is a root. */
 export function isIssuing({ role }: AuthorityRecord): boolean {
   return role === 'issuing';
 }
 
-/** The issuing CA that signs for the cluster. */
+/** Returns the issuing CA that signs for the cluster. */
 export function signingCa({ authorities }: CertificateAuthorities): AuthorityRecord | undefined {
   return authorities.find((authority) => isIssuing(authority) && authority.state === 'signing');
 }
 
-/** The issuing CA that will sign as soon as all nodes trust its root. */
+/** Returns the issuing CA that will sign as soon as all nodes trust its root. */
 export function nextCa({ authorities }: CertificateAuthorities): AuthorityRecord | undefined {
   return authorities.find((authority) => isIssuing(authority) && authority.state === 'published');
 }
 
-/** The roots that all programs trust. */
+/** Returns the roots that all programs trust. */
 export function trustedRoots({ authorities }: CertificateAuthorities): AuthorityRecord[] {
   return authorities.filter((authority) => !isIssuing(authority) && authority.state !== 'retired');
 }
 
-/** Whether a CA rotation is in progress. There is at most one at a time. */
+/** Checks whether a CA rotation is in progress. There is at most one at a time. */
 export function isRotating(record: CertificateAuthorities): boolean {
   return nextCa(record) !== undefined || trustedRoots(record).length > 1;
 }
@@ -47,7 +47,7 @@ export interface CaAuditEntry {
   reason: string;
 }
 
-/** The audit entries for a change of the record. */
+/** Returns the audit entries for a change of the record. */
 export function caAuditEntries(before: CertificateAuthorities | undefined, after: CertificateAuthorities): CaAuditEntry[] {
   const previousStates = new Map(before?.authorities.map(({ ca_id, state }) => [ca_id, state]));
   return after.authorities.flatMap((authority): CaAuditEntry[] => {

@@ -67,7 +67,7 @@ export function planAuthorities(context: CoreContext): void {
   context.blocked.push({ key: authorities.key, ...blocked, ...(until.length > 0 && { retryAt: Math.min(...until) }) });
 }
 
-/** The current rotation; undefined if there is none. */
+/** Returns the state of the current CA rotation; undefined if there is none. */
 export function evaluateRotation(context: CoreContext, options: RotationOptions = {}): Rotation | undefined {
   const record = context.snapshot.tables.authorities?.record;
   const next = record && nextCa(record);
@@ -109,7 +109,7 @@ function evaluateTrust(context: CoreContext, record: CertificateAuthorities, nex
   };
 }
 
-/** Signing controllers that do not have the key of this CA. */
+/** Lists the signing controllers that lack the key of this CA. */
 function withoutKey({ snapshot }: CoreContext, caId: string): Waiting[] {
   const signing = [...snapshot.tables.controllers.values()].map(({ record }) => record).filter(({ ca_ids }) => ca_ids.length > 0);
   if (signing.length === 0) return [{ who: 'controller', ...explain('ca_signer_missing') }];
@@ -120,7 +120,7 @@ function withoutKey({ snapshot }: CoreContext, caId: string): Waiting[] {
     .map((name) => ({ who: `controller/${name}`, ...explain('ca_key_missing', { controller: name, ca: caId }) }));
 }
 
-/** A problem with the store's TLS that any controller reports. */
+/** Returns the first problem with the store's TLS that any controller reports. */
 function byStore({ snapshot }: CoreContext, problem: (store: NonNullable<Controller['store']>) => Explained | undefined): Waiting[] {
   for (const { record } of snapshot.tables.controllers.values()) {
     const found = record.store && problem(record.store);
@@ -180,7 +180,7 @@ function evaluateRenewal(context: CoreContext, record: CertificateAuthorities, o
   };
 }
 
-/** Nodes and services with valid certificates of CAs other than `existing`. */
+/** Lists the nodes and services that have valid certificates of CAs other than `existing`. */
 function inUse(context: CoreContext, existing: ReadonlySet<string>, finish: boolean): Waiting[] {
   const { tables } = context.snapshot;
   const nowMs = confirmedNowMs(context.snapshot);

@@ -11,13 +11,13 @@ export interface KnownApis {
   answered: string | undefined;
 }
 
-/** Each address once. The controller that answered last comes first, as an unreachable one can cost a timeout. */
+/** Returns the controllers' addresses, each once. The one that responded last comes first, as an unreachable one can cost a timeout. */
 export function controllersToAsk({ configured, living, answered }: KnownApis): string[] {
   const known = new Set([...configured, ...living].map((api) => api.replace(/\/$/, '')));
   return answered !== undefined && known.has(answered) ? [...new Set([answered, ...known])] : [...known];
 }
 
-/** API addresses of controllers that sign certificates. */
+/** Returns the API addresses of the controllers that sign certificates. */
 export function signingApis(controllers: Iterable<Controller>): string[] {
   return [...controllers].filter(({ ca_ids }) => ca_ids.length > 0).flatMap(({ api }) => api);
 }

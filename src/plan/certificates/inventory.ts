@@ -27,7 +27,7 @@ export interface InventoryEntry {
   revocation?: Pick<RevokedCertificate, 'reason' | 'revoked_at' | 'revoked_by' | 'reissue'>;
 }
 
-/** Sorted by holder and node, then current certificates before replaced ones, then by expiry, latest first. */
+/** Lists all certificates, sorted by holder and node, then current ones before replaced ones, then by expiry, latest first. */
 export function certificateInventory(records: CertificateRecords, nowMs: number): InventoryEntry[] {
   const { nodes, issued, revoked, authorities } = records;
   const revocations = new Map(revoked.map((record) => [record.fingerprint_sha256, record]));
@@ -56,7 +56,7 @@ export function certificateInventory(records: CertificateRecords, nowMs: number)
   });
 }
 
-/** For `spiffe://photoncloud/demo/service/web`: `service/web`. */
+/** Returns the holder in a SPIFFE id: `service/web` for `spiffe://photoncloud/demo/service/web`. */
 function holderOf(subject: string): string {
   return subject.split('/').slice(-2).join('/');
 }

@@ -18,8 +18,8 @@ export interface Validity {
 }
 
 /**
- * Validity of a new certificate, in whole seconds. It starts in the past and stays within the issuer's validity.
- * Undefined if the issuer has expired or is not yet valid.
+ * Returns the validity of a new certificate, in whole seconds. It starts in the past and stays within the issuer's validity. Returns
+ * undefined if the issuer has expired or is not yet valid.
  */
 export function validityOf(request: { now: number; lifetimeMs: number; issuer?: Validity }): Validity | undefined {
   const { now, lifetimeMs, issuer } = request;
@@ -29,8 +29,8 @@ export function validityOf(request: { now: number; lifetimeMs: number; issuer?: 
 }
 
 /**
- * Renewal time: two thirds of the lifetime after the issue, or up to a tenth of the lifetime earlier, so that certificates that were
- * issued together are not renewed together. `jitter` must be constant for a certificate.
+ * Returns when to renew a certificate: two thirds of the lifetime after the issue, or up to a tenth of the lifetime earlier, so that
+ * certificates that were issued together are not renewed together. `jitter` must be constant for a certificate.
  */
 export function renewalAt(certificate: Validity & { issuedAt?: number }, jitter: number): number {
   const issuedAt = certificate.issuedAt ?? issuedAtOf(certificate);
@@ -38,25 +38,25 @@ export function renewalAt(certificate: Validity & { issuedAt?: number }, jitter:
   return issuedAt + Math.floor((lifetimeMs * (20 - 3 * jitter)) / 30);
 }
 
-/** What to do with a certificate now. An expired certificate is never served, even if there is no other. */
+/** Returns whether a certificate is good, due for renewal or expired. An expired one is never served, even if there is no other. */
 export function certificateState(certificate: Validity & { issuedAt?: number }, jitter: number, now: number): 'good' | 'renew' | 'expired' {
   if (now >= certificate.notAfter) return 'expired';
   return now >= renewalAt(certificate, jitter) ? 'renew' : 'good';
 }
 
-/** Jitter of a certificate, derived from its fingerprint (lower-case hex) so that a restart does not change it. */
+/** Derives a certificate's jitter from its fingerprint (lower-case hex), so that a restart does not change it. */
 export function jitterOf(fingerprint: string): number {
   return Number.parseInt(fingerprint.slice(0, 8), 16) / 0x1_0000_0000;
 }
 
 const maxReplacementDelayMs = 3_600_000;
 
-/** Delay before a certificate is replaced if all are replaced at once: up to a tenth of its lifetime, at most an hour, never 0. */
+/** Returns the delay of a replacement if all certificates are replaced at once: up to a tenth of the lifetime, at most 1 h, never 0. */
 export function replacementDelayMs({ notAfter }: Validity, issuedAt: number, jitter: number): number {
   return Math.min(maxReplacementDelayMs, (notAfter - issuedAt) / 10) * (0.1 + 0.9 * jitter);
 }
 
-/** Time of issue, if it is not recorded. Assumes our backdating, which would otherwise shorten the life of short certificates. */
+/** Estimates when a certificate was issued. It assumes our backdating, which would otherwise shorten the life of short certificates. */
 export function issuedAtOf({ notBefore, notAfter }: Validity): number {
   return Math.min(notBefore + backdateMs, notAfter);
 }

@@ -20,7 +20,7 @@ export function planIdentity({ identity, trustLevel, monotonicMs }: NodeSnapshot
   return steps;
 }
 
-/** Why controllers refuse this node, and the commands that fix it; undefined if they accept it. */
+/** Returns why controllers refuse this node, and the commands that fix it; undefined if they accept it. */
 export function identityProblem(nodeId: string, { certificate, joinLine }: IdentityView): { message: string; next: string } | undefined {
   const barred = certificate?.revoked?.reissue === false ? certificate.revoked : undefined;
   const distrusted = certificate?.superseded?.isTrusted === false;

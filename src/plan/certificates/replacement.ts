@@ -10,8 +10,8 @@ const spreadMs = 5;
 const longestMs = 60_000;
 
 /**
- * `seenMs`: when the agent learned of it. `together`: how many were revoked at once. `chance`, in [0, 1), must stay the same for a
- * certificate.
+ * Returns a revocation with the time at which the agent replaces the certificate. `seenMs`: when the agent learned of it. `together`: how
+ * many were revoked at once. `chance`, in [0, 1), must stay the same for a certificate.
  */
 export function revokedView(
   { reason, reissue }: RevokedCertificate,
@@ -21,17 +21,17 @@ export function revokedView(
   return { reason, reissue: reissue !== false, replaceAtMs: seenMs + waitMs };
 }
 
-/** When to replace the certificate before its normal renewal, monotonic ms; undefined: no early replacement. */
+/** Returns when to replace a revoked or superseded certificate, in monotonic ms; undefined if it waits for its normal renewal. */
 export function replaceAtMs({ revoked, superseded }: CertificateView): number | undefined {
   return revoked ? (revoked.reissue ? revoked.replaceAtMs : undefined) : superseded?.replaceAtMs;
 }
 
-/** Whether a revoked or superseded certificate must be replaced now. */
+/** Checks whether a revoked or superseded certificate must be replaced now. */
 export function isReplaceDue(certificate: CertificateView, monotonicMs: number): boolean {
   return monotonicMs >= (replaceAtMs(certificate) ?? Number.POSITIVE_INFINITY);
 }
 
-/** The reason of the action that replaces a certificate. */
+/** Returns why the agent replaces a certificate early, as the reason of its action. */
 export function whyReplaced({ revoked, superseded }: CertificateView): string {
   if (revoked) return `its certificate is revoked: ${revoked.reason}`;
   return superseded?.by === undefined

@@ -25,19 +25,19 @@ export const nodeDeleted = 'node_deleted';
 /** Largest difference between clocks. Revocations apply this much earlier, so that a new one applies at once on every node. */
 const clockSkewMs = 90_000;
 
-/** The time from which on a revoked certificate is refused. */
+/** Returns the time at which peers begin to refuse a revoked certificate. */
 export function refusedFrom({ revoked_at }: RevokedCertificate): number {
   return (parseTimestamp(revoked_at) ?? Number.NEGATIVE_INFINITY) - clockSkewMs;
 }
 
-/** Whether a revocation is already in effect. */
+/** Checks whether a revocation is already in effect. */
 export function isRefused(record: RevokedCertificate, nowMs: number): boolean {
   return refusedFrom(record) <= nowMs;
 }
 
 /**
- * Whether a new certificate may be issued although this one is revoked. `isShown`: the caller authenticates with the revoked certificate.
- * 'once': allowed one time. 'broken': the revocation record can't be read.
+ * Decides whether a new certificate may be issued although this one is revoked. `isShown`: the caller authenticates with the revoked
+ * certificate. 'once': allowed one time. 'broken': the revocation record can't be read.
  */
 export function checkReissue(
   record: RevokedCertificate | 'broken',
@@ -51,12 +51,12 @@ export function checkReissue(
   return ofService ? 'denied' : 'once';
 }
 
-/** The last part of a node's SPIFFE id is the node id. */
+/** Returns the id of a certificate's node, which is the last part of its SPIFFE id. */
 export function nodeOfBinding({ subject }: CertificateBinding): string {
   return subject.slice(subject.lastIndexOf('/') + 1);
 }
 
-/** One record for each certificate of these holders, previous ones included, that is still valid at the time of the revocation. */
+/** Returns a revocation record for each certificate of these holders, previous ones included, that is still valid at that time. */
 export function revocationsOf({ nodes, issued }: IssuanceRecords, { reason, by, atMs, reissue }: Revocation): RevokedCertificate[] {
   const owners = [
     ...nodes.map((binding) => ({ held: binding, nodeId: nodeOfBinding(binding) })),

@@ -38,7 +38,7 @@ interface Look {
   forgotten: ClusterAction[];
 }
 
-/** `before`: `since` of the previous call. */
+/** Plans the revocation of certificates without an owner, and the deletion of expired records. `before`: `since` of the previous call. */
 export function planCertificates(snapshot: ClusterSnapshot, before: OwnerlessSince): { actions: ClusterAction[]; since: OwnerlessSince } {
   const { tables } = snapshot;
   const look: Look = { snapshot, overMs: confirmedNowMs(snapshot) - expiredMs, before, since: new Map(), revoked: [], forgotten: [] };
@@ -66,7 +66,7 @@ export function planCertificates(snapshot: ClusterSnapshot, before: OwnerlessSin
   return { actions: [...inOrder(look.revoked), ...inOrder(look.forgotten)].slice(0, mostAtOnce), since: look.since };
 }
 
-/** Nodes that a service is assigned to, including unreadable assignments. */
+/** Returns the nodes that a service is assigned to, including those of unreadable assignments. */
 export function nodesOf({ assignments, invalid }: ClusterTables, service: string): ReadonlySet<string> {
   const nodes = new Set([...(assignments.get(service)?.values() ?? [])].map(({ record }) => record.node_id));
   for (const { kind, ids } of invalid.values()) if (kind === 'assignment' && ids['service'] === service) nodes.add(ids['node_id'] ?? '');

@@ -20,13 +20,13 @@ export function planTrust({ trust, trustLevel }: NodeSnapshot): Steps {
   return steps;
 }
 
-/** Whether a sidecar has loaded the current bundle. */
+/** Checks whether a sidecar has loaded the current bundle. */
 export function hasBundle({ trusts }: ServedView, bundle: readonly string[]): boolean {
   // A sidecar without a certificate trusts no roots yet.
   return trusts.length === 0 || isSame(trusts, bundle);
 }
 
-/** Ids of the roots that all programs here trust; empty if this node is not part of the mesh. Undefined if unknown. */
+/** Returns the ids of the roots that all programs here trust; empty if this node is not part of the mesh, undefined if unknown. */
 export function trustedHere({ mesh, trust }: NodeSnapshot): string[] | undefined {
   if (!trust) return [];
   if (!trust.record || trust.bundle.length === 0 || (mesh.enabled && !mesh.processes.known)) return undefined;
@@ -47,7 +47,7 @@ function isSame(one: readonly string[], other: readonly string[]): boolean {
 
 // ---------------------------------------------------------------- certificates of a previous CA
 
-/** Undefined if the certificate's issuer is the signing CA, or either is unknown. */
+/** Returns when to replace a certificate whose CA no longer signs; undefined if its issuer is the signing CA, or either is unknown. */
 export function supersededView(
   record: CertificateAuthorities | undefined,
   issuer: IssuerView | undefined,

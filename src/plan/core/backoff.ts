@@ -31,14 +31,14 @@ export interface Backoff {
   retryAt: number;
 }
 
-/** The pause after `failures` failures in a row. `chance`, in [0, 1), selects a value in the upper half of the step. */
+/** Returns the pause after `failures` failures in a row. `chance`, in [0, 1), selects a value in the upper half of the step. */
 export function pauseMs(rule: BackoffRule, failures: number, chance: number): number {
   if (failures <= 0) return 0;
   const step = Math.min(rule.capMs, rule.firstMs * rule.factor ** Math.min(failures - 1, 64));
   return Math.round(step * (0.5 + chance / 2));
 }
 
-/** The state after one more failure. */
+/** Returns the backoff state after one more failure. */
 export function afterFailure(rule: BackoffRule, before: Backoff | undefined, now: number, chance: number): Backoff {
   const failures = before && now - before.failedAt < rule.forgetAfterMs ? before.failures + 1 : 1;
   return { failures, failedAt: now, retryAt: now + pauseMs(rule, failures, chance) };
@@ -53,13 +53,13 @@ export const portBackoff: BackoffRule = { firstMs: 500, capMs: 60_000, factor: 2
 /** After this many failures, another process has the port: 8 to 16 seconds after the first failure. */
 const portTakenAfter = 6;
 
-/** The backoff for the error code of a failed action. */
+/** Returns the backoff rule for the error code of a failed action. */
 export function backoffFor(code: ErrorCode): BackoffRule {
   if (code === 'image_missing') return imageBackoff;
   return code === 'port_taken' ? portBackoff : actionBackoff;
 }
 
-/** Whether a failure may pass within seconds, and need not be reported yet. */
+/** Checks whether a failure may pass within seconds, and need not be reported yet. */
 export function isTransientFailure(failure: { code: string; failures: number }): boolean {
   return failure.code === 'port_taken' && failure.failures < portTakenAfter;
 }

@@ -37,8 +37,8 @@ export interface Seen {
 }
 
 /**
- * Conditions that have lasted for `afterMs`, and when each was seen, so that short problems are not reported. A condition that returns
- * within `afterMs` counts as continuous, however rarely this is called. Recorded conditions stay as long as they hold.
+ * Returns the conditions that have lasted for `afterMs`, and when each was seen, so that short problems are not reported. A condition that
+ * returns within `afterMs` counts as continuous, however rarely this is called. Recorded conditions stay as long as they hold.
  */
 export function steadyConditions<C extends ConditionIdentity>(
   now: readonly C[],

@@ -19,7 +19,7 @@ export interface EventNote {
   cause?: string;
 }
 
-/** The id for an event's subject: the last part of the subject's own id, which is unique except for job runs. */
+/** Returns the id for an event's subject: the last part of the subject's own id, which is unique except for job runs. */
 export function eventId(kind: EventKind, ids: readonly string[]): string {
   return kind === 'job-run' ? ids.join('.') : (ids.at(-1) ?? '');
 }
@@ -44,7 +44,7 @@ export function brokenFileEvents(subject: Pick<EventNote, 'kind' | 'id'>, files:
   return [{ ...subject, ...explain('file_broken', { files: descriptions }) }];
 }
 
-/** Events for types of conditions that began or ended; one per type, even if several conditions have it. */
+/** Returns events for the types of conditions that began or ended; one per type, even if several conditions have it. */
 export function conditionEvents(
   subject: Pick<EventNote, 'kind' | 'id' | 'service'>,
   before: readonly ReportedProblem[],
@@ -64,7 +64,7 @@ export function conditionEvents(
   ];
 }
 
-/** The first condition of each type. */
+/** Returns the first condition of each type. */
 function firstOf(said: readonly ReportedProblem[]): Map<string, ReportedProblem> {
   const first = new Map<string, ReportedProblem>();
   for (const one of said) if (!first.has(one.type)) first.set(one.type, one);

@@ -24,7 +24,7 @@ export interface Unknown {
 /** A fact, or why it is unknown. */
 export type Known<T> = { value: T } | Unknown;
 
-/** Whether the fact could be read. */
+/** Checks whether the fact could be read. */
 export function isKnown<T>(fact: Known<T>): fact is { value: T } {
   return 'value' in fact;
 }

@@ -4,8 +4,8 @@ import type { InstanceReport, ServiceInstance } from '#model/core/generated.ts';
 export type ObservedInstance = Omit<InstanceReport, 'reported_at'>;
 
 /**
- * Whether an instance was ready until its app took too long to answer. On a busy machine, that can happen to all instances of a service at
- * the same time, and a slow answer is better than none.
+ * Checks whether an instance was ready until its app took too long to answer. On a busy machine, that can happen to all instances of a
+ * service at the same time, and a slow answer is better than none.
  */
 export function isSlow({
   reason_code: code,
@@ -15,7 +15,7 @@ export function isSlow({
   return state === 'unhealthy' && code === 'probe_failed' && details?.['timeout_ms'] !== undefined;
 }
 
-/** Whether an instance is unhealthy only because of its node, which is lost or reboots: its app may run. */
+/** Checks whether an instance is unhealthy only because of its node, which is lost or reboots: its app may run. */
 export function mayAnswer({ reason_code: code, state }: Pick<ObservedInstance, 'state' | 'reason_code'>): boolean {
   return state === 'unhealthy' && (code === 'node_lost' || code === 'rebooting');
 }
@@ -48,8 +48,8 @@ export function observedPart(record: ServiceInstance | InstanceReport): Observed
 const mostListeningPorts = 64;
 
 /**
- * The known ports of an instance, followed by new ones. The list only grows, up to its limit: each change makes all nodes write their packet
- * filter, so neither an app nor a node may cause changes without end.
+ * Returns the known ports of an instance, followed by new ones. The list only grows, up to its limit: each change makes all nodes rewrite
+ * their firewall, so neither an app nor a node may cause endless changes.
  */
 export function withListeningPorts(
   { listening_ports: known = [] }: Pick<ObservedInstance, 'listening_ports'>,

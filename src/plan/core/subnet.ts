@@ -8,10 +8,10 @@ export interface Subnet {
   prefix: number;
 }
 
-/** Number of addresses in a subnet with this prefix. */
+/** Returns the number of addresses in a subnet with this prefix. */
 export const sizeOf = (prefix: number): number => 2 ** (32 - prefix);
 
-/** The IPv4 subnet of a CIDR, with its host bits cleared; undefined if it is invalid. */
+/** Parses an IPv4 subnet in CIDR notation and clears its host bits; undefined if it is invalid. */
 export function parseSubnet(cidr: string): Subnet | undefined {
   const [address, length] = cidr.split('/');
   const number = numberOfAddress(address ?? '');
@@ -20,17 +20,17 @@ export function parseSubnet(cidr: string): Subnet | undefined {
   return { base: number - (number % sizeOf(prefix)), prefix };
 }
 
-/** Whether two subnets share an address. */
+/** Checks whether two subnets share an address. */
 export function overlaps(a: Subnet, b: Subnet): boolean {
   return a.base < b.base + sizeOf(b.prefix) && b.base < a.base + sizeOf(a.prefix);
 }
 
-/** In CIDR notation. */
+/** Returns a subnet in CIDR notation. */
 export function subnetText(subnet: Subnet): string {
   return `${addressOfNumber(subnet.base)}/${subnet.prefix}`;
 }
 
-/** The address of the bridge: the first host of the subnet. */
+/** Returns the address of the bridge: the first host of the subnet. */
 export function gatewayOf(subnet: Subnet): string {
   return addressOfNumber(subnet.base + 1);
 }

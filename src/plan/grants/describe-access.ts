@@ -124,12 +124,12 @@ function partsOf(access: string): [string, string] {
   }
 }
 
-/** `the Docker socket /run/docker.sock: full control of the machine` for `write:/run/docker.sock`. */
+/** Describes an access: `the Docker socket /run/docker.sock: full control of the machine` for `write:/run/docker.sock`. */
 export function describeHostAccess(access: string): string {
   return escapeInvisible(partsOf(access).join(': '));
 }
 
-/** A secret decides what an app does, like its command. */
+/** Describes a secret that another user has set. The operator must see it: a secret decides what an app does, like its command. */
 export function describeSecret({ created_by: person = 'an unknown person', is_new: isNew, name, version }: OthersSecret): string {
   return escapeInvisible(`The secret ${name} ${isNew ? 'changes to' : 'has'} version ${version}, which ${person} has set.`);
 }

@@ -57,7 +57,7 @@ function workloadOf(
   return { access, ...(unreserved && { unreserved }), spec: sha256Hex(canonicalJson(executes)) };
 }
 
-/** A workload that needs a grant for anything needs it for all its volumes, and for its join: the grant then reserves them. */
+/** Returns the access that needs a grant. If there is any, it includes all volumes and the join, so that the grant reserves them. */
 function accessOf(service: string, run: Run, reserved: Reserved, more: readonly string[]): Workload {
   const asked = [...new Set([...hostAccessOf(run), ...more])];
   const shared = [...sharedAccessOf(run), ...(reserved.joined.includes(service) ? [`namespaces:${service}`] : [])];
@@ -67,12 +67,12 @@ function accessOf(service: string, run: Run, reserved: Reserved, more: readonly 
   return { access: [...own, ...shared].sort(), ...(free.length > 0 && { unreserved: free }) };
 }
 
-/** What a grant for later revisions must list: it reserves nothing itself. */
+/** Returns the access that a grant for later revisions must list: such a grant reserves nothing itself. */
 export function accessForLater({ access, unreserved = [] }: Workload): string[] {
   return access.filter((one) => !unreserved.includes(one));
 }
 
-/** What new instances of a service run: by default the revision that it requests. A service without `run` is confined. */
+/** Returns the workload of a service's new instances, by default of the requested revision. A service without `run` is confined. */
 export function workloadOfService(
   service: Service,
   reserved: Reserved,
@@ -96,7 +96,7 @@ export function workloadOfService(
   );
 }
 
-/** Whether an operator has seen what the service executes: a grant for later revisions does not show that. */
+/** Checks whether an operator has seen what the service executes: a grant for later revisions does not show that. */
 export function isGrantedAsItIs(service: Service, grant: Grant | undefined): boolean {
   // A confined workload has no digest, and a joiner needs its grant only because of another one.
   const { spec } = workloadOfService(service, { ...nothingReserved, joined: [service.name] });
@@ -109,15 +109,15 @@ export interface Registered {
   node: Pick<Node, 'app_addr' | 'ip'> | undefined;
 }
 
-/** What an operator grants by registering an instance for this service: its port, for a sidecar with this protocol. */
+/** Returns what an operator grants by registering an instance: its port, for a sidecar with this protocol, or `none` without a sidecar. */
 export function grantedByRegistering(service: Service): NonNullable<ServiceInstance['granted_for']> {
   return service.run || meshModeOf(service) === 'none' ? 'none' : service.protocol;
 }
 
 /**
- * The ports of a registered instance that need a grant. Its sidecar connects to the node's `app_addr`; without one, callers connect to its
- * `ip`. Its own port needs none while the service reaches it as the operator saw: another way could lead to another program, or let callers
- * forge the header with their identity.
+ * Returns the ports of a registered instance that need a grant. Its sidecar connects to the node's `app_addr`; without one, callers connect
+ * to its `ip`. Its own port needs none while the service reaches it as the operator saw: another way could lead to another program, or let
+ * callers forge the header with their identity.
  */
 export function registeredAccessOf(service: Service, { instance, node }: Registered): string[] {
   const { granted_for: granted = 'none', ip, port } = instance;
@@ -185,7 +185,7 @@ function gapIn(terms: Terms, workload: Workload): GrantGap | undefined {
   return image !== undefined && terms.image !== undefined && image !== terms.image ? { lacks: 'image', access } : undefined;
 }
 
-/** Why a service may not request a workload; undefined if it may. `Grant.previous` does not count, so a deployer can't go back. */
+/** Returns why a service may not request a workload; undefined if it may. `Grant.previous` does not count, so a deployer can't go back. */
 export function requestGap(grant: Grant | undefined, service: Service, workload: Workload): GrantGap | undefined {
   const { access } = workload;
   if (access.length === 0) return undefined;
@@ -193,7 +193,7 @@ export function requestGap(grant: Grant | undefined, service: Service, workload:
   return gapIn(grant, workload) ?? (isWithinPlacement(grant, service) ? undefined : { lacks: 'placement', access });
 }
 
-/** Why a workload may not run; undefined if it may. `Grant.previous` counts too. */
+/** Returns why a workload may not run; undefined if it may. `Grant.previous` counts too. */
 export function runGap(grant: Grant | undefined, workload: Workload): GrantGap | undefined {
   if (workload.access.length === 0) return undefined;
   if (!grant) return { lacks: 'grant', access: workload.access };
@@ -201,13 +201,13 @@ export function runGap(grant: Grant | undefined, workload: Workload): GrantGap |
   return gap && grant.previous?.some((terms) => !gapIn(terms, workload)) ? undefined : gap;
 }
 
-/** The reason with which a workload waits for its grant. */
+/** Returns the reason `grant_missing` for a workload that waits for its grant. */
 export function grantMissing(service: string, { spec }: Workload, { access, lacks }: StartGap): Reason<'grant_missing'> {
   // As much as the details of a reason may have.
   return reasonOf('grant_missing', { service, lacks, access: access.slice(0, 64).map((one) => one.slice(0, 1024)), spec_sha256: spec });
 }
 
-/** Whether the service's placement allows no node that the grant's does not. */
+/** Checks whether the service's placement allows no node that the grant's does not. */
 export function isWithinPlacement({ placement: granted = {} }: Grant, { placement = {} }: Service): boolean {
   return (['roles', 'constraints'] as const).every((field) => (granted[field] ?? []).every((one) => placement[field]?.includes(one)));
 }

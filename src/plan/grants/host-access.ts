@@ -21,7 +21,7 @@ export const harmlessFiles: readonly string[] = [
   '/etc/pki/tls/certs/ca-bundle.crt',
 ];
 
-/** The host access that a run spec needs, sorted; empty if it is confined. */
+/** Returns the host access that a run spec needs, sorted; empty if it is confined. */
 export function hostAccessOf(run: Run): string[] {
   const { devices = [], env_file: envFile, gpus = [], network, pid, privileged, sandbox, user } = run;
   const volumes = (run.volumes ?? []).flatMap(({ external, read_only: isReadOnly, source }) => {
@@ -50,40 +50,40 @@ export function hostAccessOf(run: Run): string[] {
   return [...new Set(access)].sort();
 }
 
-/** The machine sends its own lookups to port 53, also while its DNS server is stopped. */
+/** Returns the host access of a published port. Port 53 always counts: the machine sends its lookups there, even without a DNS server. */
 function portAccessOf({ addr, port }: Pick<MachinePort, 'addr' | 'port'>): string[] {
   return isLoopback(addr) || port === 53 ? [`loopback:${port}`] : [];
 }
 
-/** The host access of a TCP or UDP route: that of a port which is published on all addresses. */
+/** Returns the host access of a TCP or UDP route: that of a port which is published on all addresses. */
 export function streamAccessOf({ listen }: Pick<Stream, 'listen'>): string[] {
   return portAccessOf({ addr: '0.0.0.0', port: listen });
 }
 
-/** The same for all routes of a service. */
+/** Returns the host access of all TCP and UDP routes of a service. */
 export function routeAccessOf({ routes = [] }: Pick<Service, 'routes'>): string[] {
   return [...new Set(routes.flatMap(({ listen }) => (listen === undefined ? [] : streamAccessOf({ listen }))))];
 }
 
 /**
- * The host access of an instance that is registered at a port of an address. Extra ports count at any address: a deployer can add them,
- * and a sidecar on that machine passes its firewall.
+ * Returns the host access of an instance that is registered at a port of an address. Extra ports count at any address: a deployer can add
+ * them, and a sidecar on that machine passes its firewall.
  */
 export function loopbackAccessOf(address: string, port: number, extra: readonly number[]): string[] {
   return [...new Set([...(isLoopback(address) ? [port] : []), ...extra].map((one) => `loopback:${one}`))].sort();
 }
 
-/** The ports of an existing unit. It does not get them from the agent, so any other program may listen there. */
+/** Returns the host access for the ports of an existing unit. The agent does not assign them, so any other program may listen there. */
 export function unitAccessOf({ extra_ports: extra = [], run }: PortsSpec): string[] {
   return run?.unit === undefined ? [] : [run, ...extra].flatMap(({ host_port: port }) => (port === undefined ? [] : [`loopback:${port}`]));
 }
 
-/** The part of `needed` that `granted` lacks. The right to write a path includes the right to read it, but not the paths below it. */
+/** Returns the part of `needed` that `granted` lacks. The right to write a path includes reading it, but not the paths below it. */
 export function accessBeyond(granted: readonly string[], needed: readonly string[]): string[] {
   return needed.filter((one) => !granted.includes(one) && !granted.includes(one.replace(/^read:/, 'write:')));
 }
 
-/** The kind of an access, and its value; that is empty for `privileged`, `network`, `pid`, `ipc`, `metadata`, `process` and `wasi`. */
+/** Splits an access into kind and value. The value is empty for `privileged`, `network`, `pid`, `ipc`, `metadata`, `process` and `wasi`. */
 export function parseAccess(access: string): { kind: string; value: string } {
   const [kind = '', ...rest] = access.split(':');
   return { kind, value: rest.join(':') };

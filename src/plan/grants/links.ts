@@ -17,12 +17,12 @@ const systemDirectories = ['/', '/dev', '/etc', '/run', '/usr', '/usr/lib', '/va
 /** Where distributions keep the harmless files. */
 const publicDirectories = ['/usr/share/zoneinfo', '/etc/pki/ca-trust/extracted', '/etc/ca-certificates/extracted'];
 
-/** Whether no workload and no other user can replace an entry of this directory. */
+/** Checks whether no workload and no other user can replace an entry of this directory. */
 export function isSystemDirectory({ isClosed, path }: Directory): boolean {
   return isClosed && systemDirectories.includes(path);
 }
 
-/** Whether to follow a link in `directory` to `target`, an absolute path without `..`. Further links in `target` need their own decision. */
+/** Decides whether to follow a symlink in `directory` to `target`, an absolute path without `..`. Each further one is decided alone. */
 export function mayFollow(directory: Directory, target: string, isReadOnly: boolean): boolean {
   if (!directory.isClosed) return false;
   // The author of a link that stays below its directory could also rename the target.

@@ -14,9 +14,9 @@ export interface TargetMount {
 
 /** What the decision needs to know of a container. `path` is relative to the mount, and has no link before its last name. */
 export interface ContainerFiles<Mount> {
-  /** The text of a link; undefined for anything else. Without a mount: in the container's own files. */
+  /** Returns the target of a symlink; undefined for anything else. Without a mount, the path is in the container's own files. */
   linkAt(mount: Mount | undefined, path: string): Promise<string | undefined>;
-  /** Whether another container may be able to write to this mount. */
+  /** Checks whether another container may be able to write to this mount. */
   isShared(mount: Mount): boolean;
 }
 
@@ -30,7 +30,7 @@ interface Placed<Mount> {
 
 const mostLinks = 40;
 
-/** Why the container must not start with an old runc; undefined if it may. */
+/** Returns why the container must not start with an old runc; undefined if it may. */
 export async function targetProblem<Mount extends TargetMount>(
   mounts: readonly Mount[],
   files: ContainerFiles<Mount>,
@@ -54,7 +54,7 @@ export async function targetProblem<Mount extends TargetMount>(
 }
 
 /**
- * Why Docker must not open /etc/passwd or /etc/group of a stopped container, as it does as root at each start; undefined if it may.
+ * Returns why Docker must not open /etc/passwd or /etc/group of a stopped container, as it does as root at each start; undefined if it may.
  * `isHarmless`: whether nothing is at this path, which has no link, or a small regular file.
  */
 export async function userFileProblem(

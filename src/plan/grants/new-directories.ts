@@ -6,12 +6,12 @@ import { harmlessFiles } from './host-access.ts';
 /** A directory would keep the kernel or a program from creating its own file there. `/dev/shm` is an ordinary directory. */
 const ofOthers = /^\/(proc|sys|dev(?!\/shm\/))(\/|$)|\.sock(et)?$/;
 
-/** `named`: the path in the service; `real`: the same without links. */
+/** Checks whether the agent may create a missing directory. `named`: the path in the service; `real`: the same without symlinks. */
 export function mayCreate(named: string, real: string): boolean {
   return [normalizePath(named), real].every((path) => !harmlessFiles.includes(path) && !ofOthers.test(path));
 }
 
-/** The mount points in a table like /etc/fstab or /proc/mounts. */
+/** Returns the mount points in a table like /etc/fstab or /proc/mounts. */
 export function mountPointsIn(table: string): string[] {
   return table.split('\n').flatMap((line) => {
     const [device = '', point = '', type] = line.trim().split(/\s+/);
@@ -20,7 +20,7 @@ export function mountPointsIn(table: string): string[] {
   });
 }
 
-/** Those of the mount points that have a branch of a mergerfs union in /etc/fstab with this path. A branch may be a pattern. */
+/** Returns those of `points` that hold a branch of the mergerfs union in /etc/fstab that has `path`. A branch may be a pattern. */
 export function branchesOf(table: string, path: string, points: readonly string[]): string[] {
   return table.split('\n').flatMap((line) => {
     const [device = '', , type = ''] = line.trim().split(/\s+/);
@@ -33,13 +33,13 @@ export function branchesOf(table: string, path: string, points: readonly string[
   });
 }
 
-/** The mount point of a mount unit or an automount unit of systemd. */
+/** Returns the mount point of a mount unit or an automount unit of systemd. */
 export function mountPointOfUnit(unit: string): string | undefined {
   const point = [...unit.matchAll(/^\s*Where\s*=\s*(\/.*?)\s*$/gm)].at(-1)?.[1];
   return point === undefined ? undefined : normalizePath(point.replaceAll('%%', '%'));
 }
 
-/** An expected mount point that is not mounted, and has one of these paths. */
+/** Returns an expected mount point above one of these paths that is not mounted. */
 export function unmountedAbove(paths: readonly string[], expected: readonly string[], mounted: readonly string[]): string | undefined {
   return expected.find((point) => point !== '/' && !mounted.includes(point) && paths.some((path) => isWithin(path, point)));
 }

@@ -30,7 +30,7 @@ const pathKinds = ['read', 'write', 'device'];
 
 const pushed = ({ image = '' }: Run): string | undefined => (isImageId(image) ? 'a pushed image' : undefined);
 
-/** The rule by which a node takes no pushed images: they have neither a registry nor a signature. */
+/** Returns the rule of a policy that forbids pushed images, which have neither a registry nor a signature. */
 export function ruleAgainstPushes(policy: NodePolicy): 'registries' | 'signed_by' | undefined {
   return (['registries', 'signed_by'] as const).find((rule) => policy[rule] !== undefined);
 }
@@ -61,7 +61,7 @@ const rules: Rules = {
 
 const checks = Object.entries(rules) as [keyof NodePolicy, Rule<unknown>][];
 
-/** Why a node refuses an instance; undefined if it may run there. */
+/** Returns why a node refuses an instance; undefined if it may run there. */
 export function policyRefusal(policy: NodePolicy, request: PolicyRequest): PolicyRefusal | undefined {
   const { run } = request;
   if (!run) return undefined;
@@ -72,7 +72,7 @@ export function policyRefusal(policy: NodePolicy, request: PolicyRequest): Polic
   return undefined;
 }
 
-/** Why a node refuses an assignment, also that of an instance that is registered at loopback; undefined if it may run there. */
+/** Returns why a node refuses an assignment, even of an instance that is registered at loopback; undefined if it may run there. */
 export function assignmentRefusal(policy: NodePolicy, assignment: Assignment): PolicyRefusal | undefined {
   if (assignment.managed) return policyRefusal(policy, assignment);
   const { app, extra_ports: extra = [], host_access: granted = [] } = assignment;
@@ -83,14 +83,14 @@ export function assignmentRefusal(policy: NodePolicy, assignment: Assignment): P
   return value === undefined ? undefined : { rule: 'host_access', value };
 }
 
-/** Why a node refuses a TCP or UDP route; undefined if it may listen there. */
+/** Returns why a node refuses a TCP or UDP route; undefined if it may listen there. */
 export function streamRefusal(policy: NodePolicy, stream: Stream): PolicyRefusal | undefined {
   const value = policy.host_access && beyondCeiling(policy.host_access, streamAccessOf(stream));
   if (value !== undefined) return { rule: 'host_access', value };
   return policy.low_ports === false && stream.listen < lowestOpenPort ? { rule: 'low_ports', value: `port ${stream.listen}` } : undefined;
 }
 
-/** The first of `needed` that no entry of `policy.host_access` covers. */
+/** Returns the first access in `needed` that no entry of `policy.host_access` covers. */
 export function beyondCeiling(ceiling: readonly string[], needed: readonly string[]): string | undefined {
   return needed.find((access) => !isIndirect(access) && !ceiling.some((entry) => covers(entry, access)));
 }
@@ -102,7 +102,7 @@ function covers(entry: string, access: string): boolean {
   return pathKinds.includes(allowed.kind) ? isWithin(needed.value, normalizePath(allowed.value)) : allowed.value === needed.value;
 }
 
-/** A digest without a repository is the id of an image that the node already has. */
+/** Returns the registries of an image and its digest. A digest without a repository is the id of an image that the node already has. */
 function registriesOf(image: string | undefined, digest: string | undefined): string[] {
   return [image, digest?.includes('@') ? digest : undefined].flatMap((one) => (one === undefined ? [] : [registryHostOf(one)]));
 }

@@ -34,19 +34,19 @@ export function uidsAfter(before: ReadonlyMap<string, number>, services: Iterabl
   return uids;
 }
 
-/** Whether the agent chooses the user of a process: its record names neither a user nor an existing unit, which has its own. */
+/** Checks whether the agent chooses the user of a process: its record names neither a user nor an existing unit, which has its own. */
 export function needsUser(assignment: Assignment): boolean {
   const { unit, user } = assignment.run ?? {};
   return appAbilitiesOf(assignment)?.usesMachineUsers === true && user === undefined && unit === undefined;
 }
 
-/** Services whose processes need a user. */
+/** Returns the services for whose processes the agent must choose a user. */
 export function servicesWithoutUser(assignments: readonly Assignment[]): string[] {
   const services = assignments.filter(needsUser).map(({ service }) => service);
   return [...new Set(services)].sort();
 }
 
-/** User of a new process; undefined: that of the agent, or the assignment is no process. */
+/** Returns the user of a new process; undefined if it is the agent's, or if the assignment is no process. */
 export function userOf(processUsers: NodeSnapshot['processUsers'], assignment: Assignment): string | undefined {
   if (needsUser(assignment)) return processUsers?.get(assignment.service);
   return appAbilitiesOf(assignment)?.usesMachineUsers ? assignment.run?.user : undefined;

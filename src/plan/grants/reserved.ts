@@ -19,14 +19,14 @@ export interface Reserved {
 
 export const nothingReserved: Reserved = { volumes: [], callers: [], joined: [], names: [] };
 
-/** Whether an access is to something that a grant reserves, and not to the machine itself. */
+/** Checks whether an access is to something that a grant reserves, and not to the machine itself. */
 export function isIndirect(access: string): boolean {
   return ['data', 'name', 'namespaces'].includes(parseAccess(access).kind);
 }
 
 type Holder = Pick<Grant, 'service' | 'access' | 'later_revisions' | 'previous'>;
 
-/** What these grants reserve, also for the previous revisions that they cover. */
+/** Returns the volumes, namespaces and names that these grants reserve, including those of the previous revisions that they cover. */
 export function reservedBy(grants: readonly Holder[]): Reserved {
   if (grants.length === 0) return nothingReserved;
   const open = new Set(grants.map(claimOf));
@@ -55,7 +55,7 @@ export function reservedBy(grants: readonly Holder[]): Reserved {
   };
 }
 
-/** Whether an access is to an alias. */
+/** Checks whether an access is to an alias. */
 export function isName(access: string): boolean {
   return parseAccess(access).kind === 'name';
 }
@@ -69,30 +69,30 @@ function claimOf({ access, later_revisions: isLater, previous = [], service }: H
   return { service, volumes, namespaces, names: own.filter(isName), hasHostAccess: !all.every(isIndirect) };
 }
 
-/** What a run spec shares with other services, and so trusts, as access. */
+/** Returns the volumes and namespaces that a run spec shares with other services, and so trusts, as access. */
 export function sharedAccessOf(run: Run): string[] {
   return [...clusterVolumesOf(run).map((one) => `data:${one}`), ...(run.join ? [`namespaces:${run.join.service}`] : [])];
 }
 
-/** Whether an access is to a reserved volume, or to reserved namespaces. */
+/** Checks whether an access is to a reserved volume, or to reserved namespaces. */
 export function isReserved(access: string, { callers, joined, volumes }: Reserved): boolean {
   const { kind, value } = parseAccess(access);
   return kind === 'data' ? volumes.includes(value) : kind === 'namespaces' && (callers.includes(value) || joined.includes(value));
 }
 
-/** Only the agent knows which volumes an image declares, so a grant reserves all with their prefix. */
+/** Returns the name by which a grant reserves a volume. Only the agent knows the volumes of an image, so a pattern covers them all. */
 function reservedName(volume: string): string {
   const prefix = volumePrefixOf(volume);
   return prefix === undefined ? volume : `${prefix}.at.*`;
 }
 
-/** The cluster's volumes that a run spec mounts, as a grant names them. */
+/** Returns the cluster's volumes that a run spec mounts, as a grant names them. */
 export function clusterVolumesOf({ image_volumes: prefix, volumes = [] }: Run): string[] {
   const named = volumes.flatMap(({ external, source }) => (external || source.startsWith('/') ? [] : [source]));
   return [...new Set([...named, ...(prefix === undefined ? [] : [volumeAt(prefix, '/')])].map(reservedName))];
 }
 
-/** The aliases of a service that need a grant, as `name:ALIAS`. A deployer can move a service to each stack with which its name starts. */
+/** Returns the aliases that need a grant, as `name:ALIAS`. A deployer can move a service to each stack with which its name starts. */
 export function nameAccessOf({ aliases = [], stack }: Pick<Service, 'aliases' | 'stack'>, { callers }: Reserved): string[] {
   const outside = aliases.filter((alias) => alias.includes('.'));
   return outside.length > 0 && callers.some((caller) => caller.startsWith(`${stack}-`)) ? outside.map((alias) => `name:${alias}`) : [];

@@ -1,6 +1,6 @@
-// Whether Docker's runc has the fixes for CVE-2025-31133, CVE-2025-52565 and CVE-2025-52881.
+// Checks whether Docker's runc has the fixes for CVE-2025-31133, CVE-2025-52565 and CVE-2025-52881.
 
-/** The version in Docker's answer to `GET /version`, or `unknown`. NVIDIA's runtime calls runc, and Docker lists runc under its name. */
+/** Returns runc's version from Docker's `GET /version`, or `unknown`. NVIDIA's runtime calls runc, and Docker lists runc under its name. */
 export function runcVersionOf({ Components: parts = [] }: { Components?: { Name?: string; Version?: string }[] }): string {
   const ofPodman = parts.find(({ Name: name }) => name?.startsWith('OCI Runtime'))?.Version ?? '';
   const [, runtime, version] = /^(c?runc?) version (\S+)/.exec(ofPodman) ?? [];
@@ -9,7 +9,7 @@ export function runcVersionOf({ Components: parts = [] }: { Components?: { Name?
   return parts.find(({ Name: name }) => name === 'runc' || name === 'nvidia')?.Version ?? 'unknown';
 }
 
-/** They are in 1.2.8, 1.3.3 and 1.4.0-rc.3. False for a text that is no version. */
+/** Checks whether a version of runc has the fixes, which came in 1.2.8, 1.3.3 and 1.4.0-rc.3. False for a text that is no version. */
 export function isRuncFixed(version: string): boolean {
   const [, major, minor, patch, candidate] = (/^v?(\d+)\.(\d+)\.(\d+)(?:[-~]rc\.?(\d+))?/.exec(version) ?? []).map(Number);
   if (major === undefined || minor === undefined || patch === undefined) return false;

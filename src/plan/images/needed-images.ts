@@ -6,7 +6,7 @@ import { fullReference } from './reference.ts';
 /** Records that name images. */
 const naming: ReadonlySet<Kind> = new Set(['service', 'revision', 'assignment']);
 
-/** Full references of what a service, a kept revision or an instance runs; undefined if a record that could name one is unreadable. */
+/** Returns the images of all services, kept revisions and instances, as full references; undefined if such a record is unreadable. */
 export function neededImages({ assignments, invalid, revisions, services }: ClusterTables): ReadonlySet<string> | undefined {
   if ([...invalid.values()].some(({ kind }) => naming.has(kind))) return undefined;
   const needed = new Set<string>();

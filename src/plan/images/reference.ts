@@ -4,7 +4,7 @@ import type { Run } from '#model/core/generated.ts';
 /** Host of Docker Hub in image references. Images without a registry come from there. */
 export const hubHost = 'docker.io';
 
-/** Host of the registry that has an image. */
+/** Returns the host of an image's registry. */
 export function registryHostOf(image: string): string {
   const host = hostIn(image);
   return host === undefined || host === `index.${hubHost}` ? hubHost : host;
@@ -38,30 +38,30 @@ export function referenceOf(image: string): ImageReference {
   return { name, path: isOfficial ? `library/${path}` : path, tag: hasTag ? tagged.slice(colon + 1) : 'latest', digest };
 }
 
-/** Whether this is the id of an image: no registry has it, and a person pushes it to nodes. */
+/** Checks whether a reference is an image id: no registry has such an image, and a user pushes it to nodes. */
 export function isImageId(image: string): boolean {
   return /^sha256:[0-9a-f]{64}$/.test(image);
 }
 
-/** Whether an image has no fixed content: it is neither a digest nor the id of an image that a node has. */
+/** Checks whether an image has no fixed content: it is neither a digest nor the id of an image that a node has. */
 export function isTagged(image: string): boolean {
   return !image.includes('@') && !image.startsWith('sha256:');
 }
 
-/** The digest to which the tag of a run spec is pinned, as `NAME@sha256:…`. The pin of another tag does not count. */
+/** Returns the digest to which the tag of a run spec is pinned, as `NAME@sha256:…`. The pin of another tag does not count. */
 export function pinnedDigestOf({ image, pinned_image: pin = '' }: Pick<Run, 'image' | 'pinned_image'>): string | undefined {
   const [tag = '', digest] = pin.split('@');
   return tag === image && isTagged(tag) ? `${referenceOf(tag).name}@${digest}` : undefined;
 }
 
-/** One spelling for all references to the same image: with registry, full path, and either digest or tag. An image id stays as it is. */
+/** Returns the canonical reference of an image: with registry, full path, and either digest or tag. An image id stays as it is. */
 export function fullReference(image: string): string {
   if (image.startsWith('sha256:')) return image;
   const { digest, path, tag } = referenceOf(image);
   return `${registryHostOf(image)}/${path}${digest === undefined ? `:${tag}` : `@${digest}`}`;
 }
 
-/** One text for all tags and digests of a repository. */
+/** Returns a name that is the same for all tags and digests of a repository. */
 export function repositoryOf(image: string): string {
   return fullReference(referenceOf(image).name);
 }

@@ -1,4 +1,4 @@
-// Which local addresses the name of an image may lead to. Pure.
+// Decides which local addresses a request for an image may reach. Pure.
 // Guarantees: only the name itself opens a local port, never what DNS or a registry answers. Loopback without a port, as in
 // `localhost/hello:1`, opens none.
 import { addressKindOf, metadataAddresses, normalizedIp } from '#model/core/address.ts';
@@ -12,42 +12,42 @@ export interface LocalPort {
 
 const isOwn = (ip: string): boolean => ['loopback', 'unspecified'].includes(addressKindOf(ip));
 
-/** Whether an IP address is loopback, unspecified, link-local, or that of a cloud's metadata. An invalid one counts too. */
+/** Checks whether an IP address is loopback, unspecified, link-local, or that of a cloud's metadata. An invalid one counts too. */
 export function isLocalAddress(ip: string): boolean {
   const isMetadata = [...metadataAddresses.ipv4, ...metadataAddresses.ipv6].includes(normalizedIp(ip) ?? '');
   return isMetadata || !['unicast', 'reserved'].includes(addressKindOf(ip));
 }
 
-/** The host of a URL, without the brackets around IPv6. */
+/** Returns the host of a URL, without the brackets around IPv6. */
 export function hostNameOf({ hostname }: URL): string {
   return hostname.replace(/^\[|\]$/g, '');
 }
 
-/** `registry`: `HOST` or `HOST:PORT`. A URL has one spelling for `127.1`, `0x7f000001` and the like. */
+/** Splits a registry, `HOST` or `HOST:PORT`. It parses a URL, which has one spelling for `127.1`, `0x7f000001` and the like. */
 function partsOf(registry: string): { name: string; port: number | undefined } {
   const url = URL.parse(`registry://${registry}`);
   const named = url && URL.parse(`http://${url.hostname}`);
   return { name: named ? hostNameOf(named).replace(/\.$/, '') : '', port: Number(url?.port) || undefined };
 }
 
-/** Whether a registry, `HOST` or `HOST:PORT`, is loopback in any spelling. No name is resolved. */
+/** Checks whether a registry, `HOST` or `HOST:PORT`, is loopback in any spelling. No name is resolved. */
 export function isLoopbackRegistry(registry: string): boolean {
   const { name } = partsOf(registry);
   return name === 'localhost' || name.endsWith('.localhost') || isOwn(name);
 }
 
-/** The loopback port that a registry names; undefined if it is elsewhere, or names no port. */
+/** Returns the loopback port that a registry names; undefined if it is elsewhere, or names no port. */
 export function loopbackPortOf(registry: string): number | undefined {
   return registry.includes(':') && isLoopbackRegistry(registry) ? partsOf(registry).port : undefined;
 }
 
-/** The local ports that a registry's name opens. */
+/** Returns the local ports that a request for an image may reach because the registry's name has them. */
 export function localPortsOf(registry: string): LocalPort[] {
   const port = loopbackPortOf(registry);
   return port === undefined ? [] : [{ port }];
 }
 
-/** Whether a connection for an image may go to this IP address and port. */
+/** Checks whether a connection for an image may go to this IP address and port. */
 export function mayConnect(open: readonly LocalPort[], ip: string, port: number): boolean {
   const isAt = ({ address }: LocalPort): boolean => (address === undefined ? isOwn(ip) : address === normalizedIp(ip));
   return !isLocalAddress(ip) || open.some((one) => one.port === port && isAt(one));

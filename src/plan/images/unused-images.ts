@@ -21,7 +21,7 @@ export interface ImageSettings {
 
 const hourMs = 3_600_000;
 
-/** What the agent remembers from now on: images that are gone, or that another program uses or has tagged, are no longer its own. */
+/** Returns the pulled images that are still the agent's own: not those that are deleted, or that another program uses or has tagged. */
 export function stillPulled(pulled: readonly PulledImage[], stored: readonly StoredImage[], nowMs: number): PulledImage[] {
   const byId = new Map(stored.map((image) => [image.id, image]));
   return pulled.flatMap((image) => {
@@ -32,7 +32,7 @@ export function stillPulled(pulled: readonly PulledImage[], stored: readonly Sto
   });
 }
 
-/** Whether each name of the image comes from a pull of this agent: a tag is pulled together with its digest. */
+/** Checks whether each name of the image comes from a pull of this agent: a tag is pulled together with its digest. */
 function isOwn({ names }: StoredImage, pulled: PulledImage): boolean {
   const own = new Set(pulled.names.map(fullReference));
   const repositories = new Set(pulled.names.map(repositoryOf));
@@ -52,7 +52,7 @@ export interface ImageFacts {
   nowMs: number;
 }
 
-/** The images to remove, those with the oldest use first. */
+/** Returns the images to remove, the least recently used first. */
 export function unusedImages({ pulled, stored, needed, disk, settings, nowMs }: ImageFacts): UnusedImage[] {
   const isFull = disk !== undefined && usedPercent(disk) > settings.disk_percent;
   // Frequent builds must not use up the room for pushes.
@@ -72,14 +72,14 @@ export function unusedImages({ pulled, stored, needed, disk, settings, nowMs }: 
     .sort((a, b) => a.usedAtMs - b.usedAtMs || (a.id < b.id ? -1 : 1));
 }
 
-/** Like `df`: without the space that only root can use. */
+/** Returns how full a disk is. Like `df`, it leaves out the space that only root can use. */
 export function usedPercent({ free_bytes: free, used_bytes: used }: DiskSpace): number {
   return (100 * used) / Math.max(1, free + used);
 }
 
 const almostFullPercent = 90;
 
-/** Whether the disk is so full that unused images go early. */
+/** Checks whether the disk is so full that unused images go early. */
 export function isAlmostFull(disk: DiskSpace): boolean {
   return usedPercent(disk) >= almostFullPercent;
 }

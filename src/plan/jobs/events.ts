@@ -9,7 +9,7 @@ import { eventId, type EventNote } from '#plan/core/event.ts';
 import { scheduledRunId } from './schedule.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
-/** Events of an action on a run. `tables`: those that the action was planned with. */
+/** Returns the events of an action on a run. `tables`: those that the action was planned with. */
 export function runEvents({ action, tables }: { action: ClusterAction; tables: ClusterTables }): EventNote[] {
   const after = action.writes.find(({ key, record }) => record && parseKey(tables.clusterId, key)?.kind === 'job-run')?.record as
     | JobRun
@@ -41,7 +41,7 @@ function endOf({ message: problem, state, tasks = [] }: JobRun): Explained | und
   return state === 'failed' ? explain('run_failed', { started: tasks.filter(({ attempts }) => attempts > 0).length, problem }) : undefined;
 }
 
-/** The event of a missed run: the job's schedule has moved to the next time, and no run exists for the previous one. */
+/** Returns the event of a missed run: the job's schedule has moved to the next time, and no run exists for the previous one. */
 export function missedEvents(tables: ClusterTables, service: string, before: ServiceStatus | undefined, after: ServiceStatus): EventNote[] {
   const { next_run_at: missed, observed_mod_revision: observed } = before ?? {};
   const next = after.next_run_at;

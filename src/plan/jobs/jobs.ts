@@ -54,7 +54,7 @@ function emptyReport(revision: string | undefined): ServiceReport {
   return { revision, desired: 0, ready: 0, updated: 0, rollout: undefined, imageDigest: undefined, blocked: [], conditions: [] };
 }
 
-/** Oldest first. */
+/** Returns the runs of a job, the oldest first. */
 function runsOf(context: PlanContext, name: string): Entry<JobRun>[] {
   const runs = [...(context.snapshot.tables.jobRuns.get(name)?.values() ?? [])];
   return runs.sort((a, b) => a.createRevision - b.createRevision || (a.key < b.key ? -1 : 1));
@@ -71,7 +71,7 @@ function count({ active, views }: JobPass, report: ServiceReport): void {
   report.updated = report.ready;
 }
 
-/** Whether an instance belongs to a run with a broken record. */
+/** Checks whether an instance belongs to a run with a broken record. */
 function isOfBrokenRun(context: PlanContext, service: string, runId: string | undefined): boolean {
   return runId !== undefined && context.snapshot.tables.invalid.has(context.key('job-run', service, runId));
 }
@@ -103,7 +103,7 @@ function forgetRun(context: PlanContext, run: Entry<JobRun>, reason: string): vo
   planAction(context, 'job_forget', run.key, reason, [remove(run)]);
 }
 
-/** Whether a service that was a job still has runs. */
+/** Checks whether a service that was a job still has runs. */
 export function hasRuns(context: PlanContext, name: string): boolean {
   const { instances, jobRuns } = context.snapshot.tables;
   if (jobRuns.has(name)) return true;
@@ -111,7 +111,7 @@ export function hasRuns(context: PlanContext, name: string): boolean {
   return false;
 }
 
-/** A service that was a job: its runs end before its instances start. */
+/** Plans a service that was a job: its runs end before its instances start. */
 export function planPreviousJob(context: PlanContext, entry: Entry<Service>): ServiceReport {
   const service = entry.record;
   const parts = partsOf(context, service.name, 0);

@@ -23,7 +23,7 @@ export interface OneOff {
 /** In the metadata of the job: the name of its service. */
 const runOf = 'photoncloud.run_of';
 
-/** Whether it is the job of a `run`. It has a stack only for its names and volumes. */
+/** Checks whether a service is the job that `run` creates for one command. It has a stack only for its names and volumes. */
 export function isOneOff({ kind, metadata }: Service): boolean {
   return kind === 'job' && metadata?.[runOf] !== undefined;
 }
@@ -37,7 +37,7 @@ function without<T extends object>(record: T, fields: readonly string[]): Partia
   return Object.fromEntries(Object.entries(record).filter(([field]) => !fields.includes(field))) as Partial<T>;
 }
 
-/** `image`: the digest that the service runs, if it is known; its tag may have moved since. */
+/** Builds the job that runs one command as a service would. `image`: the digest that the service runs, if known; its tag may have moved. */
 export function oneOffJob(service: Service & { run: Run }, request: OneOff, image: string | undefined): Service {
   const { attach, env, id, noDeps, user, workdir } = request;
   const inherited = without(service, [...notInherited, ...(noDeps ? ['after', 'after_started'] : [])]);
@@ -78,7 +78,7 @@ function commandOf(run: Run, { command: words, entrypoint }: OneOff): Pick<Run, 
   return { ...(run.command && { command: run.command }), ...(args && { args }) };
 }
 
-/** The job may call what the service may call, and nothing else. */
+/** Copies a service's policies for its one-off job, which may call what the service may call, and nothing else. */
 export function oneOffPolicies(service: Service, job: Service, policies: readonly MTLSPolicy[]): MTLSPolicy[] {
   return policies
     .filter(({ source_service: source }) => source === service.name)

@@ -4,12 +4,12 @@ import type { Progress } from '#plan/apps/rollouts/progress.ts';
 
 type Task = NonNullable<JobRun['tasks']>[number];
 
-/** Whether the run has ended, in any way. */
+/** Checks whether the run has ended, in any way. */
 export function isOver(run: JobRun): boolean {
   return run.state === 'succeeded' || run.state === 'failed' || run.state === 'stopped';
 }
 
-/** The states of the tasks: `1/3 succeeded, 2 running`. */
+/** Describes the states of a run's tasks: `1/3 succeeded, 2 running`. */
 export function tasksText({ tasks = [] }: JobRun): string {
   const count = (state: Task['state']): number => tasks.filter((task) => task.state === state).length;
   const parts = [`${count('succeeded')}/${tasks.length} succeeded`];
@@ -18,7 +18,7 @@ export function tasksText({ tasks = [] }: JobRun): string {
   return `${parts.join(', ')}${attempts > 1 ? `, ${attempts} attempts` : ''}`;
 }
 
-/** The state of a wait for the run. `run`: undefined if its record is deleted. */
+/** Returns the progress of a run, for a caller that waits for it. `run`: undefined if its record is deleted. */
 export function runProgress(run: JobRun | undefined): Progress {
   if (!run) return { state: 'failed', text: 'its record was deleted' };
   const counts = (run.tasks ?? []).length === 0 ? '' : `: ${tasksText(run)}`;
@@ -29,7 +29,7 @@ export function runProgress(run: JobRun | undefined): Progress {
   return { state: 'waiting', text: `${run.ending === undefined ? run.state : 'ending'}${counts}${why}` };
 }
 
-/** The new part of an output. `missed`: the output between the two parts is lost. */
+/** Returns the new part of an output. `missed`: the output between the two parts is lost. */
 export function newOutput(before: string, now: string): { text: string; missed: boolean } {
   if (now.startsWith(before)) return { text: now.slice(before.length), missed: false };
   // The record has only the end of the output: searches it for the last printed part.

@@ -20,7 +20,7 @@ import { startTasks } from './task.ts';
 
 type Ending = NonNullable<JobRun['ending']>;
 
-/** Whether a run has reached a final state. */
+/** Checks whether a run has reached a final state. */
 export function hasEnded({ state }: JobRun): boolean {
   return state === 'succeeded' || state === 'failed' || state === 'stopped';
 }
@@ -45,7 +45,7 @@ export function advanceRun(pass: JobPass, entry: Entry<JobRun>): void {
 
 // ---------------------------------------------------------------- start
 
-/** The deadline counts from the first pass, so that it also ends a waiting run. */
+/** Returns the deadline of a run that has not begun. It counts from the first pass, so that it also ends a waiting run. */
 function deadlineOf({ pass, run }: Step): string | undefined {
   const { deadline_s: deadlineS } = jobOf(pass.service);
   return run.revision === undefined && deadlineS !== undefined ? timestamp(pass.context.snapshot.nowMs + 1000 * deadlineS) : undefined;

@@ -18,13 +18,13 @@ const mostSetBackMs = 2 * 3_600_000;
 /** Minimum time window for a start, as a run never starts exactly on time. */
 const leastWindowMs = 10_000;
 
-/** `{job}-{YYYYMMDD}-{HHMM}` in UTC: unique for each time of a schedule, even if daylight saving time repeats an hour. */
+/** Returns `{job}-{YYYYMMDD}-{HHMM}` in UTC: unique for each time of a schedule, even if daylight saving time repeats an hour. */
 export function scheduledRunId(service: string, atMs: number): string {
   const tail = `-${timestamp(atMs).replaceAll(/[-:]/g, '').replace('T', '-').slice(0, 13)}`;
   return `${service.slice(0, 63 - tail.length).replace(/-+$/, '')}${tail}`;
 }
 
-/** The latest time of the schedule in (fromMs, toMs]. Searches back in growing steps, so that it needs few calls. */
+/** Returns the latest time of the schedule in (fromMs, toMs]. Searches back in growing steps, so that it needs few calls. */
 function latestWithin(schedules: Schedules, schedule: Schedule, fromMs: number, toMs: number): number | undefined {
   for (let stepMs = 60_000; ; stepMs *= 8) {
     const startMs = Math.max(fromMs, toMs - stepMs);
@@ -66,7 +66,7 @@ export function planSchedule(context: PlanContext, entry: Entry<Service>, active
   waits(afterBegun(schedules, schedule, { nowMs, next, remembered }) ?? next);
 }
 
-/** The recorded next time, if the clock was set back after the runs before it had started. */
+/** Returns the recorded next time, if the clock was set back after the runs before it had started. */
 function afterBegun(
   schedules: Schedules,
   schedule: Schedule,
@@ -78,7 +78,7 @@ function afterBegun(
   return begunMs - nowMs <= mostSetBackMs ? memoryMs : undefined;
 }
 
-/** The latest due time since the recorded one; undefined if there is none, or if it is too old. */
+/** Returns the latest due time since the recorded one; undefined if there is none, or if it is too old. */
 function dueTime(
   schedules: Schedules,
   schedule: NonNullable<ReturnType<typeof scheduleOf>>,

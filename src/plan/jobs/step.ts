@@ -49,7 +49,7 @@ export interface Wait extends Explained {
 
 const mostInstances = 40;
 
-/** A step without changes, with copies of the run and its tasks that the caller may change. */
+/** Returns a step without changes, with copies of the run and its tasks that the caller may change. */
 export function beginStep(pass: JobPass, entry: Entry<JobRun>): Step {
   const tasks = (entry.record.tasks ?? []).map((task) => ({ ...task }));
   return { pass, entry, run: { ...entry.record }, tasks, writes: [], guards: [], left: mostInstances, waits: [] };

@@ -55,7 +55,7 @@ function waitToRetry(step: Step, task: Task): void {
   wake(step, parseTimestamp(task.retry_at ?? '') ?? 0, `the next attempt of task ${task.index} starts`);
 }
 
-/** Returns false if there is no room for more. */
+/** Starts an attempt of a task, or records what it waits for. Returns false if there is no room for more. */
 function startTask(step: Step, task: Task, from: InstanceSpec): boolean {
   const { pass, run } = step;
   const { context, report, service } = pass;
@@ -109,13 +109,13 @@ function startTask(step: Step, task: Task, from: InstanceSpec): boolean {
   return true;
 }
 
-/** A deleted run may be created again, with the same id, while an instance of it still ends. */
+/** Returns an instance that this task still has. A deleted run may be created again, with the same id, while its instance still ends. */
 function instanceOfDeletedRun({ pass, run }: Step, { index }: Task): string | undefined {
   const views = [...pass.views.values()];
   return views.find(({ record }) => record.job?.run_id === run.run_id && record.job.index === index)?.record.instance_id;
 }
 
-/** `home`: where the data is that the task shares with a service, or the container that it joins. */
+/** Chooses the node of a task. `home`: where the data is that the task shares with a service, or the container that it joins. */
 function place(
   { context, parts, placers, service }: JobPass,
   { index }: Task,
@@ -139,7 +139,7 @@ function place(
 
 // ---------------------------------------------------------------- spec
 
-/** The spec that was recorded when the run started. */
+/** Returns the spec that was recorded when the run started. */
 function specOfRun({ pass, run }: Step): InstanceSpec | undefined {
   const { context, parts, service } = pass;
   const { revision = '' } = run;
@@ -206,7 +206,7 @@ function instanceOf({ pass, run }: Step, task: Task, use: NodeUse, ports: OwnPor
   };
 }
 
-/** A task has no health probe, and open connections do not delay its end. */
+/** Builds the assignment of a task. It has no health check, and open connections do not delay its end. */
 function assignmentOf(use: NodeUse, from: InstanceSpec, instance: ServiceInstance): Assignment {
   return {
     ...managedAssignment(use, from, instance),

@@ -33,7 +33,7 @@ export interface AddressVerdict {
 /** Each machine has its own bridges in these networks, so their addresses mean something else to each caller. The second is Docker's. */
 const containerRanges = [defaultNetworkPool, '172.17.0.0/16'].flatMap((cidr) => parseSubnet(cidr) ?? []);
 
-/** Undefined if the node states no address that needs a decision. */
+/** Decides whether a node gets the address that it states; undefined if it states none that needs a decision. */
 export function checkAddress(tables: ClusterTables, node: Node, report: NodeReport, facts: AddressFacts): AddressVerdict | undefined {
   const { api_port: port, moved } = report;
   const isMove = moved?.from === node.ip && normalizedIp(moved.to) !== normalizedIp(node.ip);
@@ -51,7 +51,7 @@ export function checkAddress(tables: ClusterTables, node: Node, report: NodeRepo
   return { address, outcome: last.isThere ? 'accepted' : 'not_there', connect };
 }
 
-/** `caller`: the address from which the machine has joined. */
+/** Returns why a node may not have this address. `caller`: the address from which the machine has joined. */
 function whyAddressIsRefused(
   tables: ClusterTables,
   facts: AddressFacts,
@@ -77,7 +77,7 @@ function addressesIn(urls: readonly string[]): string[] {
   return urls.flatMap((url) => normalizedIp(URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? '') ?? []);
 }
 
-/** A range with one of the cluster's `machines` is their network: the operator has given the containers another one. */
+/** Checks whether an address is in a range for containers. A range with one of the cluster's `machines` is their network instead. */
 function isInContainerRange(address: string, machines: readonly string[]): boolean {
   return containerRanges.some((range) => {
     const has = (ip: string): boolean => overlaps(range, { base: numberOfAddress(ip), prefix: 32 });
@@ -85,7 +85,7 @@ function isInContainerRange(address: string, machines: readonly string[]): boole
   });
 }
 
-/** The record with an accepted address, or with the condition `address_refused`. That ends when the node no longer states the address. */
+/** Returns the node with its accepted address, or with the condition `address_refused`, which lasts while the node states that address. */
 export function withAddress(node: Node, verdict: AddressVerdict | undefined, nowMs: number): Node {
   if (verdict?.outcome === 'unknown') return node;
   const { conditions: before = [], ...rest } = node;

@@ -7,7 +7,7 @@ import { parseTimestamp, timestamp } from '#model/core/time.ts';
 
 export type TokenState = 'open' | 'used' | 'expired' | 'revoked';
 
-/** Revocation counts first, then expiry, then uses. */
+/** Returns the state of a join token. Revocation counts first, then expiry, then uses. */
 export function tokenState(token: JoinToken, nowMs: number): TokenState {
   if (token.revoked_at !== undefined) return 'revoked';
   if (nowMs >= (parseTimestamp(token.expires_at) ?? 0)) return 'expired';
@@ -26,7 +26,7 @@ export interface Admission {
   labels: Labels;
 }
 
-/** What a token allows a machine to become. */
+/** Returns the node id, roles and labels with which a token admits a machine. */
 export function admissionOfToken(token: JoinToken, nowMs: number): Admission {
   const { node_id: nodeId, replace = false, used = [], roles = [], labels = {} } = token;
   return { state: tokenState(token, nowMs), nodeId, replace, used, roles, labels };
@@ -36,7 +36,7 @@ const dayMs = 24 * 3_600_000;
 /** How long an approval is valid. */
 const approvalMs = dayMs;
 
-/** Undefined if no operator has approved the machine. */
+/** Returns the node id, roles and labels with which an operator has approved a machine; undefined without an approval. */
 export function admissionOfMachine(machine: WaitingMachine, nowMs: number): Admission | undefined {
   const { decision, decided_at: decidedAt = '', node_id: nodeId, replace = false, used = [], roles = [], labels = {} } = machine;
   if (decision !== 'approved' || nodeId === undefined) return undefined;
@@ -47,7 +47,7 @@ export function admissionOfMachine(machine: WaitingMachine, nowMs: number): Admi
 /** If a waiting machine is silent for this long, another key may take its entry. */
 const silentLimitMs = 30 * 60_000;
 
-/** Whether the entry is reserved for its key, because the machine waits or is approved. Later, a reinstalled machine may use a new key. */
+/** Checks whether a machine's entry is reserved for its key, as it waits or is approved. Later, a reinstalled machine may use a new key. */
 export function isEntryReserved(machine: WaitingMachine, nowMs: number): boolean {
   if (machine.decision === 'approved') return admissionOfMachine(machine, nowMs)?.state === 'open';
   return machine.decision === undefined && nowMs - (parseTimestamp(machine.announced_at) ?? 0) < silentLimitMs;
@@ -64,7 +64,7 @@ export type MachineVerdict =
   | { action: 'wait' }
   | { action: 'refuse'; reason: 'other_key_waits' | 'rejected' };
 
-/** `machine` is its record in the store. */
+/** Decides whether a machine that asks to join is listed, refused, admitted or kept waiting. `machine`: its record in the store. */
 export function checkMachine(machine: WaitingMachine | undefined, keySha256: string, nowMs: number): MachineVerdict {
   if (!machine) return { action: 'list', isKnown: false };
   if (machine.key_sha256 !== keySha256)
@@ -77,14 +77,14 @@ export function checkMachine(machine: WaitingMachine | undefined, keySha256: str
 }
 
 /**
- * Whether a machine may state this address when it joins; the controller verifies it later. Loopback is for a cluster on one machine:
- * `isLocal` if the caller is on loopback, and the store or the controller's API has no other address.
+ * Checks whether a machine may state this address when it joins; the controller verifies it later. Loopback is for a cluster on one
+ * machine: `isLocal` if the caller is on loopback, and the store or the controller's API has no other address.
  */
 export function mayStateAddress(ip: string, isLocal: boolean): boolean {
   return addressKindOf(ip) === 'unicast' || (isLocal && isLoopback(ip));
 }
 
-/** The Node record of a machine that joins. Its address is not verified yet. */
+/** Returns the Node record of a machine that joins. Its address is not verified yet. */
 export function nodeOfMachine(
   nodeId: string,
   { hostname, ip, remote_ip, machine_id, capacity }: Pick<WaitingMachine, 'hostname' | 'ip' | 'remote_ip' | 'machine_id' | 'capacity'>,
@@ -107,12 +107,12 @@ export function nodeOfMachine(
 /** How long expired tokens and decided machines stay visible. */
 const keptMs = 7 * dayMs;
 
-/** Whether a token expired long enough ago to be deleted. */
+/** Checks whether a token expired long enough ago to be deleted. */
 export function isOldToken(token: JoinToken, nowMs: number): boolean {
   return nowMs - (parseTimestamp(token.expires_at) ?? 0) >= keptMs;
 }
 
-/** Whether a machine has been silent for long enough to be deleted. */
+/** Checks whether a machine has been silent for long enough to be deleted. */
 export function isOldMachine(machine: WaitingMachine, nowMs: number): boolean {
   const heardMs = Math.max(parseTimestamp(machine.announced_at) ?? 0, parseTimestamp(machine.decided_at ?? '') ?? 0);
   return nowMs - heardMs >= (machine.decision === undefined ? dayMs : keptMs);
@@ -140,7 +140,7 @@ export interface ClaimedNode {
   renewed?: boolean;
 }
 
-/** Whether a node has a certificate that may still be in use. An unreadable record counts as a valid certificate. */
+/** Checks whether a node has a certificate that may still be in use. An unreadable record counts as a valid certificate. */
 export function isCertified(binding: CertificateBinding | 'broken' | undefined, isRevoked: boolean, nowMs: number): boolean {
   if (binding === undefined || binding === 'broken') return binding === 'broken';
   return !isRevoked && (parseTimestamp(binding.expires_at) ?? 0) > nowMs;
@@ -195,7 +195,7 @@ export function checkJoin(admission: Admission, candidate: Candidate, node: Clai
   return { ok: true, used: [...used, use] };
 }
 
-/** Why the machine can't get the node id, if it can't. */
+/** Returns why a machine can't get a node id; undefined if it can. */
 export function checkNodeId(
   { nodeId: named, replace }: Pick<Admission, 'nodeId' | 'replace'>,
   nodeId: string,

@@ -39,9 +39,7 @@ export function clockSeen(before: ClockSeen, heartbeat: string, { nowMs, monoton
 /** A living agent sends a heartbeat at least every hour. */
 const silentMs = 2 * 3_600_000;
 
-/**
- * The current time, at most `silentMs` after the last heartbeat of a living node: a wrong clock here must not cause irreversible changes.
- */
+/** Returns the time, at most `silentMs` after the last heartbeat of a living node: a wrong clock must not cause irreversible changes. */
 export function confirmedNowMs({ nowMs, tables }: ClusterSnapshot): number {
   let heardMs = Number.NEGATIVE_INFINITY;
   for (const [id, { record }] of tables.nodes)
@@ -49,7 +47,7 @@ export function confirmedNowMs({ nowMs, tables }: ClusterSnapshot): number {
   return heardMs === Number.NEGATIVE_INFINITY ? nowMs : Math.min(nowMs, heardMs + silentMs);
 }
 
-/** If the clock's difference is unknown, the existing condition stays. */
+/** Returns the condition `clock_off` if a node's clock is wrong. If the difference is unknown, the existing condition stays. */
 export function clockCondition({ conditions = [] }: Node, offMs: number | undefined): ReportedCondition | undefined {
   if (offMs === undefined) return conditions.find(({ type }) => type === 'clock_off');
   if (offMs === 0) return undefined;

@@ -1,4 +1,4 @@
-// How long the controller waits before it replaces the instances of a lost node, if their service asks for more than the cluster's grace
+// Decides how long the controller waits to replace the instances of a lost node, if their service asks for more than the cluster's grace
 // period; and whether a disconnected agent stops them in time.
 // Guarantees: counts from when this leader saw the loss. A new leader counts from the loss that is recorded on the node, so that the wait
 // does not restart; only this case depends on wall clocks. Services without a longer wait are not delayed.
@@ -11,7 +11,7 @@ import { parseTimestamp } from '#model/core/time.ts';
 import { lostAtMs } from './node-health.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 
-/** Until when (wall clock, ms) instances on a failed node are not replaced; undefined if they may be replaced now. */
+/** Returns until when (wall clock, ms) instances on a failed node are kept; undefined if they may be replaced now. */
 export function heldUntilMs(
   service: Service | undefined,
   node: NodeView,
@@ -23,7 +23,7 @@ export function heldUntilMs(
   return untilMs > snapshot.nowMs ? untilMs : undefined;
 }
 
-/** When an absent node was lost (wall clock, ms). */
+/** Returns when an absent node was lost (wall clock, ms). */
 export function lostSinceOf(node: NodeView, snapshot: { nowMs: number; monotonicMs: number }): number {
   const lost = (node.entry?.record.conditions ?? []).find(({ type }) => type === 'node_lost');
   return lostAtMs(node, snapshot) ?? (lost && parseTimestamp(lost.since)) ?? snapshot.nowMs;
@@ -32,7 +32,7 @@ export function lostSinceOf(node: NodeView, snapshot: { nowMs: number; monotonic
 /** An agent may need this long to notice that the store is silent. */
 const noticeS = 30;
 
-/** Seconds from the loss of its node until a working agent has stopped an instance. */
+/** Returns the seconds from the loss of a node until its agent, if it still works, has stopped an instance. */
 export function stoppedAfterS({ drain_s: drainS, pre_stop: preStop, run, stop_after_s: stopS = Infinity }: Assignment): number {
   const preStopS = preStop ? (preStop.timeout_s ?? 10) : 0;
   return Math.max(stopS, noticeS) + (drainS ?? drainOf({})) + preStopS + (run ? resolveRun(run).stop_timeout_s : 0);

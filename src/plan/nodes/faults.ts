@@ -31,7 +31,7 @@ const kinds: ReadonlyMap<string, Kind> = new Map([
 
 type Reported = Pick<Node, 'conditions'>;
 
-/** The faults of a node. With `driver`, without those of other engines. */
+/** Returns the conditions that keep a node from working. With `driver`, it leaves out those of other engines. */
 export function faultsOf({ conditions = [] }: Reported, driver?: DriverName): Fault[] {
   return conditions.flatMap((condition) => {
     const { details, reason, type } = condition;
@@ -41,12 +41,12 @@ export function faultsOf({ conditions = [] }: Reported, driver?: DriverName): Fa
   });
 }
 
-/** Whether a node has any fault. */
+/** Checks whether a node has any fault. */
 export function isUnfit(node: Reported): boolean {
   return node.conditions !== undefined && faultsOf(node).length > 0;
 }
 
-/** Whether the engine of a driver does not answer on a node. */
+/** Checks whether the engine of a driver does not answer on a node. */
 export function lacksEngine(node: Reported, driver: DriverName): boolean {
   return faultsOf(node, driver).some(({ condition }) => condition.type === 'engine_unreachable');
 }

@@ -15,13 +15,13 @@ export interface AddressView {
   mayMove: boolean;
 }
 
-/** The node's condition if its recorded address is gone and the agent cannot move to another one. */
+/** Returns the condition `address_gone` if the machine has lost its recorded address and the agent cannot move to another one. */
 export function addressProblem({ recorded, isHere, current, mayMove }: AddressView): ConditionView | undefined {
   if (isHere || (mayMove && current !== undefined)) return undefined;
   return { type: 'address_gone', ...explain('address_gone', { address: recorded, current }) };
 }
 
-/** The change of address that the controller should record. */
+/** Returns the change of address that the controller should record, if any. */
 export function movedAddress(view: AddressView | undefined): NodeReport['moved'] {
   if (!view || view.isHere || !view.mayMove || view.current === undefined) return undefined;
   return { from: view.recorded, to: view.current };

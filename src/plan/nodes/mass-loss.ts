@@ -3,8 +3,8 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Condition } from '#model/core/generated.ts';
 
 /**
- * During a mass loss the controller replaces no lost instance, so the remaining ones must keep running. `records`: nodes or statuses of
- * services. `otherwise`: how to do it anyway.
+ * Returns the error that refuses an operation during a mass loss: the controller then replaces no lost instance, so the others must keep
+ * running. `records`: nodes or statuses of services. `otherwise`: how to do it anyway.
  */
 export function massLossRefusal(
   what: string,

@@ -9,7 +9,7 @@ import type { NodeView, NodeViews } from '#plan/core/cluster/node-view.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { faultsOf } from './faults.ts';
 
-/** The health of all nodes, and whether so many are lost that nothing may move. */
+/** Returns the health of all nodes, and whether so many are lost that nothing may move. */
 export function viewNodes(snapshot: ClusterSnapshot, invalid: InvalidIndex, timings: Timings): NodeViews {
   const views = new Map<string, NodeView>();
   for (const id of [...snapshot.tables.nodes.keys()].sort()) views.set(id, viewNode(snapshot, invalid, timings, id));
@@ -48,12 +48,12 @@ function viewNode(snapshot: ClusterSnapshot, invalid: InvalidIndex, timings: Tim
   return view;
 }
 
-/** Name of a node's machine; a node that never reported one counts as a machine of its own. */
+/** Returns the id of a node's machine; a node that never reported one counts as a machine of its own. */
 export function machineOf(tables: ClusterTables, nodeId: string): string {
   return tables.nodes.get(nodeId)?.record.machine_id ?? tables.liveness.get(nodeId)?.record.machine_id ?? `node ${nodeId}`;
 }
 
-/** The operator's intent. A `draining` state without the controller's condition was written by hand. */
+/** Returns a node's state and the operator's intent. A `draining` state without the controller's condition was written by hand. */
 function stateAndIntentOf(node: Node | undefined): Pick<NodeView, 'intent' | 'state'> {
   if (!node) return { intent: 'active', state: 'pending' };
   const state = nodeStateOf(node);
@@ -78,27 +78,27 @@ function evaluateAbsent(snapshot: ClusterSnapshot, invalid: InvalidIndex, timing
   }
 }
 
-/** Whether the agent of a node is gone, temporarily or for good. */
+/** Checks whether the agent of a node is lost, temporarily or permanently. */
 export function isAbsent({ health }: NodeView): boolean {
   return health === 'lost' || health === 'failed';
 }
 
-/** Whether it is unknown if the node still runs its instances. */
+/** Checks whether it is unknown if the node still runs its instances. */
 export function isInDoubt({ health }: NodeView): boolean {
   return health === 'doubt' || health === 'unknown';
 }
 
-/** Whether no agent has ever run on a node. */
+/** Checks whether no agent has ever run on a node. */
 export function neverHadAgent({ health, livenessRevision }: NodeView): boolean {
   return health === 'new' && livenessRevision === 0;
 }
 
-/** Since when the agent of a node is gone, in ms of the current wall clock; undefined if this leader did not see it disappear. */
+/** Returns when the agent of a node was lost, in ms of the current wall clock; undefined if this leader did not see it disappear. */
 export function lostAtMs({ lostSinceMs }: NodeView, { nowMs, monotonicMs }: { nowMs: number; monotonicMs: number }): number | undefined {
   return lostSinceMs === undefined ? undefined : nowMs - (monotonicMs - lostSinceMs);
 }
 
-/** Whether new instances may be placed on a node; if not, the filter `active` refuses it. Without a driver, all engines must answer. */
+/** Checks whether new instances may be placed on a node (the filter `active`). Without a driver, all engines must respond. */
 export function isPlaceable(node: NodeView, driver?: DriverName): boolean {
   if (node.health !== 'alive' || node.intent !== 'active' || !node.entry) return false;
   return whyClosed(node, driver) === undefined;
@@ -109,12 +109,12 @@ const closing: ReadonlyMap<string, string> = new Map([
   ['address_refused', 'states an address that the controller refuses'],
 ]);
 
-/** Whether only a fault keeps a node from taking new instances of this driver. */
+/** Checks whether only a fault keeps a node from taking new instances of this driver. */
 export function isFaulty(node: NodeView, driver?: DriverName): boolean {
   return node.health === 'alive' && node.intent === 'active' && whyClosed(node, driver) !== undefined;
 }
 
-/** Why a node takes no new instances, although its agent lives. */
+/** Returns why a node takes no new instances, although its agent lives. */
 function whyClosed({ entry }: NodeView, driver?: DriverName): string | undefined {
   const { conditions, joined_from: caller } = entry?.record ?? {};
   const fault = conditions && faultsOf({ conditions }, driver).find(({ closes }) => closes);
@@ -124,7 +124,7 @@ function whyClosed({ entry }: NodeView, driver?: DriverName): string | undefined
   return closed ?? (caller === undefined ? undefined : 'has an address that is not verified yet');
 }
 
-/** Why a node takes no new instances. */
+/** Returns why a node takes no new instances. */
 export function whyNotPlaceable(view: NodeView): string {
   if (!view.entry && view.health !== 'unknown') return 'is deleted';
   if (view.health === 'new') return 'has no agent yet';

@@ -16,7 +16,7 @@ const bySender = (machines: readonly WaitingMachine[]): Map<string, WaitingMachi
 const latestFirst = (machines: readonly WaitingMachine[]): WaitingMachine[] =>
   machines.toSorted((a, b) => (parseTimestamp(b.announced_at) ?? 0) - (parseTimestamp(a.announced_at) ?? 0));
 
-/** The machine that must leave the list before one that asks from `remote` can enter it. */
+/** Returns the machine that must leave the list before one that asks from `remote` can enter it. */
 export function machineToReplace(listed: readonly WaitingMachine[], remote: string): WaitingMachine | undefined {
   const waiting = listed.filter(({ decision }) => decision === undefined);
   const senders = bySender(waiting);
@@ -34,7 +34,7 @@ export interface ShownMachines {
   hidden: [sender: string, count: number][];
 }
 
-/** Machines of senders with few of them come first. */
+/** Chooses the waiting machines to show, and counts the others. Those of senders with few machines come first. */
 export function shownMachines(machines: readonly WaitingMachine[]): ShownMachines {
   const senders = [...bySender(machines)].sort(([, a], [, b]) => a.length - b.length);
   return {
@@ -43,7 +43,7 @@ export function shownMachines(machines: readonly WaitingMachine[]): ShownMachine
   };
 }
 
-/** Whether the text is the beginning of the machine's id, host name, address or key. */
+/** Checks whether the text is the beginning of the machine's id, host name, address or key. */
 export function isMachine({ machine_id: id, hostname, ip, key_sha256: key }: WaitingMachine, text: string): boolean {
   const prefix = text.toLowerCase().replace(/^sha256:/, '');
   return [id, hostname.toLowerCase(), ip, key].some((one) => one.startsWith(prefix));

@@ -8,7 +8,7 @@ export class Checkpoint {
     this.#saved = new Map();
   }
 
-  /** `copy` returns a function that restores the part to its current state. */
+  /** Saves a part before its first change. `copy` returns a function that restores the part to its current state. */
   save(part: object, copy: () => () => void): void {
     if (this.#saved && !this.#saved.has(part)) this.#saved.set(part, copy());
   }

@@ -128,7 +128,7 @@ export class ClusterUsage {
     shareLocal(use, record.service, record.mesh, [localAddressOf(use, record.service, record.run)]);
   }
 
-  /** An instance without a valid assignment (no agent, not adopted yet, broken) still uses its ports. */
+  /** Counts the ports of an instance without a valid assignment (no agent, not adopted yet, broken): it still uses them. */
   #addInstance(tables: ClusterTables, record: ServiceInstance): void {
     const use = this.#uses.get(record.node_id);
     const local = record.local_ports ?? {};
@@ -167,12 +167,12 @@ export class ClusterUsage {
   }
 }
 
-/** The last valid state of assignments that are now broken, by service: their instances still run. */
+/** Returns the last valid state of assignments that are now broken, by service: their instances still run. */
 function recalledBy({ memory }: ClusterSnapshot): Map<string, Assignment[]> {
   return Map.groupBy(memory.recall.assignments.values(), ({ service }) => service);
 }
 
-/** Whether the instances on a node use the same addresses and ports after a change of its record. */
+/** Checks whether the instances on a node use the same addresses and ports after a change of its record. */
 function holdsAlike({ node: before, range }: NodeUse, node: Node): boolean {
   const { from, to } = portRangeOf(node);
   return appAddrOf(before) === appAddrOf(node) && before.ip === node.ip && range.from === from && range.to === to;

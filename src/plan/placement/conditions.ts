@@ -6,7 +6,7 @@ import type { PlanContext } from './context.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 import { isMet, ownAffinities, unmetConstraint } from './rules.ts';
 
-/** At most one for a failing expression, and one for an affinity. */
+/** Returns the conditions of a service's constraints: at most one for a failing expression, and one for an affinity. */
 export function placementConditions(context: PlanContext, service: Service): ReportedCondition[] {
   const { nodes, snapshot } = context;
   if (!service.placement?.constraints || !service.run) return [];

@@ -40,7 +40,7 @@ export interface PlanContext extends VolumeContext {
   rebalancing: Map<string, RebalanceStep>;
   disks: DiskClaims;
   fleet(): Fleet;
-  /** Its own, and those that other services impose on it. */
+  /** Returns a service's own affinities, and those that other services impose on it. */
   affinitiesOf(service: Service): readonly Affinity[];
   /** Images of new revisions whose digests only a registry knows, by the key of the revision and the version of the login. */
   images: Map<string, ImageQuestion>;

@@ -19,7 +19,7 @@ export interface LeftOver {
   broken?: string;
 }
 
-/** The remaining instances on each node of `concerns`. */
+/** Returns the remaining instances on each node in `concerns`. */
 export function leftOnNodes(tables: ClusterTables, concerns: ReadonlySet<string>): Map<string, LeftOver[]> {
   const left = new Map<string, Map<string, LeftOver>>([...concerns].map((node) => [node, new Map<string, LeftOver>()]));
   const add = (node: string, one: LeftOver): void => {
@@ -52,7 +52,7 @@ export function leftOnNodes(tables: ClusterTables, concerns: ReadonlySet<string>
   return new Map([...left].map(([node, row]) => [node, [...row.values()].sort(byName)]));
 }
 
-/** Nodes that may have a broken instance: those of its assignments, or else the node that its text still names. */
+/** Returns the nodes that may have a broken instance: those of its assignments, or else the node that its text still names. */
 function placesOf(tables: ClusterTables, { ids, text }: InvalidRecord): string[] {
   const { service = '', instance_id: instance = '' } = ids;
   const nodes = new Set<string>();
@@ -70,12 +70,12 @@ function byName(a: LeftOver, b: LeftOver): number {
   return a.service < b.service ? -1 : a.service > b.service ? 1 : a.instance < b.instance ? -1 : 1;
 }
 
-/** The message for a node without remaining instances. */
+/** Returns the message for a node without remaining instances. */
 export function emptyText(tables: Pick<ClusterTables, 'volumes'>, nodeId: string): string {
   return sentenceOf(reasonOf('done', { volumes: dataOn(tables, nodeId) }));
 }
 
-/** Why an instance is still on its node. */
+/** Explains why an instance is still on its draining node. */
 export function holderOf(tables: ClusterTables, { service, record, broken }: LeftOver): Pick<Condition, 'details' | 'message' | 'reason'> {
   if (broken !== undefined) return { reason: 'invalid_record', message: broken };
   if (!record) return explain('no_instance_record');

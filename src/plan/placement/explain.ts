@@ -8,7 +8,7 @@ import { heldAddressOf, localAddressOf, type NodeUse } from './node-usage.ts';
 import { machinePortOf } from './ports.ts';
 import type { PlacementRequest } from './request.ts';
 
-/** Why the filter refuses the node, as a sentence. */
+/** Explains in a sentence why the filter refuses the node. */
 export function lackText(context: PlanContext, filter: PlacementFilter, use: NodeUse, request: PlacementRequest): string {
   return sentenceOf(filters[filter].explain(use, request, (node, at) => portUser(context, node, at)?.text));
 }
@@ -20,7 +20,7 @@ export interface PortUser {
   text: string;
 }
 
-/** What uses a port at an address of a node's machine, according to assignments. */
+/** Returns the service that uses a port at an address of a node's machine, according to assignments. */
 export function portUser({ nodes, snapshot }: PlanContext, { view }: NodeUse, at: PortAt): PortUser | undefined {
   for (const row of snapshot.tables.assignments.values())
     for (const { record } of row.values()) {

@@ -39,13 +39,13 @@ export interface PortAt {
 interface Filter {
   /** `service`: tested once per service. `instance`: tested for each instance, as the previous ones change the result. */
   readonly scope: 'service' | 'instance';
-  /** `same`: instances of the service on the node, draining ones included. */
+  /** Checks whether a node passes the filter. `same`: instances of the service on the node, draining ones included. */
   fits(use: NodeUse, request: PlacementRequest, same: number): boolean;
   /** Completes the message `2 do not …`, for example with `have port 8080 free`. */
   lack(request: PlacementRequest, refused: readonly NodeUse[]): string;
-  /** Why it refuses one node. */
+  /** Returns why the filter refuses a node. */
   explain(use: NodeUse, request: PlacementRequest, users: PortUsers): Reason;
-  /** The same search, with a filter that passes every node. */
+  /** Returns the same search, changed so that this filter passes every node. */
   relax(search: Search): Search;
 }
 
@@ -214,7 +214,7 @@ const byScope = {
   instance: rows.filter(([, { scope }]) => scope === 'instance'),
 };
 
-/** The first filter of a scope that refuses a node. */
+/** Returns the first filter of a scope that refuses a node. */
 export function refusedBy(scope: Filter['scope'], use: NodeUse, request: PlacementRequest, same: number): PlacementFilter | undefined {
   for (const [name, filter] of byScope[scope]) if (!filter.fits(use, request, same)) return name;
   return undefined;
@@ -245,35 +245,35 @@ function seenBy({ ignoresIntent }: PlacementRequest, view: NodeView): NodeView {
   return ignoresIntent ? { ...view, intent: 'active' } : view;
 }
 
-/** Whether the node's agent reports that it does not run a driver. Without a report, the node passes. */
+/** Checks whether the node's agent reports that it does not run a driver. Without a report, the node passes. */
 export function lacksDriver({ drivers }: Pick<Node, 'drivers'>, driver: DriverName): boolean {
   return drivers !== undefined && !drivers.includes(driver);
 }
 
-/** Why a module can't run, if no node has its driver: it is off by default. */
+/** Returns why a module can't run if no node has its driver, which is off by default. */
 export function missingModuleDriver({ run }: Pick<Service, 'run'>, nodes: readonly Node[]): string | undefined {
   if (!run || !abilitiesOf(run).isModule || !nodes.every((node) => lacksDriver(node, driverOfRun(run)))) return undefined;
   return `no node runs the driver ${run.driver}`;
 }
 
-/** Whether an instance needs a pushed image that the node does not report. */
+/** Checks whether an instance needs a pushed image that the node does not report. */
 export function lacksImage({ images }: Pick<Node, 'images'>, { image = '' }: Run): boolean {
   return isImageId(image) && !images?.includes(image);
 }
 
-/** A copy on which the agent would not start an instance. If a record names it, the move that ends its mark is about to do so. */
+/** Returns a marked copy on which the agent would not start the instance, unless a record names it: then its move soon ends the mark. */
 export function markedCopyOn(node: Node, { claims, run, slot }: Pick<PlacementRequest, 'claims' | 'run' | 'slot'>): string | undefined {
   return node.marked_volumes?.find((source) => usesCopy({ run, slot }, source) && !claims.isRecorded(node.node_id, source));
 }
 
-/** Why the node's own policy refuses an instance. Without a report, the node passes. */
+/** Returns why the node's own policy refuses an instance. Without a reported policy, the node passes. */
 export function refusalBy({ policy }: Pick<Node, 'policy'>, request: PolicyRequest): PolicyRefusal | undefined {
   if (!policy || Object.keys(policy).length === 0) return undefined;
   const { image_digest: _digest, ...byName } = request;
   return policyRefusal(policy, byName);
 }
 
-/** The fields of a node that a constraint reads, for a message. */
+/** Describes the fields of a node that a constraint reads, for a message. */
 function factsFor(constraint: string, node: Node): string[] {
   const pairs = (values: object = {}): string[] => Object.entries(values).map(([name, value]) => `${name}=${value}`);
   const { arch, capacity, devices, hostname, labels, node_id: id, roles, system } = node;
@@ -284,17 +284,17 @@ function factsFor(constraint: string, node: Node): string[] {
   );
 }
 
-/** The first affinity that keeps an instance from a node. */
+/** Returns the first affinity that keeps an instance from a node. */
 export function unmetAffinity({ byService }: NodeUse, { affinities, isTied }: PlacementRequest): Affinity | undefined {
   return isTied ? undefined : affinities.find((affinity) => !isMet(affinity, byService));
 }
 
-/** Without duplicates, and truncated: a status has little room. */
+/** Joins texts with "or", without duplicates, and truncates the result: a status has little room. */
 function either(texts: readonly string[]): string {
   return [...new Set(texts)].sort().join(' or ').slice(0, 600);
 }
 
-/** The first fixed port of an instance that is in use on a node. */
+/** Returns the first fixed port of an instance that is in use on a node. */
 export function missingPort(use: NodeUse, request: PlacementRequest): PortAt | undefined {
   const { meshMode, run, service, upstreams } = request;
   const appAddr = heldAddressOf(run, meshMode === 'none' ? use.node.ip : appAddrOf(use.node));
@@ -307,7 +307,7 @@ export function missingPort(use: NodeUse, request: PlacementRequest): PortAt | u
   return bind === undefined ? undefined : { addr, port: bind };
 }
 
-/** How many ports must be allocated. The instances of a service on one node share the ports for its calls. */
+/** Returns how many ports must be allocated. The instances of a service on one node share the ports for its calls. */
 function portsNeeded(use: NodeUse, { meshMode, ownPorts, run, service, upstreams }: PlacementRequest): number {
   if (meshMode === 'none') return ownPorts;
   const shared = use.shared.get(service);
@@ -317,7 +317,7 @@ function portsNeeded(use: NodeUse, { meshMode, ownPorts, run, service, upstreams
   return ownPorts + (shared?.control === undefined ? 1 : 0) + missing.length;
 }
 
-/** Instances can use more than a node has, if its capacity was lowered. */
+/** Returns a node's free CPU, at least 0: instances can use more than a node has, if its capacity was lowered. */
 const freeCpu = ({ cpu, node }: NodeUse): number => Math.max(0, (node.capacity?.cpu_millicores ?? 0) - cpu);
 const freeMemory = ({ memory, node }: NodeUse): number => Math.max(0, (node.capacity?.memory_bytes ?? 0) - memory);
 

@@ -12,7 +12,7 @@ export type Home = SharedHome | { node: string; joins: string; isOptional?: true
 
 type Joiner = Subject & { run: Run | undefined };
 
-/** The instances that stay, the lowest slot first; in a slot, the successor first. */
+/** Returns the instances of a service that stay, the lowest slot first; in a slot, the successor first. */
 function stayingOf(context: PlanContext, service: string): ServiceInstance[] {
   return [...(context.snapshot.tables.instances.get(service)?.values() ?? [])]
     .filter(({ record }) => desiredOf(record) === 'running' && record.state !== 'gone' && !isAbsent(context.nodes.get(record.node_id)))
@@ -20,12 +20,12 @@ function stayingOf(context: PlanContext, service: string): ServiceInstance[] {
     .map(({ record }) => record);
 }
 
-/** Whether other services join the instance of this slot. */
+/** Checks whether other services join the instance of this slot. */
 function isJoined(context: PlanContext, { service, slot }: Subject): boolean {
   return context.joinedWith(service).length > 0 && stayingOf(context, service).every((one) => (one.slot ?? 0) >= slot);
 }
 
-/** The data that binds another service of the group to a node. */
+/** Returns the volume and node that bind another service of the group, if any. */
 function dataOfGroup(context: PlanContext, service: string): { node: string; volume: string } | undefined {
   for (const { name, run } of context.joinedWith(service).filter((one) => replicasOf(one) > 0)) {
     const home = dataHomeOf(context, { service: name, slot: stayingOf(context, name)[0]?.slot ?? 0, run });
@@ -34,7 +34,7 @@ function dataOfGroup(context: PlanContext, service: string): { node: string; vol
   return undefined;
 }
 
-/** Where the next instance of a slot runs. `own`: where its own volumes require or prefer it. */
+/** Returns where the next instance of a slot runs, considering joins. `own`: where its own volumes require or prefer it. */
 export function joinedHomeOf(context: PlanContext, subject: Joiner, own: SharedHome | undefined): Home | undefined {
   if (own && !('isOptional' in own)) return own;
   const joins = subject.run?.join?.service;
@@ -47,7 +47,7 @@ export function joinedHomeOf(context: PlanContext, subject: Joiner, own: SharedH
   return dataOfGroup(context, subject.service) ?? (beside ? { node: beside.node_id, joins: beside.service, isOptional: true } : own);
 }
 
-/** Why an instance must leave its node to be with the others of its group; undefined if it need not. */
+/** Returns why an instance must leave its node to be with the others of its group; undefined if it need not. */
 export function whyApart(context: PlanContext, subject: Joiner, node: string): string | undefined {
   const joins = subject.run?.join?.service;
   if (joins !== undefined) {

@@ -52,17 +52,17 @@ export function localAddressOf({ node }: Pick<NodeUse, 'node'>, service: string,
   return run && abilitiesOf(run).hasOwnNetwork ? bridgeAddressOf({ node }, service) : appAddrOf(node);
 }
 
-/** Where an app uses its ports, if it is reached at `addr`. A container on the machine's network may listen on all addresses. */
+/** Returns the address at which an app that is reached at `addr` occupies its ports. On the host network, it may listen on all. */
 export function heldAddressOf(run: Run | undefined, addr: string): string {
   return run?.network === 'host' ? '0.0.0.0' : addr;
 }
 
-/** A placeholder for the address of a service's bridge, which only the node knows. */
+/** Returns a placeholder for the address of a service's bridge, which only the node knows. */
 export function bridgeAddressOf({ node }: Pick<NodeUse, 'node'>, service: string): string {
   return `bridge of ${service} on ${node.node_id}`;
 }
 
-/** Whether a service uses, or may use, a port for its local calls at an address. */
+/** Checks whether a service uses, or may use, a port for its local calls at an address. */
 export function mayShare({ ports, shared }: NodeUse, service: string, addr: string, port: number): boolean {
   return shared.get(service)?.held.get(addr)?.has(port) === true || ports.isFree(addr, port);
 }
@@ -74,7 +74,7 @@ export function holdShared(use: NodeUse, { held }: SharedPorts, addr: string, po
   held.set(addr, ports.add(port));
 }
 
-/** Shared ports of a service on a node. A caller that allocates a port adds it here. */
+/** Returns the ports that a service's instances share on a node. A caller that allocates a port adds it here. */
 export function sharedPorts(use: NodeUse, service: string): SharedPorts {
   // The caller may change the result.
   saveUse(use);
@@ -150,7 +150,7 @@ export function withoutAssignments<T>(fleet: Fleet, records: readonly Assignment
   return found;
 }
 
-/** A well distributed 32-bit hash (FNV-1a with a final mix): for ties, never for security. */
+/** Returns a well distributed 32-bit hash (FNV-1a with a final mix): for ties, never for security. */
 export function hashText(text: string): number {
   let hash = 0x811c9dc5;
   for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193);

@@ -79,7 +79,7 @@ export class Placer {
   /** Result of the last call. It returns to its heap with the next call, as the caller counts the instance in between. */
   #taken: Candidate | undefined;
 
-  /** `slots`: node of the instance that stays in each slot. Without it, all instances count as staying. */
+  /** Prepares the candidates for a service. `slots`: the node of the instance that stays in each slot; without it, all instances stay. */
   constructor(fleet: Fleet, request: PlacementRequest, slots?: ReadonlyMap<number, string>) {
     const { placement, service } = request;
     this.#fleet = fleet;
@@ -116,7 +116,7 @@ export class Placer {
     for (const node of slots?.values() ?? []) this.#count(this.#stayingByNode.get(node), 1);
   }
 
-  /** The caller must add the instance to the fleet before the next call. */
+  /** Chooses the node for one instance. The caller must add the instance to the fleet before the next call. */
   place(request: PlacementRequest): Placement {
     this.#hasFixedPorts = hasFixedPorts(request);
     const replaced = this.#stayingByNode.get(this.#slots?.get(request.slot) ?? '');
@@ -137,8 +137,8 @@ export class Placer {
   }
 
   /**
-   * The other nodes that fit and suit the service better than `node`, or at least as well, for `leaving` of its instances there; the best
-   * first. Empty if `node` takes no instances of the service.
+   * Returns the other nodes that fit and suit the service better than `node`, or at least as well, for `leaving` of its instances there;
+   * the best first. Empty if `node` takes no instances of the service.
    */
   alternativesTo(node: string, leaving: number, request: PlacementRequest, degree: 'better' | 'as-good'): NodeUse[] {
     const own = this.#candidates.find(({ use }) => use.view.id === node);
@@ -164,12 +164,12 @@ export class Placer {
     if (this.#order?.isEmpty === false) this.#order = undefined;
   }
 
-  /** Whether a node with an ending instance of the service would spread replicas better. */
+  /** Checks whether a node with an ending instance of the service would spread replicas better. */
   #hasBetterSoon(best: Candidate, request: PlacementRequest): boolean {
     return this.#candidates.some((one) => one.instancesOnNode > one.staying.count && this.#compareSpread(one, best, request) < 0);
   }
 
-  /** Sort key for replacements, lowest first. Instances on nodes with room come last: a successor without another place needs that room. */
+  /** Returns the sort key of a replacement, lowest first. Instances on nodes with room come last: another successor may need that room. */
   lateness(request: PlacementRequest): number {
     const node = this.#slots?.get(request.slot);
     const candidate = this.#candidates.find(({ use }) => use.view.id === node);
@@ -188,7 +188,7 @@ export class Placer {
     return this.#candidates.find((candidate) => candidate.use.view.id === node && failedFilterOf(candidate, request) === undefined);
   }
 
-  /** A node of an instance that this one replaces, if only max_per_node prevents the placement. */
+  /** Returns the node of an instance that this one replaces, if only `max_per_node` prevents the placement. */
   #beside(request: PlacementRequest): Candidate | undefined {
     const limit = request.placement.max_per_node;
     if (limit === undefined || request.replaces.length === 0) return undefined;
@@ -269,7 +269,7 @@ export class Placer {
     );
   }
 
-  /** The filter that refuses each node, by node; undefined if the node fits. For messages only. */
+  /** Returns the filter that refuses each node, by node; undefined if the node fits. For messages only. */
   refusals(request: PlacementRequest): Map<string, PlacementFilter | undefined> {
     const candidates = new Map(this.#candidates.map((candidate) => [candidate.use.view.id, candidate]));
     return new Map(
@@ -313,12 +313,12 @@ function portRisksOf({ node, ports }: NodeUse, request: PlacementRequest): numbe
   );
 }
 
-/** Depends on the service, not on the slot, so that the order of nodes stays the same for all slots. */
+/** Returns a node's tiebreaker. It depends on the service, not on the slot, so that the order of nodes is the same for all slots. */
 function tieOf(use: NodeUse, seed: number): number {
   return Math.imul(use.tie ^ seed, 0x9e3779b1) >>> 0;
 }
 
-/** Share of the node that stays free, 0 to 2. Unknown capacity is the worst fit; without requested resources, all nodes are equal. */
+/** Returns the share of a node that stays free, 0 to 2. Unknown capacity is the worst fit; without requested resources, all are equal. */
 function leftOver({ cpu, memory, use }: Candidate, requested: Resources): number {
   let left = 0;
   if (requested.cpu_millicores !== undefined) left += cpu ? (cpu - use.cpu - requested.cpu_millicores) / cpu : 1;

@@ -10,17 +10,17 @@ import { Checkpoint } from './checkpoint.ts';
 
 const everywhere: ReadonlySet<string> = new Set(['0.0.0.0', '::']);
 
-/** The number by which `MachinePorts` knows a port. UDP has ports of its own, above those of TCP. */
+/** Returns the number by which `MachinePorts` knows a port. UDP has ports of its own, above those of TCP. */
 export function portKeyOf({ port, protocol }: MachinePort): number {
   return protocol === 'udp' ? 65_536 + port : port;
 }
 
-/** A TCP or UDP route counts for all addresses: only its node knows at which it listens. */
+/** Returns the port of a TCP or UDP route. It counts for all addresses: only its node knows at which it listens. */
 export function machinePortOf({ listen: port, protocol }: StreamRoute): MachinePort {
   return { addr: '0.0.0.0', port, protocol };
 }
 
-/** The ports that an assignment publishes, or has for routes. */
+/** Returns the ports that an assignment publishes, or has for routes. */
 export function publicPortsOf(mesh: Assignment['mesh'], run: Assignment['run']): readonly MachinePort[] {
   return mesh.streams?.map(machinePortOf) ?? machinePortsOf(run);
 }
@@ -41,7 +41,7 @@ export class MachinePorts {
   #next = new Map<string, number>();
   readonly #checkpoint: Checkpoint;
 
-  /** `nowhere`: ports in use on an unknown machine. They are not allocated, but allowed as fixed ports. */
+  /** Starts with no port in use. `nowhere`: ports in use on an unknown machine. They are not allocated, but allowed as fixed ports. */
   constructor(avoided: Iterable<number>, nowhere: ReadonlySet<number>, checkpoint = new Checkpoint()) {
     this.#avoided = new Set(avoided);
     this.#nowhere = nowhere;
@@ -68,7 +68,7 @@ export class MachinePorts {
     if (holders.size === 0) this.#used.delete(port);
   }
 
-  /** Whether a fixed port is free at an address. An avoided one counts as free: the other process may have ended. */
+  /** Checks whether a fixed port is free at an address. An avoided one counts as free: the other process may have ended. */
   isFree(addr: string, port: number): boolean {
     const holders = this.#used.get(port);
     if (!holders) return true;
@@ -77,7 +77,7 @@ export class MachinePorts {
     return true;
   }
 
-  /** Whether a port has several users at an address. */
+  /** Checks whether a port has several users at an address. */
   isShared(addr: string, port: number): boolean {
     return (this.#used.get(port)?.get(addr) ?? 0) > 1;
   }
@@ -86,7 +86,7 @@ export class MachinePorts {
     return this.#avoided.has(port);
   }
 
-  /** Whether at least `count` ports of the range are free; stops counting there. */
+  /** Checks whether at least `count` ports of the range are free; stops counting there. */
   hasFree(range: PortRange, count: number): boolean {
     const size = range.to - range.from + 1;
     if (size - this.#used.size - this.#avoided.size - this.#nowhere.size >= count) return true;
@@ -132,7 +132,7 @@ export class MachinePorts {
   }
 }
 
-/** The ports of an instance on its node: those of the app, each with that of the sidecar. */
+/** Returns the ports of an instance on its node: those of the app, each with that of the sidecar. */
 export function portPairsOf({ extra_ports: extra = [], mesh_port, port }: Pick<ServiceInstance, 'port' | 'mesh_port' | 'extra_ports'>): {
   app: number;
   mesh: number | undefined;
@@ -143,12 +143,12 @@ export function portPairsOf({ extra_ports: extra = [], mesh_port, port }: Pick<S
 /** How long a port that another process used is not allocated. */
 export const avoidPortMs = 600_000;
 
-/** Ports of an instance that another process uses, according to the agent. */
+/** Returns the ports of an instance that another process uses, according to the agent. */
 export function portsTaken({ reason_code, reason_details }: Pick<ServiceInstance, 'reason_code' | 'reason_details'>): number[] {
   return portOfReason(reason_code, reason_details);
 }
 
-/** The same for ports of a node's routes, which its agent reports as conditions. */
+/** Returns the ports of a node's routes that another process uses, according to the agent's conditions. */
 export function routePortsTaken({ conditions = [] }: Pick<Node, 'conditions'>): number[] {
   return conditions.flatMap(({ reason, details }) => portOfReason(reason, details));
 }

@@ -44,7 +44,7 @@ export class StackQuotas {
     this.#tables = tables;
   }
 
-  /** Why the instance must not start; undefined if it may. */
+  /** Returns why the instance must not start; undefined if it may. */
   wait({ resources, service: { name, stack }, slot }: Start): Explained | undefined {
     if (stack === undefined) return undefined;
     const { clusterId, invalid, quotas } = this.#tables;
@@ -89,7 +89,7 @@ function limitsOf(quota: Quota | undefined): [Resource, number][] {
   return resourceNames.flatMap((resource) => (quota?.[resource] === undefined ? [] : [[resource, quota[resource]]]));
 }
 
-/** The least that these services reserve: a global service counts once, and of the jobs, which may run in turn, one task. */
+/** Returns the least that these services reserve: a global service counts once, and of the jobs, which may run in turn, one task. */
 function desiredBy(services: readonly Service[], resource: Resource): number {
   const amountOf = (service: Service): number => (service.run && service.resources?.[resource]) ?? 0;
   const { jobs = [], others = [] } = Object.groupBy(services, ({ kind }) => (kind === 'job' ? 'jobs' : 'others'));
@@ -97,7 +97,7 @@ function desiredBy(services: readonly Service[], resource: Resource): number {
   return Math.max(permanent, ...jobs.map(amountOf));
 }
 
-/** Why a change of a stack's services could never run. A change that needs no more than before is accepted, also above the quota. */
+/** Returns why changed services could never fit their stack's quota. A change that needs no more than before passes, even above it. */
 export function changeBeyondQuota(quota: Quota, before: readonly Service[], after: readonly Service[]): Explained | undefined {
   const { stack } = quota;
   for (const [resource, most] of limitsOf(quota)) {

@@ -1,4 +1,4 @@
-// What one more instance of a service needs from a node.
+// Collects what one more instance of a service needs from a node.
 import { hostPortsOf } from '#model/network/ports.ts';
 import { meshModeOf } from '#model/network/defaults.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
@@ -40,7 +40,7 @@ export interface PlacementRequest extends Pick<ServiceRevision['spec'], 'ports' 
   isPatient: boolean;
 }
 
-/** The needs of an instance of this revision in this slot. */
+/** Returns what an instance of this revision in this slot needs from a node. */
 export function requestOf(
   service: Service,
   spec: ServiceRevision['spec'],

@@ -1,4 +1,4 @@
-// What the `placement` of a service says about a node: its constraints, its affinity to other services, and its preferences.
+// Evaluates the `placement` of a service for a node: its constraints, its affinity to other services, and its preferences.
 // Guarantees: a node on which an expression fails gets no instance, and loses none. Affinity never moves a running instance, so two
 // services cannot chase each other. A service of a stack keeps no service of another stack from a node.
 import { parseConstraint } from '#model/placement/constraints.ts';
@@ -47,7 +47,7 @@ function rulesOf(placement: PlacementSpec | undefined): Rules {
   return rules;
 }
 
-/** The first constraint that a node does not meet; otherwise the first that fails there, with its problem. */
+/** Returns the first constraint that a node does not meet; otherwise the first that fails there, with its problem. */
 export function unmetConstraint(placement: PlacementSpec | undefined, node: Node): { text: string; problem?: string } | undefined {
   let failed: { text: string; problem: string } | undefined;
   for (const { test, text } of rulesOf(placement).constraints) {
@@ -62,18 +62,18 @@ export function hasRoles({ roles }: PlacementSpec, node: Node): boolean {
   return roles?.every((role) => node.roles?.includes(role)) ?? true;
 }
 
-/** Whether the roles and constraints of a service allow new instances on a node. */
+/** Checks whether the roles and constraints of a service allow new instances on a node. */
 export function allows(placement: PlacementSpec, node: Node): boolean {
   return hasRoles(placement, node) && !unmetConstraint(placement, node);
 }
 
-/** Whether it is certain that they do not: only then an instance leaves. */
+/** Checks whether the roles or constraints of a service certainly exclude a node: only then does an instance leave it. */
 export function excludes(placement: PlacementSpec, node: Node): boolean {
   const unmet = unmetConstraint(placement, node);
   return !hasRoles(placement, node) || (unmet !== undefined && unmet.problem === undefined);
 }
 
-/** The sum of the weights of the preferences that a node meets. */
+/** Returns the sum of the weights of the preferences that a node meets. */
 export function scoreOf(placement: PlacementSpec, node: Node, neighbours: Neighbours): number {
   let score = 0;
   for (const { rule, weight } of rulesOf(placement).preferences)
@@ -85,12 +85,12 @@ export function isMet({ isNegated, service }: Affinity, neighbours: Neighbours):
   return neighbours.has(service) !== isNegated;
 }
 
-/** The affinities that a service itself requires. */
+/** Returns the affinities that a service itself requires. */
 export function ownAffinities({ placement }: Pick<Service, 'placement'>): readonly Affinity[] {
   return rulesOf(placement).affinities;
 }
 
-/** By service, what other services require of it: `not beside` holds for both, whichever starts first. */
+/** Returns by service the affinities that other services impose on it: `not beside` holds for both, whichever starts first. */
 export function imposedAffinities({ invalid, services }: ClusterTables): Map<string, Affinity[]> {
   const imposed = new Map<string, Affinity[]>();
   const frozen = [...invalid.values()].flatMap(({ service }) => service ?? []);
@@ -106,7 +106,7 @@ export function imposedAffinities({ invalid, services }: ClusterTables): Map<str
 /** A 64-bit machine also runs the images of its 32-bit predecessor. */
 const predecessors: ReadonlyMap<string, string> = new Map(Object.entries({ amd64: '386', arm64: 'arm' }));
 
-/** Whether an image is known to have no architecture that a node runs. */
+/** Checks whether an image is known to have no architecture that a node runs. */
 export function lacksArchitecture({ arch }: Pick<Node, 'arch'>, ofImage: readonly string[] | undefined): boolean {
   return arch !== undefined && ofImage !== undefined && !ofImage.some((one) => one === arch || one === predecessors.get(arch));
 }

@@ -7,7 +7,7 @@ import { reservedService } from '#model/network/rules.ts';
 import { needsSidecars } from '#plan/network/policies/local-calls.ts';
 import { holdShared, localAddressOf, mayShare, type NodeUse, type SharedPorts, sharedPorts } from './node-usage.ts';
 
-/** The sidecar of an instance. Allocates the control port and the upstream binds that the service does not have on the node yet. */
+/** Returns the sidecar part of an assignment. Allocates the control port and the upstream binds that the service lacks on the node. */
 export function meshOf(
   use: NodeUse,
   service: Pick<Service, 'name' | 'kind' | 'mesh_mode' | 'mtls_required' | 'run' | 'stack' | 'traffic' | 'upstreams'>,
@@ -51,7 +51,7 @@ interface Caller {
   service: string;
 }
 
-/** The local port for a called service: the fixed one, else the present one, else a new one; undefined if none is free. */
+/** Returns the local port for a called service: the fixed one, else the present one, else a new one; undefined if none is free. */
 function upstreamBind({ use, shared, addr, service }: Caller, called: string, fixed: number | undefined): number | undefined {
   const has = shared.upstreams.get(called);
   const stays = has !== undefined && !(fixed === undefined && use.ports.isAvoided(has)) ? has : undefined;

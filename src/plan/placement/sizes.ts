@@ -24,7 +24,7 @@ interface Usage {
 
 const runBytes = oncePer((run: Run) => Buffer.byteLength(JSON.stringify(resolveRun(run))));
 
-/** The size of the fields that can change without a new instance. The record of the instance has the upstreams too. */
+/** Returns the size of the fields that can change without a new instance. The record of the instance has the upstreams too. */
 function inPlaceBytes({ after, after_started, backup = {}, health, mesh, pre_stop, upstreams = mesh?.upstreams }: Sized): number {
   const commands = [health?.command, health?.path, pre_stop, backupCommandsOf({ backup })];
   return Buffer.byteLength(JSON.stringify([commands, after, after_started, upstreams, upstreams]));
@@ -34,7 +34,7 @@ function instanceBytes(sized: Sized): number {
   return sized.run ? runBytes(sized.run) + inPlaceBytes(sized) : 0;
 }
 
-/** What these services request. A global service counts once, as does one without replicas, and a job with one run. */
+/** Sums the instances and bytes of these services. A global one counts once, as does one without replicas, and a job with one run. */
 function requestedBy(services: readonly Service[]): Usage {
   const usage = { instances: 0, bytes: 0 };
   for (const service of services.filter(({ run }) => run)) {
@@ -49,13 +49,13 @@ function excess(scope: Scope, name: string, usage: Usage, most = mostBytes[scope
   return usage.bytes > most ? explain('size_exceeded', { scope, name, ...usage, most }) : undefined;
 }
 
-/** Why a change of a service, or of the services of a stack, is too large. A change that needs no more than before is accepted. */
+/** Returns why a change of a service, or of a stack's services, is too large. A change that needs no more than before is accepted. */
 export function changeBeyondSize(scope: Scope, name: string, before: readonly Service[], after: readonly Service[]): Explained | undefined {
   const usage = requestedBy(after);
   return usage.bytes > requestedBy(before).bytes ? excess(scope, name, usage) : undefined;
 }
 
-/** Why nothing of a service's record may be applied; undefined if its size is acceptable. */
+/** Returns why a service is so large that nothing of its record may be applied; undefined if its size is acceptable. */
 export function sizeWait({ assignments }: ClusterTables, service: Service): Explained | undefined {
   if (service.stopped) return undefined;
   const instances = assignments.get(service.name)?.size ?? 0;
@@ -80,7 +80,7 @@ export class InstanceSizes {
     this.#tables = tables;
   }
 
-  /** Why the instance must not start; undefined if it may. */
+  /** Returns why the instance must not start; undefined if it may. */
   wait(start: Start): Explained | undefined {
     for (const [scope, name] of scopesOf(start.service)) {
       const { bytes, instances } = this.#usageOf(scope, name);

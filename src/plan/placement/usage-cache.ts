@@ -18,7 +18,7 @@ export class UsageCache {
     this.#seen = new Map();
   }
 
-  /** The usage for one plan, which may change it. */
+  /** Returns the usage for one plan, which may change it. */
   take(snapshot: ClusterSnapshot, nodes: NodeViews): Fleet {
     const isAvoiding = snapshot.memory.avoidedPorts.size > 0;
     const usage = (isAvoiding ? undefined : this.#followed(snapshot, nodes)) ?? new ClusterUsage(snapshot, nodes);
@@ -31,7 +31,7 @@ export class UsageCache {
     return usage.fleet;
   }
 
-  /** The updated usage of the last plan; undefined if it can't be updated. */
+  /** Updates the usage of the last plan and returns it; undefined if it can't be updated. */
   #followed(snapshot: ClusterSnapshot, nodes: NodeViews): ClusterUsage | undefined {
     const usage = this.#usage;
     usage?.restore();

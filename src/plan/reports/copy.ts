@@ -1,4 +1,4 @@
-// What a node may state about itself and its instances, and how that changes their records. Pure.
+// Applies the reports of a node to its own record and to those of its instances. Pure.
 // Guarantees: changes only fields that agents observe. The state of an instance never goes back, except among ready, unhealthy and completed.
 import type { InstanceReport, Node, NodeReport, ServiceInstance } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -13,7 +13,7 @@ const stage = { starting: 0, ready: 1, unhealthy: 1, completed: 1, draining: 2, 
   number
 >;
 
-/** The record with the report; the same object if nothing changes. */
+/** Applies a report to an instance's record; returns the same object if nothing changes. */
 export function withInstanceReport(record: ServiceInstance, report: InstanceReport): ServiceInstance {
   const seen = observedPart(report);
   const isBack = stage[seen.state] < stage[record.state];
@@ -24,7 +24,7 @@ export function withInstanceReport(record: ServiceInstance, report: InstanceRepo
   return sameJson(next, record) ? record : next;
 }
 
-/** The record with the report, except for its address; the same object if nothing changes. `isTaken`: whether a node has this machine id. */
+/** Applies a report, except its address, to a node's record, or returns the same object. `isTaken`: whether a node has this machine id. */
 export function withNodeReport(record: Node, report: NodeReport, isTaken: (machineId: string) => boolean, nowMs: number): Node {
   const {
     api_port,

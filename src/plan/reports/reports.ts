@@ -24,7 +24,7 @@ export interface ReportsPlan {
   connect: Map<string, AgentAddress>;
 }
 
-/** The plan for the reports of these nodes. */
+/** Plans which reports of these nodes are copied into records or deleted, and which addresses the controller verifies. */
 export function planReports(tables: ClusterTables, nodeIds: Iterable<string>, facts: AddressFacts): ReportsPlan {
   const connect = new Map<string, AgentAddress>();
   const actions: ClusterAction[] = [];
@@ -45,7 +45,7 @@ export function planReports(tables: ClusterTables, nodeIds: Iterable<string>, fa
   return { actions, connect };
 }
 
-/** The node's own report, if its agent wrote it after its session began. */
+/** Returns the node's own report, if its agent wrote it after its session began. */
 function confirmedReport({ liveness }: ClusterTables, nodeId: string, { node }: NodeReports): NodeReport | undefined {
   const session = liveness.get(nodeId);
   return session && node && node.modRevision > session.modRevision ? node.record : undefined;
@@ -88,7 +88,7 @@ function copyInstance(
   return [{ ...copy, writes: [...copy.writes, ...reportedDataWrites(tables, { assignment, before: entry, after: next }, nowMs)] }];
 }
 
-/** A report about another step is not copied, and none after the end of the step: the planner may have acted on that. */
+/** Copies reports into their orders, except one about another step, or after the end of the step: the planner may have acted on that. */
 function copyOrders({ orders }: ClusterTables, nodeId: string, reports: NodeReports): ClusterAction[] {
   return [...reports.orders.values()].flatMap(({ orderId, status }) => {
     const entry = orders.get(nodeId)?.get(orderId);
@@ -98,7 +98,7 @@ function copyOrders({ orders }: ClusterTables, nodeId: string, reports: NodeRepo
   });
 }
 
-/** The record with the heartbeat, if it changed or its own heartbeat is old. */
+/** Returns the record with the heartbeat, if it changed or its own heartbeat is old. */
 function withHeartbeat<R extends Node | ServiceInstance>(before: R, after: R, heartbeat: string): R {
   const isOld = Math.abs(timeOf(heartbeat) - timeOf(before.last_heartbeat)) >= heartbeatEveryMs;
   return after === before && !isOld ? before : { ...after, last_heartbeat: heartbeat };

@@ -13,12 +13,12 @@ import type { UnitSecrets } from '#plan/core/unit.ts';
 const shown = 'files';
 export const variablesFile = 'variables.json';
 
-/** Names of services and instances have no `_`. */
+/** Returns the directory for an instance's secrets. It is unique, because names of services and instances have no `_`. */
 export function directoryOf(root: string, instanceName: string): string {
   return `${root}/${instanceName.replace('/', '_')}`;
 }
 
-/** Only in a mounted directory can a file change in one step. But a read-only directory has no place for other mounts. */
+/** Checks whether secrets are mounted as one directory. Only there can a file change atomically, but it has no place for other mounts. */
 function mountsDirectory(run: ResolvedRun): boolean {
   if (!abilitiesOf(run).isContainer) return true;
   const { files = [], secrets = [], tmpfs = [], volume_paths: paths = [], volumes } = run;
@@ -38,7 +38,7 @@ export function secretFilesOf(run: ResolvedRun): SecretFile[] {
   });
 }
 
-/** Where an engine finds the secrets of an instance with this directory. */
+/** Returns the file of environment variables and the mounts by which an engine passes on the secrets in this directory. */
 export function unitSecretsOf(run: ResolvedRun, directory: string): UnitSecrets {
   const files = secretFilesOf(run);
   const whole = files.some(({ isMounted }) => !isMounted) ? [{ path: shown, target: secretsDirectory }] : [];
@@ -49,7 +49,7 @@ export function unitSecretsOf(run: ResolvedRun, directory: string): UnitSecrets 
   };
 }
 
-/** The variables that these secrets set. Throws `process_failed` for a value that no variable can have. */
+/** Returns the environment variables that these secrets set. Throws `process_failed` for a value that none can have. */
 export function variablesOf(secrets: readonly { use: SecretUse; value: Buffer }[]): Record<string, string> {
   return Object.fromEntries(
     secrets.flatMap(({ use, value }) => (use.env === undefined ? listedVariables(use, value) : [[use.env, textOf(use, value)]])),
@@ -64,7 +64,7 @@ function textOf({ name }: SecretUse, value: Buffer): string {
   });
 }
 
-/** Whether a tenth of a file system stays free after a write: of its space, and of its inodes, which the directories of targets use up. */
+/** Checks whether a tenth of a file system's space stays free after a write, and of its inodes, which directories of targets use up. */
 export function hasRoom(stats: Record<'bavail' | 'blocks' | 'bsize' | 'ffree' | 'files', number>, bytes: number): boolean {
   return stats.bavail - bytes / stats.bsize >= stats.blocks / 10 && stats.ffree >= stats.files / 10;
 }

@@ -12,30 +12,30 @@ export interface RegistryPassword {
   password: string;
 }
 
-/** Without a stack, the login for all services. */
+/** Returns the id of the secret with a registry's login. Without a stack, it is the login for all services. */
 export function loginId(registry: string, stack: string | undefined): SecretId {
   return { scope: scopeOf(stack), name: prefix + registry };
 }
 
-/** The registry and the stack of a login; undefined for any other secret. */
+/** Returns the registry and the stack of a login; undefined for any other secret. */
 export function loginIn({ name, scope }: SecretId): { registry: string; stack?: string } | undefined {
   if (!name.startsWith(prefix)) return undefined;
   const stack = stackOfScope(scope);
   return { registry: name.slice(prefix.length), ...(stack !== undefined && { stack }) };
 }
 
-/** Whether an image can start with this text, and a secret can have it in its name. */
+/** Checks whether a text is a registry host: an image can start with it, and a secret can have it in its name. */
 export function isRegistryHost(text: string): boolean {
   return /^[a-zA-Z0-9][a-zA-Z0-9.-]{0,252}(:\d{1,5})?$/.test(text) && registryHostOf(`${text}/app`) === text;
 }
 
-/** Why a registry can't get this login; undefined if it can. Never quotes it. */
+/** Returns why a user name and password are invalid, without quoting them; undefined if they are valid. */
 export function passwordProblem({ password, username }: Partial<Record<keyof RegistryPassword, unknown>>): string | undefined {
   if (typeof username !== 'string' || !/^[^:\p{Cc}]{1,256}$/u.test(username)) return 'the user name is empty, too long, or has a colon';
   return typeof password === 'string' && password !== '' && password.length <= 8192 ? undefined : 'the password is empty or too long';
 }
 
-/** The logins that can hold for a service of a stack. The first that exists does. */
+/** Returns the logins that may apply to a service of a stack. The first that exists applies. */
 export function loginsFor(registry: string, stack: string | undefined): SecretId[] {
   return [...(stack === undefined ? [] : [loginId(registry, stack)]), loginId(registry, undefined)];
 }
@@ -46,7 +46,7 @@ export interface ServiceTag {
   image: string;
 }
 
-/** `versionOf`: the current version of a secret; undefined if it does not exist. */
+/** Chooses the login for a registry and a stack. `versionOf` returns the current version of a secret; undefined if it does not exist. */
 export function chooseLogin(registry: string, stack: string | undefined, versionOf: (id: SecretId) => string | undefined): ChosenLogin {
   for (const id of loginsFor(registry, stack)) {
     const version = versionOf(id);

@@ -40,23 +40,23 @@ export type KeyAction =
 /** The limit of the schema. */
 const mostRetired = 32;
 
-/** The keys that values are encrypted with. */
+/** Returns the ids of the keys that values are encrypted with. */
 export const keysInUse = ({ current, previous }: MasterKeys): string[] => [current, previous ?? []].flat();
 export const neededKeys = (record: MasterKeys): string[] => [keysInUse(record), record.next ?? []].flat();
 export const isSealed = ({ sealed = [] }: MasterKeys, id: string): boolean => sealed.includes(id);
 
 const holds = ({ master_key_ids: ids = [] }: Controller, id: string): boolean => ids.includes(id);
 const nameOf = ({ controller_id: id, name = id }: Controller): string => name;
-/** A controller without a CA directory has no API, and needs no key. */
+/** Selects the controllers with an API. One without a CA directory has none, and needs no key. */
 const withApi = (controllers: readonly Controller[]): Controller[] => controllers.filter(({ api }) => api.length > 0);
 
-/** A key that belongs on disk counts only when it is there: else one power cut could lose it. */
+/** Returns the keys that a controller reports. A key that belongs on disk counts only once it is there: a power cut could lose it. */
 export function reportedKeys(record: MasterKeys | undefined, { inMemory, onDisk }: OwnKeys): string[] {
   const unsaved = record ? neededKeys(record).filter((id) => !isSealed(record, id) && !onDisk.includes(id)) : [];
   return inMemory.filter((id) => !unsaved.includes(id)).slice(-mostRetired);
 }
 
-/** A controller that does not trust its store only gets keys. */
+/** Plans which master keys a controller fetches, saves, removes, retires or switches to. If it distrusts its store, it only gets keys. */
 export function planKeys(record: MasterKeys, own: OwnKeys, controllers: readonly Controller[], isTrusted: boolean): KeyAction[] {
   const { current, next, previous, retired = [] } = record;
   const needed = neededKeys(record);
@@ -86,14 +86,14 @@ function changed(
   return { ...keys, ...(sealed.length > 0 && { sealed }), ...(retired.length > 0 && { retired }) };
 }
 
-/** Those of the keys in use that neither this controller nor a live one has. */
+/** Returns the keys in use that neither this controller nor a live one has. */
 export function lostKeys(record: MasterKeys, own: readonly string[], controllers: readonly Controller[]): string[] {
   return keysInUse(record).filter((id) => !own.includes(id) && !controllers.some((one) => holds(one, id)));
 }
 
 /**
- * The record that starts a rotation. It replaces a next key, which has encrypted nothing. Lost keys are not retired: a controller that
- * returns with one keeps it.
+ * Returns the record that starts a rotation. It replaces a next key, which has encrypted nothing. Lost keys are not retired: a controller
+ * that returns with one keeps it.
  */
 export function startRotation(record: MasterKeys | undefined, key: { id: string; isSealed: boolean }, lost: readonly string[]): MasterKeys {
   const before = { ...record, sealed: [record?.sealed ?? [], key.isSealed ? key.id : []].flat() };
@@ -102,7 +102,7 @@ export function startRotation(record: MasterKeys | undefined, key: { id: string;
   return changed(before, { current: key.id, previous }, record?.next);
 }
 
-/** What keeps controllers from using secrets, or from finishing a rotation. */
+/** Lists the problems that keep controllers from using secrets, or from finishing a rotation. */
 export function keyProblems(record: MasterKeys | undefined, all: readonly Controller[]): Reason[] {
   const controllers = withApi(all);
   if (!record || controllers.length === 0) return [];
@@ -114,7 +114,7 @@ export function keyProblems(record: MasterKeys | undefined, all: readonly Contro
   });
 }
 
-/** What the rotation to the key `id` waits for; undefined when it is complete. */
+/** Describes what the rotation to the key `id` waits for; undefined when it is complete. */
 export function rotationStep(record: MasterKeys, id: string, all: readonly Controller[]): string | undefined {
   if (withApi(all).length === 0) return 'waiting for a controller';
   const names = (isLate: (one: Controller) => boolean): string => withApi(all).filter(isLate).map(nameOf).join(', ');

@@ -4,7 +4,7 @@ import type { Assignment, IngressTable } from '#model/core/generated.ts';
 import { secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
 import { registryHostOf } from '#plan/images/reference.ts';
 
-/** Why the node of this instance gets no login for the registry; undefined if it does. */
+/** Returns why the node of this instance gets no login for the registry; undefined if it does. */
 export function loginRefusal(
   { image_digest: digest, instance_id: instance, run = {}, service }: ImageUser,
   registry: string,
@@ -22,7 +22,7 @@ export interface RoutingNode {
   table: IngressTable | undefined;
 }
 
-/** Why the node gets neither this version nor a certificate for this host; undefined if it does. */
+/** Returns why a node may not have this version of a secret, or a certificate for this host; undefined if it may. */
 export function routeRefusal({ exists, id, isAlive, table }: RoutingNode, asked: SecretVersionId | { host: string }): string | undefined {
   if (!exists) return `the node ${id} does not exist`;
   // Its table is not updated.

@@ -16,7 +16,7 @@ const checksumOf = ({ data, keyId }: Share): string => sha256Hex(`${keyId}-${dat
 
 export const shareText = (share: Share): string => `share-${share.keyId}-${share.data}-${checksumOf(share)}`;
 
-/** Throws `invalid_argument`. */
+/** Parses a share and verifies its checksum. Throws `invalid_argument`. */
 export function parseShare(text: string): Share {
   const [, keyId = '', data = '', checksum] = /^share-([0-9a-f]{16})-([0-9a-f]{66})-([0-9a-f]{8})$/.exec(text.trim().toLowerCase()) ?? [];
   if (checksum === checksumOf({ keyId, data })) return { keyId, data };

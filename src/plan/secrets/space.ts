@@ -21,7 +21,7 @@ export interface SecretSpace {
   large: readonly Secret[];
 }
 
-/** Why the store has no room for the record `next`; undefined if it has. A change that needs no more room is never refused. */
+/** Returns why the store has no room for the record `next`; undefined if it has. A change that needs no more room is never refused. */
 export function spaceRefusal({ large, values }: SecretSpace, next: Secret): PhotonError | undefined {
   if (next.scope === clusterScope) return undefined;
   const where = secretTitle(next);

@@ -7,12 +7,12 @@ export interface UsedSecret extends SecretId {
   version: string | undefined;
 }
 
-/** The secrets of a service or an assignment. */
+/** Returns the secrets of a service or an assignment. */
 export function secretsOf({ run, stack }: Pick<Assignment | Service, 'run' | 'stack'>): UsedSecret[] {
   return (run?.secrets ?? []).map(({ name, version }) => ({ scope: scopeOf(stack), name, version }));
 }
 
-/** The secrets that the routes of a service name. Ingress nodes use their current versions. */
+/** Returns the secrets that the routes of a service name. Ingress nodes use their current versions. */
 export function routeSecretsOf({ routes = [], stack }: Pick<Service, 'routes' | 'stack'>): SecretId[] {
   const names = routes.flatMap((route) => [route.tls_secret ?? [], route.basic_auth ?? []].flat());
   return [...new Set(names)].map((name) => ({ scope: scopeOf(stack), name }));

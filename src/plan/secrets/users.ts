@@ -22,7 +22,7 @@ export interface SecretUser {
   invalid?: string;
 }
 
-/** The users of these secrets of one scope. The instances of a deleted service only end, and do not count. */
+/** Returns the records that use these secrets of one scope. The instances of a deleted service only stop, and do not count. */
 export function usersIn(
   clusterId: string,
   stored: readonly Parameters<typeof parseEntry>[1][],
@@ -58,12 +58,12 @@ export function usersIn(
   });
 }
 
-/** The users as a message names them. */
+/** Lists the consumers of a secret for a message. */
 export function describeUsers(users: readonly SecretUser[]): string {
   return [...new Set(users.map(({ invalid, service }) => (invalid ? `the invalid record ${invalid}` : `service/${service}`)))].join(', ');
 }
 
-/** Whether data of deleted services of a stack stays, whose passwords its secrets may be. `withVolume`: the services of all volume records. */
+/** Checks whether deleted services of a stack leave data, whose passwords its secrets may be. `withVolume`: those with volume records. */
 export function keepsData(
   stack: string,
   { deleted, existing, withVolume }: { deleted: readonly Service[]; existing: readonly string[]; withVolume: readonly string[] },

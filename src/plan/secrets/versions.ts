@@ -10,7 +10,7 @@ type Versions = Secret['versions'];
 /** So many versions are kept, and all that are in use. */
 export const keptVersions = 10;
 
-/** The versions after `next` has become the current one, and those whose values are deleted. */
+/** Returns the versions that are kept after `next` has become the current one, and those whose values are deleted. */
 export function nextVersions(
   previous: Versions,
   next: Versions[number],
@@ -25,7 +25,7 @@ export function nextVersions(
   return { kept: all.filter(({ version }) => !dropped.includes(version)), dropped };
 }
 
-/** The service with the version that `choose` returns for each secret; undefined keeps it. */
+/** Returns the service with the version that `choose` returns for each secret; undefined keeps the version. */
 export function withVersions(service: Service, choose: (used: UsedSecret) => string | undefined): Service {
   const { run, stack } = service;
   if (!run?.secrets) return service;
@@ -36,13 +36,13 @@ export function withVersions(service: Service, choose: (used: UsedSecret) => str
   return { ...service, run: { ...run, secrets } };
 }
 
-/** Why no instance can get a secret; undefined if its version is among `versions`, which are empty if it does not exist. */
+/** Returns the reason `secret_missing` unless the version is among `versions`, which are empty if the secret does not exist. */
 export function secretMissing({ name, scope, version }: UsedSecret, versions: readonly string[]): Reason<'secret_missing'> | undefined {
   if (version !== undefined && versions.includes(version)) return undefined;
   return reasonOf('secret_missing', { scope, name, lacks: versions.length === 0 ? 'secret' : 'version', version });
 }
 
-/** The versions with which a service runs a previous revision, for messages; undefined if it has no secrets. */
+/** Describes the versions of secrets with which a service runs a previous revision; undefined if it has no secrets. */
 export function describeVersions(previous: Run | undefined, requested: Run | undefined): string | undefined {
   const uses = withVersionsOf(previous ?? {}, requested).secrets ?? [];
   const text = [...new Set(uses.map(({ name, version = 'none' }) => `version ${version} of the secret ${name}`))].join(', ');

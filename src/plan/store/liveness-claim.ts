@@ -43,7 +43,7 @@ export type Claim =
   /** Another agent is alive. */
   | { action: 'refuse' };
 
-/** What an agent does next with its liveness key. `existing`: undefined if the key does not exist. */
+/** Decides what an agent does next with its liveness key. `existing`: undefined if the key does not exist. */
 export function claimLiveness(self: Claimant, existing: CurrentRecord | undefined): Claim {
   if (!existing) return { action: 'take' };
   const { holder, lease } = existing;

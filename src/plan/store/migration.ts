@@ -1,4 +1,4 @@
-// What the records of clusters need to continue in another store, or in their own store after data loss. Pure.
+// Decides in which order and with which epoch records are copied to another store, or restored after data loss. Pure.
 // Guarantees: programs trust the restored cluster automatically, but only when it is complete; older records stay older than newer ones.
 import { clusterIn, parseKey } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
@@ -7,14 +7,14 @@ import { isObject } from '#model/core/json.ts';
 /** Kinds whose order of creation matters: the older service keeps a contested route, and a run that is older than its job ends. */
 const aged: Partial<Record<Kind, number>> = { service: 1, 'job-run': 2 };
 
-/** Kind of a record of any cluster. */
+/** Returns the kind of the record under a key of any cluster. */
 export function kindOf(key: string): Kind | undefined {
   const clusterId = clusterIn(key);
   return clusterId === undefined ? undefined : parseKey(clusterId, key)?.kind;
 }
 
 /**
- * Whether a record is written after all others, in the order of `compareLateRecords`: its age matters, or programs do not trust a
+ * Checks whether a record is written after all others, in the order of `compareLateRecords`: its age matters, or programs do not trust a
  * cluster without it.
  */
 export function isWrittenLast(kind: Kind | undefined): boolean {
@@ -28,7 +28,7 @@ export interface LateRecord {
   created?: number;
 }
 
-/** The order of late records. */
+/** Orders the records that are written last: the oldest first, and the cluster's own record at the end. */
 export function compareLateRecords(a: LateRecord, b: LateRecord): number {
   const rank = ({ kind }: LateRecord): number => (kind && aged[kind]) ?? 0;
   const age = ({ created }: LateRecord): number => created ?? Number.MAX_SAFE_INTEGER;
@@ -50,21 +50,21 @@ export function withRaisedEpoch(text: string, nowMs: number): string {
   return JSON.stringify({ ...record, epoch: raisedEpoch((record as { epoch?: unknown }).epoch, nowMs) });
 }
 
-/** The epoch that follows this one. */
+/** Returns the next epoch: the previous one plus 1, or the time in seconds if that is higher. */
 export function raisedEpoch(epoch: unknown, nowMs: number): number {
   return Math.max((Number.isSafeInteger(epoch) ? Number(epoch) : 0) + 1, Math.floor(nowMs / 1000));
 }
 
 const justMs = 600_000;
 
-/** Whether a cluster has been moved to its store only recently. */
+/** Checks whether a cluster has been moved to its store only recently. */
 export function wasJustMoved(epoch: number, nowMs: number): boolean {
   return Math.abs(nowMs - epoch * 1000) < justMs;
 }
 
 /**
- * Whether the end of an audit chain in the store is at or after the new one. If so, the new one must not replace it, as the chain would
- * look as if it had been set back.
+ * Checks whether the audit chain in the store is at least as long as the new one. If so, the new one must not replace it, as the chain
+ * would look as if it had been set back.
  */
 export function isChainAhead(existing: string | undefined, coming: string): boolean {
   const seqOf = (text: string): number => {

@@ -31,7 +31,7 @@ const partOfKind: Partial<Record<Kind, SharePart>> = {
   'job-output': 'output',
 };
 
-/** The share that a key counts for, whatever its value; undefined if no node may write the key. */
+/** Returns the node's share that a key counts for, whatever its value; undefined if no node may write the key. */
 export function shareOf(key: string): Share | undefined {
   const clusterId = key.startsWith(root) ? clusterIn(key) : undefined;
   if (clusterId === undefined) return undefined;
@@ -41,12 +41,12 @@ export function shareOf(key: string): Share | undefined {
   return { clusterId, nodeId, part: (kind && partOfKind[kind]) ?? 'events' };
 }
 
-/** The bytes that one version of a key takes: a store has the key in several indexes. */
+/** Returns the bytes that one version of a key takes: a store has the key in several indexes. */
 export function versionBytes(keyBytes: number, valueBytes: number): number {
   return 256 + 4 * keyBytes + valueBytes;
 }
 
-/** The same for texts. */
+/** Returns the bytes that a write of this key and value takes in the store. */
 export function writeBytes(key: string, value: string): number {
   return versionBytes(Buffer.byteLength(key), Buffer.byteLength(value));
 }
@@ -55,7 +55,7 @@ const wholeShare = Object.values(shareBytes).reduce((sum, bytes) => sum + bytes)
 /** A small cluster leaves room for more nodes, so that its few nodes get only a small part of the store. */
 const fewestNodes = 16;
 
-/** The limit of a part in the embedded store: all nodes together get at most half of its quota. */
+/** Returns the limit of one part of a share in the embedded store: all nodes together get at most half of its quota. */
 export function embeddedLimit(part: SharePart, quotaBytes: number, nodes: number): number {
   return Math.floor(shareBytes[part] * Math.min(1, quotaBytes / 2 / Math.max(fewestNodes, nodes) / wholeShare));
 }
@@ -69,7 +69,7 @@ export class WriteMeter {
   #bytes = 0;
   #atMs = 0;
 
-  /** `bytesPerWindow`: how many it forgets in `shareWindowMs`. */
+  /** Creates a meter whose count falls by `bytesPerWindow` in each `shareWindowMs`. */
   constructor(bytesPerWindow: number) {
     this.#bytesPerMs = bytesPerWindow / shareWindowMs;
   }
@@ -78,7 +78,7 @@ export class WriteMeter {
     return Math.max(0, this.#bytes - (nowMs - this.#atMs) * this.#bytesPerMs);
   }
 
-  /** A negative number takes bytes back. */
+  /** Adds written bytes to the count; a negative number subtracts them. */
   add(bytes: number, nowMs: number): void {
     this.#bytes = this.bytes(nowMs) + bytes;
     this.#atMs = nowMs;
@@ -87,7 +87,7 @@ export class WriteMeter {
 
 const alarmPattern = /alarm:SHARE cluster:(\S+) node:(\S+) part:(\w+) bytes:(\d+) limit:(\d+)/;
 
-/** The line about a share among the errors in the status of the embedded store. */
+/** Returns the line that reports a node's share among the errors in the status of the embedded store. */
 export function shareAlarm({ clusterId, nodeId, part, bytes, limit }: ShareUsage): string {
   return `alarm:SHARE cluster:${clusterId} node:${nodeId} part:${part} bytes:${bytes} limit:${limit}`;
 }

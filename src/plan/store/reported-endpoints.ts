@@ -4,8 +4,8 @@ import type { Controller } from '#model/core/generated.ts';
 const hostOf = (url: string): string | undefined => URL.parse(url)?.hostname;
 
 /**
- * The endpoints that the running controllers report, with those on their own machines first: the others may be lost. Undefined if none of
- * them is in `current`, as this client then reaches the store another way.
+ * Returns the store endpoints that the running controllers report, with those on their own machines first: the others may be lost. Returns
+ * undefined if none of them is in `current`, as this client then reaches the store another way.
  */
 export function reportedEndpoints(
   current: readonly string[],

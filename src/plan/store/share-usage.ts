@@ -50,22 +50,22 @@ export class ShareUsages {
     return usage;
   }
 
-  /** The nodes that have written since they were last forgotten. */
+  /** Returns the nodes that have written since they were last forgotten. */
   nodeIds(): string[] {
     return [...this.#nodes.keys()];
   }
 
-  /** The previous writes of the node no longer count. */
+  /** Resets the count of a node's previous writes. */
   forgive(nodeId: string): void {
     for (const [part, usage] of this.#nodes.get(nodeId) ?? []) usage.written = new WriteMeter(shareBytes[part]);
   }
 
-  /** All keys of the node are deleted. */
+  /** Forgets a node after all its keys were deleted. */
   forget(nodeId: string): void {
     this.#nodes.delete(nodeId);
   }
 
-  /** The oldest output and events of a node, if they take more than a third of their part: as many as leave a quarter. */
+  /** Returns a node's oldest output and events to delete: if they take over a third of their part, as many as leave a quarter. */
   surplus(nodeId: string): { key: string; modRevision: number }[] {
     return trimmed.flatMap((part) => {
       const usage = this.#nodes.get(nodeId)?.get(part);

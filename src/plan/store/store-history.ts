@@ -26,17 +26,17 @@ const decisive: ReadonlySet<Kind | undefined> = new Set<Kind>([
   'service-address',
 ]);
 
-/** Whether a change of a record of this kind needs a new mark. */
+/** Checks whether a change of a record of this kind needs a new mark. */
 export function isDecisive(kind: Kind | undefined): boolean {
   return decisive.has(kind);
 }
 
-/** The mark of the latest leader; undefined before the first. */
+/** Returns the mark of the latest leader; undefined before the first. */
 export function latestMark(history: StoreHistory): HistoryMark | undefined {
   return history.leaders.at(-1);
 }
 
-/** Whether the store has passed this point. A mark that is older than every entry counts as passed: only the revision can show more. */
+/** Checks whether the history has passed a mark. A mark older than every entry counts as passed: only the revision can show more. */
 export function hasMark({ leaders }: StoreHistory, mark: HistoryMark): boolean {
   const found = leaders.find(({ number }) => number === mark.number);
   if (found) return found.id === mark.id && found.changes >= mark.changes;
@@ -44,9 +44,9 @@ export function hasMark({ leaders }: StoreHistory, mark: HistoryMark): boolean {
 }
 
 /**
- * The history with a new mark of this controller. An unreadable record is replaced by a new history, which starts with a number above all
- * previous ones, so that earlier marks count as older than every entry. `known`: the latest mark that the controller remembers; the clock may
- * have been set back since.
+ * Adds a new mark of this controller to the history. An unreadable record is replaced by a new history, which starts with a number above
+ * all previous ones, so that earlier marks count as older than every entry. `known`: the latest mark that the controller remembers; the
+ * clock may have been set back since.
  */
 export function withNewMark(
   history: StoreHistory | 'absent' | 'invalid',

@@ -7,7 +7,7 @@ export const storeFiles = { cert: 'server.crt', key: 'server.key', ca: 'client-c
 /** The embedded store finds these files here, below its data directory. */
 export const storeFilesDir = 'tls';
 
-/** The first endpoint that other machines may reach without TLS; undefined if there is none. */
+/** Returns the first endpoint that other machines may reach without TLS; undefined if there is none. */
 export function exposedEndpoint(endpoints: readonly string[]): string | undefined {
   // `http://:2379` is no valid URL, but a server accepts it and listens at all addresses.
   return endpoints.find((endpoint) => endpoint.startsWith('http:') && !isLocalHost(URL.parse(endpoint)?.hostname ?? ''));

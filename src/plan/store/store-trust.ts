@@ -44,7 +44,7 @@ export type StoreTrust =
   | { trusted: true; memory: StoreMemory; raised: boolean }
   | { trusted: false; memory: StoreMemory | undefined; refusal: StoreRefusal };
 
-/** Whether a program may act on the store that it sees. `before`: its memory; undefined if it has trusted no store yet. */
+/** Decides whether a program may act on the store that it sees. `before`: its memory; undefined if it has trusted no store yet. */
 export function trustStore(before: StoreMemory | undefined, seen: StoreView): StoreTrust {
   const { revision, history } = seen;
   if (seen.meta === 'absent') return { trusted: false, memory: before, refusal: reasonOf('no_meta', { uid: before?.uid }) };
@@ -79,7 +79,7 @@ export function formatRefusal(format: number | undefined): Reason<'unsupported_f
   return isUnsupportedFormat(format) ? reasonOf('unsupported_format', { format, supported: formatVersion }) : undefined;
 }
 
-/** Evidence that this is not the remembered store, whatever its revision. */
+/** Returns the evidence that this is not the remembered store, whatever its revision. */
 function whyStoreIsUntrusted(
   { uid: known, epoch, mark }: StoreMemory,
   uid: string | undefined,
@@ -91,7 +91,7 @@ function whyStoreIsUntrusted(
   return isMissing ? reasonOf('older_state', { epoch }) : undefined;
 }
 
-/** The state of a store, from its records. `read`: returns the record under a key, undefined if there is none. */
+/** Returns what `trustStore` needs to know of a store. `read` returns the record under a key, or undefined. */
 export function viewOfStore(clusterId: string, revision: number, read: (key: string) => ParsedEntry | undefined): StoreView {
   const meta = read(keyOf(clusterId, 'cluster'));
   const history = read(keyOf(clusterId, 'history'));
@@ -116,7 +116,7 @@ export function formatOf(meta: ParsedEntry | undefined): number | undefined {
   return meta.kind === 'cluster' ? meta.entry.record.format : undefined;
 }
 
-/** The memory that a program saved to disk; undefined if it is invalid. */
+/** Parses the memory of the store that a program saved to disk; undefined if it is invalid. */
 export function parseStoreMemory(value: unknown): StoreMemory | undefined {
   if (typeof value !== 'object' || value === null) return undefined;
   const { uid, epoch, revision, mark, set_back: setBack, format } = value as Record<string, unknown>;
@@ -141,7 +141,7 @@ export function laterMemory(one: StoreMemory | undefined, other: StoreMemory | u
   return { ...later, ...((one.set_back || other.set_back) && { set_back: true as const }) };
 }
 
-/** The log line of a program that does not trust its store. */
+/** Returns the log line of a program that does not trust its store. */
 export function refusalText(refusal: StoreRefusal): string {
   return `the store is not trusted: ${sentenceOf(refusal)}. Nothing is stopped or removed. ${nextStep(refusal.code, {}, refusal.details)}`;
 }

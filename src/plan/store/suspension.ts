@@ -10,7 +10,7 @@ import type { SharePart } from './node-share.ts';
 /** The type of the condition. */
 export const suspended = 'suspended';
 
-/** The condition of a node that may not write to the store; undefined for other nodes. */
+/** Returns the condition that suspends a node's writes to the store; undefined if it is not suspended. */
 export function suspensionOf(node: Pick<Node, 'conditions'> | undefined): Condition | undefined {
   return node?.conditions?.find(({ type }) => type === suspended);
 }

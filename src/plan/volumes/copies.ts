@@ -1,4 +1,4 @@
-// Which copies of volumes a node must have: records them, and passes them to assignments and orders (ADR 28). Pure.
+// Records which copies of volumes a node must have, and passes them to assignments and orders (ADR 28). Pure.
 // Guarantees: no report replaces or removes a recorded identity, or records one for another node. Only a move, a restore or an operator does.
 import { isMachineFile } from '#model/volumes/mounts.ts';
 import type { Assignment, ServiceInstance, Volume } from '#model/core/generated.ts';

@@ -46,7 +46,7 @@ const serverCommand =
 
 export const commandOf = ({ args = [], command = [] }: Run): string => [...command, ...args].join(' ');
 
-/** The image of a database also runs its clients, and Redis without a volume is a cache. */
+/** Checks whether a run spec starts a database server. Its image also runs its clients, and Redis without a volume is a cache. */
 export function runsDatabase(run: Run): boolean {
   const server = parseServerImage(run.image ?? '');
   const kind = kindOfImage(run) ?? (server && serverImages[server.name]);
@@ -56,7 +56,7 @@ export function runsDatabase(run: Run): boolean {
 /** Where the images of database servers keep their data, whatever their names are. */
 const dataDirectory = /^\/(var\/lib\/(postgresql|mysql)|data\/db|bitnami\/(postgresql|mysql|mariadb|mongodb))(\/|$)/;
 
-/** Whether the record of a service shows that it is a database server. */
+/** Checks whether the record of a service shows that it is a database server. */
 export function holdsDatabase({ backup, kind, run }: Service): boolean {
   if (!run || kind === 'job') return false;
   return runsDatabase(run) || !!backup?.dump?.length || dataVolumes(run).some(({ target }) => dataDirectory.test(target));

@@ -3,7 +3,7 @@
 /** A disk seldom has exactly 0 bytes left: the write that filled it fails, and its file is removed. */
 const leastFreeBytes = 64 * 1024 * 1024;
 
-/** As the kernel reports a file system. Without the space that only root can use. */
+/** Checks whether a file system is full, from the kernel's figures. The space that only root can use does not count as free. */
 export function isFull({
   bavail,
   blocks,

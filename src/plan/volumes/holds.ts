@@ -36,7 +36,7 @@ interface User {
   job?: unknown;
 }
 
-/** All holds of a cluster. */
+/** Returns all holds of a cluster: those of moves, restores, backups and a new machine. */
 export function holdsOf(tables: ClusterTables): Hold[] {
   const moves = [...tables.moves.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
   const backups = [...tables.backups.values()].flatMap((row) => [...row.values()].filter(({ record }) => record.running?.held_at));
@@ -65,7 +65,7 @@ function holdsOfNewMachine({ meta, volumes }: ClusterTables): Hold[] {
   ];
 }
 
-/** For the last pass of a backup with `stop`. */
+/** Returns the hold that stops a slot for the last pass of a backup with `stop`. */
 export function holdOfBackup({ node_id: node, service, slot, sources }: Backup): Hold {
   return { slots: [{ service, slot: Number(slot) }], node, volumes: sources, reason: explain('held_for_backup', { service }) };
 }
@@ -75,7 +75,7 @@ function holdOfMove({ from, phase, slots = [], to, volumes = [] }: Move): Hold |
   return { slots, node: from, volumes, reason: explain('held_for_move', { to }) };
 }
 
-/** Without a node that has its data, a slot would start with empty volumes, so it is held from the beginning. */
+/** Returns the hold of a restore. A slot whose data is on no node would start with empty volumes, so it is held from the beginning. */
 function holdOfRestore({ nodes }: ClusterTables, move: Move, { as, held_revision: held, holds, revision }: Restore): Hold | undefined {
   const { from, phase = 'pending', service, slots = [], to, volumes = [] } = move;
   const isHomeless = as === undefined && !nodes.has(from ?? '') && (phase === 'pending' || phase === 'copying');
@@ -85,14 +85,14 @@ function holdOfRestore({ nodes }: ClusterTables, move: Move, { as, held_revision
   return { slots, node: isSwitched ? to : from, volumes, reason: explain('held_for_restore', { to, ...awaited }) };
 }
 
-/** Whether two volumes have files in common. */
+/** Checks whether two volumes have files in common. */
 export function overlaps(one: string, other: string): boolean {
   if (!one.startsWith('/') || !other.startsWith('/')) return one === other;
   const [a, b] = [`${normalizePath(one)}/`, `${normalizePath(other)}/`];
   return a.startsWith(b) || b.startsWith(a);
 }
 
-/** Whether a directory is below another one. */
+/** Checks whether a directory is below another one. */
 export function isInside(inner: string, outer: string): boolean {
   return overlaps(inner, outer) && normalizePath(inner).length > normalizePath(outer).length;
 }
@@ -102,7 +102,7 @@ function isAmong({ node, slots, volumes }: DataUsers, { job, node_id: nodeId, ru
   return nodeId === node && shareableVolumes(runOfSlot(run, slot)).some((source) => volumes.some((other) => overlaps(source, other)));
 }
 
-/** The hold that keeps an instance from running. */
+/** Returns the hold that keeps an instance from running, if any. */
 export function holdOn({ holds }: { holds: readonly Hold[] }, user: User): Hold | undefined {
   const mounts = ({ node, path }: Hold): boolean => user.node_id === node && !!user.run?.volumes?.some(({ source }) => source === path);
   return holds.find((hold) => (!hold.isForTasks || user.job) && (isAmong(hold, user) || mounts(hold)));
@@ -113,7 +113,7 @@ export function hasHeldInstance(context: { holds: readonly Hold[]; snapshot: Clu
   return [...(context.snapshot.tables.assignments.get(service)?.values() ?? [])].some(({ record }) => holdOn(context, record));
 }
 
-/** The instances that may still use the data, sorted. One with an invalid record counts. */
+/** Returns the ids of the instances that may still use the data, sorted. One with an invalid record counts. */
 export function runningUsers({ assignments, instances, invalid }: ClusterTables, users: DataUsers): string[] {
   const assigned = [...assignments.values()].flatMap((row) => [...row.values()].filter(({ record }) => isAmong(users, record)));
   const ofSlots = users.slots.flatMap(({ service }) => [...(instances.get(service)?.values() ?? [])]);

@@ -7,12 +7,12 @@ import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import type { MarkViews } from '#plan/core/node/snapshot.ts';
 import { mountsOf, usesCopy } from './mounts.ts';
 
-/** Names the file of a mark, so that the mark holds even if its content is lost. */
+/** Returns the file name of a volume's mark. It follows from the volume, so that the mark holds even if the file's content is lost. */
 export function markName(source: string): string {
   return sha256Hex(source.startsWith('/') ? normalizePath(source) : source);
 }
 
-/** Why an app may not start; undefined if none of its volumes has a mark. */
+/** Returns why an app may not start; undefined if none of its volumes has a mark. */
 export function whyMarked({ marks }: { marks?: MarkViews }, assignment: Assignment): Reason | undefined {
   for (const [name, { source, state }] of marks ?? []) {
     const volume = source ?? mountsOf(assignment).find((one) => markName(one) === name);
@@ -21,7 +21,7 @@ export function whyMarked({ marks }: { marks?: MarkViews }, assignment: Assignme
   return undefined;
 }
 
-/** For the report of the node. Placement only avoids these copies, so a part of them is better than none. */
+/** Returns the marked volumes for the node's report. Placement only avoids these copies, so a part of them is better than none. */
 export function reportedMarks({ marks }: { marks?: MarkViews }): Pick<NodeReport, 'marked_volumes'> {
   const sources = [...(marks?.values() ?? [])].flatMap(({ source }) => source ?? []);
   return sources.length > 0 ? { marked_volumes: sources.sort().slice(0, 256) } : {};

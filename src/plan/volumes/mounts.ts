@@ -1,4 +1,4 @@
-// Which copies of volumes an app mounts on its node.
+// Finds which copies of volumes an app mounts on its node.
 import { mountedVolumes, runOfSlot } from '#model/volumes/mounts.ts';
 import { isImageVolume } from '#model/volumes/slot-volumes.ts';
 import type { Assignment } from '#model/core/generated.ts';
@@ -10,7 +10,7 @@ export function mountsOf({ run, slot }: Mounting): string[] {
   return mountedVolumes(runOfSlot(run, slot));
 }
 
-/** Whether an app mounts a copy, or a path below it. */
+/** Checks whether an app mounts a copy, or a path below it. */
 export function usesCopy(assignment: Mounting, source: string): boolean {
   if (!source.startsWith('/')) return isImageVolume(source, assignment) || mountsOf(assignment).includes(source);
   return mountsOf(assignment).some((one) => one.startsWith('/') && isWithin(normalizePath(one), normalizePath(source)));

@@ -19,12 +19,12 @@ export function hasEnded({ phase }: Move): boolean {
   return phase === 'done' || phase === 'failed' || phase === 'cancelled';
 }
 
-/** Whether it can still fail or be cancelled. */
+/** Checks whether a move can still fail or be cancelled. */
 export function isBeforeSwitch(move: Move): boolean {
   return !hasEnded(move) && move.phase !== 'starting';
 }
 
-/** Returns whether it copies nothing, and makes the marked copy on its target current. */
+/** Checks whether a move copies nothing, and makes the marked copy on its target current. */
 export function usesOldCopy({ trigger }: Move): boolean {
   return trigger === 'revert' || trigger === 'choose';
 }
@@ -33,23 +33,23 @@ export function concerns(move: Move, slot: SlotId): boolean {
   return [move, ...(move.slots ?? [])].some((one) => one.service === slot.service && one.slot === slot.slot);
 }
 
-/** `seed`: makes its id unique. */
+/** Returns the record of a new move. `seed` makes its id unique. */
 export function newMove(request: Omit<Move, 'created_at' | 'move_id'>, seed: string, nowMs: number): Move {
   const id = `${request.service.slice(0, 40).replace(/-+$/, '')}-${sha256Hex(`${seed}/${slotName(request)}`).slice(0, 8)}`;
   return { ...request, move_id: id, created_at: timestamp(nowMs) };
 }
 
-/** The oldest first. */
+/** Returns all moves, the oldest first. */
 export function movesOf({ moves }: Pick<ClusterTables, 'moves'>): Entry<Move>[] {
   return [...moves.values()].sort((a, b) => a.createRevision - b.createRevision || (a.key < b.key ? -1 : 1));
 }
 
-/** The move that is under way for a slot. */
+/** Returns the move of a slot that is in progress, if any. */
 export function moveOf(tables: Pick<ClusterTables, 'moves'>, slot: SlotId): Move | undefined {
   return movesOf(tables).find(({ record }) => !hasEnded(record) && concerns(record, slot))?.record;
 }
 
-/** The failed moves that no later one has followed, and that no operator has cancelled since. */
+/** Returns the failed moves that no later one has followed, and that no operator has cancelled since. */
 export function failedMoves(moves: readonly Move[]): Move[] {
   const isLast = (move: Move): boolean => !moves.some((other) => other.created_at > move.created_at && concerns(other, move));
   return moves.filter((move) => move.phase === 'failed' && move.desired !== 'cancelled' && isLast(move));
@@ -59,12 +59,12 @@ export function ownerOf({ move_id: id, service }: Move): string {
   return `move/${service}/${id}`;
 }
 
-/** A restore has an order for each of its parts. */
+/** Returns the id of the order for a part of a move. A restore has an order for each of its parts. */
 export function orderIdOf({ move_id: id }: Move, part: number): string {
   return part === 0 ? id : `${id}-${part}`;
 }
 
-/** Its orders, that of the source first. */
+/** Returns the orders of a move, that of the source node first. */
 export function ordersOf({ orders }: Tables, move: Move): Entry<VolumeOrder>[] {
   const ids = move.restore?.parts.map((_, at) => orderIdOf(move, at)) ?? [move.move_id];
   const found = [...new Set([move.from ?? move.to, move.to])].flatMap((node) => ids.flatMap((id) => orders.get(node)?.get(id) ?? []));
@@ -107,13 +107,13 @@ function figuresOf(tables: Tables, move: Move): Partial<MoveView> {
   };
 }
 
-/** Why an agent has failed, waits or retries. */
+/** Returns why the agent has failed at an order, waits or retries; undefined without a problem. */
 export function problemOf(order: VolumeOrder): string | undefined {
   const { problem, state } = statusOfStep(order) ?? {};
   return state === 'failed' || (state === 'running' && problem) ? `node ${order.node_id}: ${problem ?? 'its order failed'}` : undefined;
 }
 
-/** The state of a move as a reason. */
+/** Explains the state of a move as a reason. */
 export function explainMove(tables: Tables, move: Move): Explained {
   const view = { ...move, ...figuresOf(tables, move) };
   const { bytes, bytes_per_s, copied_bytes, expected_stop_s, from, pass, phase = 'pending', problem, stop_s, to } = view;

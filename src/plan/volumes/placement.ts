@@ -1,5 +1,5 @@
 // Volumes: a slot whose instance has writable local volumes returns to the node with the data, or waits for that node. A slot without data
-// starts where the services are with which it shares a volume (shared-volumes.ts).
+// starts where the services are with which it shares a volume (shared.ts).
 // Guarantees: the transaction that creates the first instance with data also writes the volume record; for volumes of an
 // image, the one that copies the report of their data. The record outlives instances and services. If the operator releases the slot, or
 // deletes the node before an app has run there, the slot starts on another node without the data.
@@ -23,21 +23,21 @@ import type { SharedVolumes } from './shared.ts';
 /** What the decisions about volumes need of a plan. */
 export interface VolumeContext extends CoreContext {
   sharedVolumes(): SharedVolumes;
-  /** The other services that `run.join` connects with this one. */
+  /** Returns the other services that `run.join` connects with this one. */
   joinedWith(service: string): readonly Service[];
 }
 
-/** Whether an instance may write data that stays on its node. */
+/** Checks whether an instance may write data that stays on its node. */
 export function mayWrite(run: Subject['run']): boolean {
   return dataVolumes(run).length > 0 || run?.image_volumes !== undefined;
 }
 
-/** Whether an instance is known to have volumes to which it can write. */
+/** Checks whether an instance is known to have volumes to which it can write. */
 export function hasWritableVolumes({ has_image_volumes: hasImageVolumes }: ServiceInstance, run: Subject['run']): boolean {
   return (hasImageVolumes === true && run?.image_volumes !== undefined) || dataVolumes(run).length > 0;
 }
 
-/** Whether data binds an instance to its node. A broken record counts as data. */
+/** Checks whether data binds an instance to its node. A broken record counts as data. */
 export function isTied({ clusterId, invalid, volumes }: ClusterTables, assignment: Assignment | undefined): boolean {
   if (!assignment || assignment.job) return false;
   const { node_id: node, run, service, slot } = assignment;
@@ -46,7 +46,7 @@ export function isTied({ clusterId, invalid, volumes }: ClusterTables, assignmen
   return volumes.get(service)?.get(String(slot))?.record.node_id === node;
 }
 
-/** Whether an instance that only reads finds data of its slot in a volume: an earlier revision wrote it. `previous`: may use it elsewhere. */
+/** Checks whether a read-only instance mounts data that an earlier revision of its slot wrote. `previous` may use the volume elsewhere. */
 function readsOwnData(volumes: ClusterTables['volumes'], { run, service, slot }: Subject, previous: Previous | undefined): boolean {
   const record = volumes.get(service)?.get(String(slot))?.record;
   if (!record) return false;
@@ -55,8 +55,8 @@ function readsOwnData(volumes: ClusterTables['volumes'], { run, service, slot }:
 }
 
 /**
- * The volumes whose data binds an instance to its node, as `service/slot`, its own first: also those that other services share with it, and
- * those of the instances there that it joins, or that join it.
+ * Returns the volumes whose data binds an instance to its node, as `service/slot`, its own first: also those that other services share with
+ * it, and those of the instances there that it joins, or that join it.
  */
 export function tiesOf(context: VolumeContext, assignment: Assignment | undefined): string[] {
   if (!assignment) return [];
@@ -78,7 +78,7 @@ function ownTiesOf(context: VolumeContext, assignment: Assignment): string[] {
   return [...(isOwn ? [`${service}/${slot}`] : []), ...context.sharedVolumes().dataAt({ service, slot, run }, node)];
 }
 
-/** Where the next instance of a slot must run because of its volumes. `previous`: as for `SharedVolumes.homeOf`. */
+/** Returns where the next instance of a slot must run because of its volumes. `previous`: as for `SharedVolumes.homeOf`. */
 export function dataHomeOf(context: VolumeContext, subject: Subject, previous?: Previous): SharedHome | undefined {
   const { run, service, slot } = subject;
   if (mayWrite(run) || readsOwnData(context.snapshot.tables.volumes, subject, previous)) {
@@ -99,7 +99,7 @@ function volumesOf(run: Subject['run']): string[] {
   return [run?.image_volumes ?? '', ...shareableVolumes(run)];
 }
 
-/** Whether a new volume of an instance has its data on another node than the other volumes. */
+/** Returns the conflict if a new volume of an instance has its data on another node than the other volumes. */
 function missingAt(context: VolumeContext, subject: Subject, node: string, previous: Previous | undefined): SharedHome | undefined {
   const { service, slot } = subject;
   const { sources = [] } = context.snapshot.tables.volumes.get(service)?.get(String(slot))?.record ?? {};
@@ -108,12 +108,12 @@ function missingAt(context: VolumeContext, subject: Subject, node: string, previ
   return context.sharedVolumes().missingAt(subject, node, [...sources, ...written]);
 }
 
-/** The same for an instance that keeps no data of its own. */
+/** Returns where an instance without data of its own must run because it shares volumes. */
 export function sharedHomeOf(context: VolumeContext, subject: Subject, previous?: Previous): SharedHome | undefined {
   return subject.run?.volumes?.length ? context.sharedVolumes().homeOf(subject, previous) : undefined;
 }
 
-/** Why no node can be chosen for the data; undefined if one can. */
+/** Returns why no node can be chosen for the data; undefined if one can. */
 export function whyNoNodeForData(home: SharedHome | { node: string } | undefined): Explained | undefined {
   if (home && 'apart' in home) return explain('data_apart', { volumes: home.apart });
   if (home && 'unrecorded' in home) return home.unrecorded;
@@ -123,7 +123,7 @@ export function whyNoNodeForData(home: SharedHome | { node: string } | undefined
   return explain('invalid_record', { key: home.unreadable, problem });
 }
 
-/** The node with the data of a slot; undefined if there is none, or if the node was deleted before an app ran there. */
+/** Returns the node with the data of a slot; undefined if there is none, or if the node was deleted before an app ran there. */
 function homeOf(context: VolumeContext, service: string, slot: number): string | undefined {
   const { tables } = context.snapshot;
   const record = tables.volumes.get(service)?.get(String(slot))?.record;
@@ -131,26 +131,26 @@ function homeOf(context: VolumeContext, service: string, slot: number): string |
   return node === undefined || (isDeleted(context, node) && !outlivesNode(tables, record)) ? undefined : node;
 }
 
-/** The node of an instance with data whose record is missing or broken. */
+/** Returns the node of an instance with data whose record is missing or broken. */
 function unrecordedHome(tables: ClusterTables, service: string, slot: number): string | undefined {
   const assignments = [...(tables.assignments.get(service)?.values() ?? [])].map(({ record }) => record);
   const tied = assignments.filter((record) => record.slot === slot && isTied(tables, record));
   return tied.sort((a, b) => (a.instance_id < b.instance_id ? -1 : 1))[0]?.node_id;
 }
 
-/** The data on a node, as `service/slot`. */
+/** Returns the slots that have data on a node, as `service/slot`. */
 export function dataOn({ volumes }: Pick<ClusterTables, 'volumes'>, nodeId: string): string[] {
   const found = [...volumes.values()].flatMap((row) => [...row.values()].filter(({ record }) => record.node_id === nodeId));
   return found.map(({ record }) => `${record.service}/${record.slot}`).sort();
 }
 
-/** Whether a node was deleted and its agent has stopped. */
+/** Checks whether a node was deleted and its agent has stopped. */
 function isDeleted({ nodes }: VolumeContext, id: string): boolean {
   const { entry, health } = nodes.get(id);
   return !entry && health === 'failed';
 }
 
-/** The write that records which node has the data of a new assignment. It belongs in the assignment's transaction. */
+/** Returns the write that records which node has the data of a new assignment. It belongs in the assignment's transaction. */
 export function volumeWrites(context: VolumeContext, assignment: Assignment): RecordWrite[] {
   const { node_id: node, run, service, slot } = assignment;
   if (slot === undefined || dataVolumes(run).length === 0) return [];

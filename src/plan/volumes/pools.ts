@@ -11,7 +11,7 @@ export const defaultPool = 'default';
 export type Disks = NonNullable<Volume['disks']>;
 export type Pool = NonNullable<Node['pools']>[number];
 
-/** What the volumes of a slot state about their disks. */
+/** Returns the pool and the size that each volume of a slot requests. */
 export function disksOf(run: Pick<Run, 'volumes'> | undefined, slot?: number): Disks {
   const stated = (runOfSlot(run, slot)?.volumes ?? []).filter(({ pool, size_bytes: size }) => pool !== undefined || size !== undefined);
   return Object.fromEntries(
@@ -19,7 +19,7 @@ export function disksOf(run: Pick<Run, 'volumes'> | undefined, slot?: number): D
   );
 }
 
-/** The disks of a record after an assignment has started on its node: sizes follow the service, pools do not. */
+/** Returns the disks for a volume record after an assignment has started on its node: sizes follow the service, pools do not. */
 export function recordedDisks(existing: Volume | undefined, { run, slot }: Assignment, sources: readonly string[]): Disks | undefined {
   const stated = new Map(Object.entries(disksOf(run, slot)));
   const mounted = new Set(runOfSlot(run, slot)?.volumes?.map(({ source }) => source));
@@ -30,7 +30,7 @@ export function recordedDisks(existing: Volume | undefined, { run, slot }: Assig
   }));
 }
 
-/** The disks for the volumes of a record on another node: what its service asks for now, or else what they had. */
+/** Returns the disks for a record's volumes on another node: those that its service requests now, or else those that they had. */
 export function desiredDisks({ services }: Pick<ClusterTables, 'services'>, record: Volume): Disks | undefined {
   const mounted = runOfSlot(services.get(record.service)?.record.run, Number(record.slot))?.volumes ?? [];
   const before = new Map(Object.entries(record.disks ?? {}));
@@ -74,12 +74,12 @@ export class DiskClaims {
     }
   }
 
-  /** Whether a record names the volume on this node. */
+  /** Checks whether a record names the volume on this node. */
   isRecorded(nodeId: string, source: string): boolean {
     return this.#on(nodeId).has(source) && !this.#added.has(`${nodeId} ${source}`);
   }
 
-  /** Undefined if the node has room for those of the volumes that it does not have yet. */
+  /** Returns the pool that is missing or too full for the volumes that a node does not have yet; undefined if it has room. */
   lackOn({ node_id: id, pools = [], volumes = [] }: Node, disks: Disks): PoolLack | undefined {
     const added = Object.entries(disks).flatMap(([source, disk]) => (this.#on(id).has(source) || volumes.includes(source) ? [] : disk));
     for (const pool of new Set(added.map((disk) => disk.pool ?? defaultPool))) {
@@ -120,7 +120,7 @@ const leastFreeBytes = 64 * 1024 ** 2;
 /** Each change of free space would be a write of the node's report and of its record. */
 const noticedShare = 0.05;
 
-/** The pools to report: those of the last report, unless one has changed noticeably. */
+/** Returns the pools to report: each as in the last report, unless it has changed noticeably. */
 export function steadyPools(reported: readonly Pool[], measured: readonly Pool[]): Pool[] {
   return measured.map((now) => {
     const before = reported.find(({ name }) => name === now.name);

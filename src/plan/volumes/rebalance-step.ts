@@ -8,7 +8,7 @@ export function isOpen({ state }: RebalanceStep): boolean {
   return state === undefined || state === 'waiting' || state === 'moving';
 }
 
-/** As `SERVICE/SLOT`. */
+/** Returns the slots that a step moves, as `SERVICE/SLOT`. */
 export function slotsOf({ data_of: slots, service, slot }: RebalanceStep): string[] {
   return slots ?? [`${service}/${slot}`];
 }
@@ -17,12 +17,12 @@ export function servicesOf(step: RebalanceStep): string[] {
   return slotsOf(step).map((name) => name.replace(/\/.*/, ''));
 }
 
-/** An open step as a reason. */
+/** Explains an open step as a reason. */
 export function explainStep(step: RebalanceStep): Explained {
   return explain('rebalancing', { slots: slotsOf(step), from: step.from, to: step.to, problem: step.problem });
 }
 
-/** A step that is open, was skipped or has failed, in words. */
+/** Describes a step that is open, was skipped or has failed. */
 export function describeStep(step: RebalanceStep): string {
   if (isOpen(step)) return explainStep(step).message;
   return `the rebalance did not move ${slotsOf(step).join(', ')} to ${step.to}: ${step.problem}`;

@@ -19,7 +19,7 @@ export interface NodeVolume {
 
 const longestSource = 1024;
 
-/** An agent may have sent anything. */
+/** Validates a volume in an agent's response, which may contain anything; undefined if it is invalid. */
 export function parseNodeVolume({
   is_own,
   mark,
@@ -45,7 +45,7 @@ const freshMs = 600_000;
 /** The disk is busy with measurements for at most a fiftieth of the time. */
 const pauseFactor = 50;
 
-/** Whether the size of a directory is measured again when a person asks. */
+/** Checks whether a directory's size is old enough to be measured again on request. */
 export function isOutdated({ atMs, tookMs }: { atMs: number; tookMs: number }, nowMs: number): boolean {
   return nowMs - atMs > Math.max(freshMs, pauseFactor * tookMs);
 }

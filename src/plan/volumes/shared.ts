@@ -68,7 +68,7 @@ export class SharedVolumes {
   readonly #joined: ReadonlyMap<string, readonly Service[]>;
   readonly #volumes = new Map<string, SharedVolume>();
 
-  /** `joined`: as `joinGroupsOf` returns it. */
+  /** Indexes the consumers and the data of all volumes. `joined`: the result of `joinGroupsOf`. */
   constructor(tables: ClusterTables, nodes: NodeViews, joined: ReadonlyMap<string, readonly Service[]>) {
     this.#joined = joined;
     this.#tables = tables;
@@ -99,7 +99,7 @@ export class SharedVolumes {
       if (other.run?.join && !this.#tables.assignments.get(other.name)?.size) this.#addMounts(other.run, { ...place, service: other.name });
   }
 
-  /** Where an instance without data of its own must run. `previous`: it keeps using the same volumes on that node. */
+  /** Returns where an instance without data of its own must run. `previous`: it keeps using the same volumes on that node. */
   homeOf(subject: Subject, previous?: Previous): SharedHome | undefined {
     const kept = this.#keptBy(subject, previous);
     const shared = this.#sharedBy(subject);
@@ -118,7 +118,7 @@ export class SharedVolumes {
     return this.#beside(shared, subject) ?? this.#near(shared, subject) ?? this.#again(subject);
   }
 
-  /** Data of other services that an instance would miss on the node of its own data. `written`: volumes that it has written there. */
+  /** Returns the conflict if an instance would miss data of other services on the node of its own data. `written`: its volumes there. */
   missingAt(subject: Subject, node: string, written: readonly string[]): SharedHome | undefined {
     const own = new Set(written.map((source) => this.#of(source)));
     const others = this.#sharedBy(subject).filter((volume) => !own.has(volume));
@@ -126,7 +126,7 @@ export class SharedVolumes {
     return missing.length > 0 ? apartAt([{ service: subject.service, slot: subject.slot, node }, ...missing]) : undefined;
   }
 
-  /** The data of other services that an instance uses on its node, as `service/slot`. */
+  /** Returns the slots of other services whose data an instance uses on its node, as `service/slot`. */
   dataAt(subject: Subject, node: string): string[] {
     const places = this.#sharedBy(subject).flatMap((volume) => volume.dataFor(subject));
     const names = places.filter((place) => place.node === node && place.since !== undefined).map(nameOf);
@@ -143,7 +143,7 @@ export class SharedVolumes {
     return volume;
   }
 
-  /** The volumes that an instance may use where the previous one has: those that it has written, or whose data is not elsewhere. */
+  /** Returns the volumes that an instance may keep using on its predecessor's node: those written there, or whose data is not elsewhere. */
   #keptBy(subject: Subject, previous: Previous | undefined): Set<SharedVolume> {
     if (!previous) return new Set();
     const isKept = (volume: SharedVolume): boolean =>
@@ -152,7 +152,7 @@ export class SharedVolumes {
     return new Set(used.filter(isKept));
   }
 
-  /** Data on another node that an instance would miss on this one. A reader may use the data of any slot. */
+  /** Returns the data on another node that an instance would miss on this one. A reader may use the data of any slot. */
   #missedBy(subject: Subject, volume: SharedVolume, node: string): Place | undefined {
     const places = volume.dataFor(subject);
     const usable = this.#writes(subject.run, volume) ? places : volume.data;
@@ -168,7 +168,7 @@ export class SharedVolumes {
     return [...volumes].filter((volume) => volume.isSharedWith(service));
   }
 
-  /** Whether the node was deleted, and the data on its disk is lost. */
+  /** Checks whether the node was deleted, and the data on its disk is lost. */
   #isLost(id: string): boolean {
     const { entry, health } = this.#nodes.get(id);
     return !entry && health === 'failed';
@@ -186,7 +186,7 @@ export class SharedVolumes {
     if (isPlaceable(this.#nodes.get(place.node))) for (const source of shareableVolumes(run)) this.#of(source).mounts.push(place);
   }
 
-  /** An invalid record that may name the node with the data. `kept`: volumes whose place is known. */
+  /** Returns the key of an invalid record that may name the node with the data. `kept`: volumes whose place is known. */
   #unreadable(subject: Subject, kept: ReadonlySet<SharedVolume>): string | undefined {
     const { clusterId, invalid } = this.#tables;
     if (invalid.size === 0) return undefined;
@@ -199,12 +199,12 @@ export class SharedVolumes {
     return keys.find((key) => invalid.has(key)) ?? naming?.key;
   }
 
-  /** Beside a service that only reads, or where a job has run. */
+  /** Returns the node where another service mounts the volumes without data: one that only reads, or a job that has run. */
   #beside(shared: readonly SharedVolume[], subject: Subject): ReturnType<typeof homeAt> {
     return homeAt(shared.flatMap((volume) => volume.mountsFor(subject)).find(({ service }) => service !== subject.service));
   }
 
-  /** Where an earlier run of a job has written to the same volumes. */
+  /** Returns the node where an earlier run of a job has written to the same volumes. */
   #again(subject: Subject): SharedHome | undefined {
     const written = shareableVolumes(subject.run)
       .map((source) => this.#of(source))
@@ -213,7 +213,7 @@ export class SharedVolumes {
     return home && { ...home, isOptional: true };
   }
 
-  /** Near services with which it shares no volume, but which share with the same others: those may start later. */
+  /** Returns the node of a service that shares no volume with this one, but shares with the same others: those may start later. */
   #near(shared: readonly SharedVolume[], subject: Subject): SharedHome | undefined {
     const reached = new Set(shared);
     for (const volume of reached)
@@ -235,18 +235,18 @@ class SharedVolume {
   /** For each service: how many slots the others have at least that write. */
   readonly #leastWriters = new Map<string, number>();
 
-  /** Whether it is written at all, and has another user than this service. */
+  /** Checks whether the volume is written at all, and has another consumer than this service. */
   isSharedWith(service: string): boolean {
     const isWritten = this.data.length > 0 || [...this.users.values()].some(({ writes }) => writes);
     return isWritten && (this.users.size > Number(this.users.has(service)) || this.data.some((place) => place.service !== service));
   }
 
-  /** The oldest data first. */
+  /** Returns the places of the data that a slot shares, the oldest first. */
   dataFor(subject: Pick<Place, 'service' | 'slot'>): Place[] {
     return this.#sharing(this.data, subject).sort((a, b) => compare(a.since ?? '~', b.since ?? '~') || compare(nameOf(a), nameOf(b)));
   }
 
-  /** The data on a node where an instance already uses the volume. */
+  /** Returns the places of the data on a node where an instance already uses the volume. */
   dataAt(subject: Pick<Place, 'service' | 'slot'>, node: string): Place[] {
     const found = this.dataFor(subject).filter((place) => place.node === node);
     return found.length > 0 ? found : [{ service: subject.service, slot: subject.slot, node, isUnrecorded: true }];
@@ -256,7 +256,7 @@ class SharedVolume {
     return this.#sharing(this.mounts, subject);
   }
 
-  /** Service and slot of all records that may name the node with the data. */
+  /** Returns the service and slot of all records that may name the node with the data. */
   recordsFor(subject: Pick<Place, 'service' | 'slot'>): [string, string][] {
     return [...this.users.keys()].map((name) => [name, String(this.#sharedSlot(subject, subject.service))]);
   }
@@ -266,7 +266,7 @@ class SharedVolume {
     return places.filter((place) => this.#sharedSlot(place, subject.service) === slot);
   }
 
-  /** `asker`: the service that looks for data. */
+  /** Returns the slot whose data this slot shares: the same number, or 0. `asker`: the service that looks for data. */
   #sharedSlot({ service, slot }: Pick<Place, 'service' | 'slot'>, asker: string): number {
     this.#apart ??= this.#apartNow();
     let least = this.#leastWriters.get(asker);

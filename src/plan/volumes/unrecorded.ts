@@ -15,7 +15,7 @@ const mostCharacters = 12_000;
 const mostShown = 4;
 const volumeName = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$/;
 
-/** The names, sorted; undefined if they are too many for a report. A part of them would claim that the others are absent. */
+/** Returns the names for a report, sorted; undefined if they are too many, as a part would claim that the others are absent. */
 export function reportableVolumes(names: readonly string[]): string[] | undefined {
   const valid = [...new Set(names)].filter((name) => volumeName.test(name)).sort();
   return valid.length > mostNames || valid.join('').length > mostCharacters ? undefined : valid;
@@ -26,12 +26,12 @@ interface Mounting {
   slot?: number;
 }
 
-/** The cluster's named volumes that an instance mounts, without those of its image. */
+/** Returns the cluster's named volumes that an instance mounts, without those of its image. */
 export function namedVolumesOf({ run, slot }: Mounting): string[] {
   return (runOfSlot(run, slot)?.volumes ?? []).flatMap(({ external, source }) => (external || source.startsWith('/') ? [] : source));
 }
 
-/** The record with the volumes of its report. A volume that the record had is known, also if an operator has released it since. */
+/** Returns the node with the volumes of its report. A volume that the record had is known, even if an operator has released it since. */
 export function withVolumes(tables: ClusterTables, record: Node, report: Pick<NodeReport, 'volumes' | 'volumes_epoch'>): Node {
   const { unrecorded_volumes: before = [], volumes: known = [], ...rest } = record;
   const volumes = reportableVolumes(report.volumes ?? known);
@@ -52,12 +52,12 @@ export function withVolumes(tables: ClusterTables, record: Node, report: Pick<No
   };
 }
 
-/** The volumes in which an instance expects data of its node. A sent directory that it only reads is the same on each node. */
+/** Returns the volumes in which an instance expects data of its node. A sent directory that it only reads is the same on each node. */
 export function volumesWithData(run: Pick<Run, 'volumes'> | undefined): NonNullable<Run['volumes']> {
   return (run?.volumes ?? []).filter(({ content, local, read_only: isReadOnly }) => local !== false && !(isReadOnly && content));
 }
 
-/** Why a slot without data of its own waits; undefined if no node has data for it. `isShared`: a record names a node for it. */
+/** Returns why a slot without data of its own waits; undefined if no node has data for it. `isShared`: a record names a node for it. */
 export function whyDataMayExist(tables: ClusterTables, subject: Subject, isShared: boolean): Explained | undefined {
   const { run, service, slot } = subject;
   const named = namedVolumesOf({ run: { volumes: volumesWithData(run) }, slot });
@@ -93,7 +93,7 @@ function withoutRecorded(tables: ClusterTables, nodeId: string, names: readonly 
   return names.filter((name) => !recorded.includes(name));
 }
 
-/** Agents on one machine share its volumes. */
+/** Returns the records of all nodes on this node's machine, as their agents share its volumes. */
 function recordsOn<R extends { node_id: string }>(
   tables: ClusterTables,
   table: ReadonlyMap<string, ReadonlyMap<string, { record: R }>>,

@@ -9,7 +9,7 @@ import type { CheckFailure, UnitCheck } from '#plan/core/unit.ts';
 import { firstProbeState, runKey } from './health.ts';
 import { lastOutputLine } from './last-output.ts';
 
-/** The check that Docker runs in a new container; undefined if the agent probes the app from outside. */
+/** Returns the check that Docker runs in a new container; undefined if the agent probes the app from outside. */
 export function checkOf({ health, protocol = 'tcp' }: Pick<Assignment, 'health' | 'protocol'>): UnitCheck | undefined {
   const { type, command, interval_s, timeout_s, unhealthy_after, start_period_s } = healthOf({ health, protocol });
   if (type !== 'command' && type !== 'image') return undefined;
@@ -17,7 +17,7 @@ export function checkOf({ health, protocol = 'tcp' }: Pick<Assignment, 'health' 
   return { ...(command && { command }), ...times, retries: unhealthy_after };
 }
 
-/** The health of an app after this observation. `probed`: the result of the agent's own probes, if there are any. */
+/** Returns the health of an app after this observation. `probed`: the result of the agent's own probes, if there are any. */
 export function probeStateOf(
   { assignment, unit: observed, memory }: Pick<LocalInstance, 'assignment' | 'unit' | 'memory'>,
   probed: ProbeState | undefined,
@@ -46,7 +46,7 @@ export function probeStateOf(
   };
 }
 
-/** Why a health check by command failed, in words. */
+/** Describes why a health check by command failed. */
 export function checkProblem({ exitCode, output }: CheckFailure): string {
   const what = exitCode === undefined ? 'the health check failed' : `the health check exited with code ${exitCode}`;
   return `${what}: ${lastOutputLine(output) || 'it printed nothing'}`;

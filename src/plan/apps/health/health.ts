@@ -8,7 +8,7 @@ import type { Unit } from '#plan/core/unit.ts';
 import { afterFailure, crashBackoff } from '#plan/core/backoff.ts';
 import type { InstanceMemory, ProbeState } from '#plan/core/node/snapshot.ts';
 
-/** State before the first probe of a unit that has run for `ageMs`. */
+/** Returns the state before the first probe of a unit that has run for `ageMs`. */
 export function firstProbeState(unit: string, ready: boolean, nowMs: number, ageMs = 0): ProbeState {
   return { unit, ready, passes: 0, failures: 0, probes: 0, sinceMs: nowMs, upSinceMs: nowMs - ageMs };
 }
@@ -18,7 +18,7 @@ function starting(state: ProbeState, health: ResolvedHealth, nowMs: number): boo
   return !wasReady && nowMs - state.upSinceMs < health.start_period_s * 1000;
 }
 
-/** The state after one more probe: readiness changes only after enough equal results in a row. */
+/** Returns the state after one more probe: readiness changes only after enough equal results in a row. */
 export function afterProbe(
   state: ProbeState,
   result: { ok: true } | { ok: false; reason: string; timeoutMs?: number },
@@ -48,7 +48,7 @@ export function afterProbe(
   };
 }
 
-/** Pause until the next probe. During the start period it grows from 25 ms to a tenth of the interval. */
+/** Returns the pause until the next probe. During the start period it grows from 25 ms to a tenth of the interval. */
 export function probePauseMs(state: ProbeState, health: ResolvedHealth, nowMs: number): number {
   const intervalMs = health.interval_s * 1000;
   if (!starting(state, health, nowMs)) return intervalMs;
@@ -64,12 +64,12 @@ export function sharedPauseMs(pauseMs: number, nowMs: number): number {
 /** 128 + SIGKILL. */
 const killedCode = 137;
 
-/** Whether a kill for lack of memory has ended the unit. An app that exits with a code of its own has survived the kill of a child. */
+/** Checks whether the unit was killed for lack of memory. An app that exits with a code of its own has survived the kill of a child. */
 export function isOutOfMemory({ exitCode = killedCode, oomKills = 0, state }: Unit): boolean {
   return state === 'exited' && oomKills > 0 && exitCode === killedCode;
 }
 
-/** Why an exited unit ended. `resources`: those of its assignment. */
+/** Returns why a unit exited. `resources`: those of its assignment. */
 export function exitReason(unit: Unit, resources?: Resources): Reason {
   if (unit.error) return reasonOf('start_failed', { problem: unit.error });
   if (isOutOfMemory(unit)) return reasonOf('out_of_memory', { limit: resources?.memory_bytes });

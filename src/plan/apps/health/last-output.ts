@@ -3,7 +3,7 @@
 const mostLines = 5;
 const mostCharacters = 800;
 
-/** The last lines of an output, joined into one; empty if there is none. */
+/** Returns the last lines of an output, joined into one; empty if there is none. */
 export function lastOutputLine(printed: string): string {
   // Removes colour codes together with their escape character.
   const lines = printed.split('\n').map((line) => line.replaceAll(/\p{Cc}(?:\[[\d;]*m)?/gu, ' ').trim());

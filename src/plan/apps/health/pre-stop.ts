@@ -11,7 +11,7 @@ export type HookStep = { action: 'call'; unit: string; target: HookTarget } | { 
 
 const defaultTimeoutS = 10;
 
-/** The step to take before a unit is stopped. */
+/** Decides whether the agent calls `pre_stop`, waits for that call, or may stop the unit. */
 export function hookStep(
   { hooks }: Pick<NodeSnapshot, 'hooks'>,
   work: Pick<LocalInstance, 'name' | 'assignment' | 'unit' | 'memory'>,
@@ -28,7 +28,7 @@ export function hookStep(
   return { action: 'call', unit: run, target: { addr: app.addr, port: app.port, path: hook.path, timeoutMs } };
 }
 
-/** Why the `pre_stop` call of an instance failed; undefined if it did not. */
+/** Returns why the `pre_stop` call of an instance failed; undefined if it did not. */
 export function hookProblem({ hooks }: Pick<NodeSnapshot, 'hooks'>, name: string): Reason | undefined {
   const problem = hooks.get(name)?.problem;
   return problem === undefined ? undefined : reasonOf('pre_stop_failed', { problem });

@@ -36,7 +36,7 @@ interface ProbedApp extends ReachedApp {
   assignment: ReachedApp['assignment'] & Pick<Assignment, 'protocol'>;
 }
 
-/** Where the agent probes the app over the network; undefined if it has no address, or another kind of check. */
+/** Returns where the agent probes the app over the network; undefined if it has no address, or another kind of check. */
 export function probeTargetOf(work: ProbedApp, { type, path, max_status: maxStatus, timeout_s }: ResolvedHealth): ProbeTarget | undefined {
   const app = appEndpoint(work);
   const container = work.unit.known ? work.unit.value : undefined;
@@ -56,7 +56,7 @@ export function probeTargetOf(work: ProbedApp, { type, path, max_status: maxStat
   };
 }
 
-/** The command that the agent itself runs as a health check; undefined if there is none. */
+/** Returns the command that the agent itself runs as a health check; undefined if there is none. */
 export function checkTargetOf(
   { assignment, unit }: Pick<ReachedApp, 'unit'> & { assignment: Pick<Assignment, 'instance_id' | 'managed' | 'run'> },
   { command, timeout_s }: ResolvedHealth,
@@ -66,7 +66,7 @@ export function checkTargetOf(
   return { type: 'command', driver, instance: assignment.instance_id, command, timeoutMs: timeout_s * 1000 };
 }
 
-/** Why the app's listener is unreachable from outside its container; undefined if it is reachable, or if no listener was found. */
+/** Returns why the app's listener is unreachable from outside its container; undefined if it is reachable, or if none was found. */
 export function misplacedListener(port: number, listeners: readonly Listener[]): string | undefined {
   const seen = listeners.filter(({ address }) => address !== dockerDns);
   const [first, ...more] = seen.filter((one) => one.port === port);
@@ -79,7 +79,7 @@ export function misplacedListener(port: number, listeners: readonly Listener[]):
   return `its container listens on port ${others.join(', ')}, not on ${port}; correct the service's ports, or have the app listen on ${port}`;
 }
 
-/** The same for an app that runs as a process. `seen`: listeners of the process and its descendants. */
+/** Returns why a process does not listen where it is probed, or undefined. `seen`: listeners of the process and its descendants. */
 export function misplacedProcess(
   { addr, isUnit, port }: Pick<ProbeTarget, 'addr' | 'isUnit' | 'port'>,
   seen: readonly Listener[],
@@ -101,7 +101,7 @@ export function misplacedProcess(
   return `it listens on ${portsOf(seen).join(', ')}, not on $PORT (${port}); ${remedy}`;
 }
 
-/** The same for a container on the machine's network. `seen`: listeners of its processes. */
+/** Returns why a container on the host network does not listen where it is probed, or undefined. `seen`: listeners of its processes. */
 export function misplacedOnHost({ addr, port }: Pick<ProbeTarget, 'addr' | 'port'>, seen: readonly Listener[]): string | undefined {
   const here = seen.filter((one) => one.port === port);
   const [first] = here;
@@ -110,7 +110,7 @@ export function misplacedOnHost({ addr, port }: Pick<ProbeTarget, 'addr' | 'port
   return `it listens on ${hostPort(first.address, port)}, not on ${addr}; have it listen there, or on 0.0.0.0`;
 }
 
-/** The ports at which callers reach a container with this address, the lowest first. */
+/** Returns the ports at which callers reach a container with this address, the lowest first. */
 export function reachablePorts(listeners: readonly Listener[], own: string): number[] {
   return portsOf(listeners.filter(({ address }) => [own, '0.0.0.0', '::'].includes(address)));
 }

@@ -5,7 +5,7 @@ import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { type InstanceMemory, instanceKey, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { runKey } from './health.ts';
 
-/** What the agent remembers of the app's end after this snapshot. `isRestarting`: the agent has stopped it, to start it again. */
+/** Returns what the agent remembers of an app's exit after this snapshot. `isRestarting`: the agent has stopped it for a restart. */
 export function endAfter(
   { busy, ended }: Pick<NodeSnapshot, 'busy' | 'ended'>,
   { assignment, isResting, joining, memory, name, outage, unit: observed }: LocalInstance,

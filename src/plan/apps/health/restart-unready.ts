@@ -8,7 +8,7 @@ import { driverOf } from '#model/core/drivers.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import { runKey } from './health.ts';
 
-/** When to restart the instance if it is still not ready, monotonic ms; undefined: no restart is due. */
+/** Returns when to restart the instance if it is still not ready, in monotonic ms; undefined if no restart is due. */
 export function livenessDueMs({ assignment, unit, memory }: Pick<LocalInstance, 'assignment' | 'unit' | 'memory'>): number | undefined {
   const { probe } = memory;
   const health = healthOf({ health: assignment.health, protocol: assignment.protocol ?? 'tcp' });
@@ -22,7 +22,7 @@ function unreadyFromMs(probe: ProbeState, startPeriodS: number): number {
   return probe.unreadySinceMs ?? probe.sinceMs + 1000 * startPeriodS;
 }
 
-/** The restart that is due now, or that has begun for this run of the unit and is not complete. */
+/** Returns the restart that is due now, or that has begun for this run of the unit and is not complete. */
 export function restartAfter(
   work: Pick<LocalInstance, 'assignment' | 'joining' | 'unit' | 'memory'>,
   nowMs: number,

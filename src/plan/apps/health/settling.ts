@@ -3,7 +3,7 @@
 import { healthOf } from '#model/apps/defaults.ts';
 import { listens, type LocalInstance } from '#plan/core/node/local-instance.ts';
 
-/** Milliseconds until the app has run for `healthy_after` intervals; undefined if it has, or if that does not decide its state. */
+/** Returns the ms until the app has run for `healthy_after` intervals; undefined if it has, or if that does not decide its state. */
 export function settlesInMs(
   { assignment, memory, unit }: Pick<LocalInstance, 'assignment' | 'memory' | 'unit'>,
   nowMs: number,
@@ -20,7 +20,7 @@ export function settlesInMs(
 }
 
 /**
- * Milliseconds until a container of a stack is ready although nothing listens at its main port, 0 from then on; undefined if its check
+ * Returns the ms until a container of a stack is ready although nothing listens at its main port, 0 from then on; undefined if its check
  * decides. Compose files also declare ports that stay closed, such as that of a debugger. But of the published ones, one must be open.
  */
 export function mainPortDueInMs(

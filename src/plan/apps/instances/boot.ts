@@ -1,4 +1,4 @@
-// After a boot: which apps have not run since, and the order in which they start. Pure.
+// Finds the apps that have not run since the boot, and decides the order in which they start. Pure.
 // Guarantees: an app that ended with its machine has not crashed. It starts after the sidecar and after its dependencies, but waits for
 // a dependency five minutes at most, and not for one on another node while the store is unreachable.
 import { dependenciesOf, desiredOf } from '#model/apps/defaults.ts';
@@ -13,7 +13,7 @@ import { type DependencyView, instanceKey, type NodeSnapshot } from '#plan/core/
 /** Services may wait for each other, and before the boot the app also ran without its dependency. */
 const patienceMs = 300_000;
 
-/** The services whose records decide whether an instance starts. */
+/** Returns the services whose records decide whether an instance starts. */
 export function awaitedServices(work: readonly LocalInstance[]): string[] {
   return [...new Set(work.flatMap((one) => (isWaiting(one) ? dependenciesOf(one.assignment) : [])))].sort();
 }
@@ -22,12 +22,12 @@ function isWaiting(work: LocalInstance): boolean {
   return work.isResting === true && work.memory.endedWith === undefined && !isLeaving(work);
 }
 
-/** Where an instance of another node is called; undefined if it has no port, or is not ready: another program may have its port. */
+/** Returns the address of an instance on another node; undefined if it has no port, or is not ready: another program may have its port. */
 export function calledAddressOf(record: ServiceInstance): { addr: string; port: number } | undefined {
   return record.has_no_port || record.state !== 'ready' ? undefined : { addr: record.ip, port: record.mesh_port ?? record.port };
 }
 
-/** `steps` without the start of an instance that must wait for a dependency. */
+/** Returns `steps` without the start of an instance that must wait for a dependency. */
 export function inBootOrder(snapshot: NodeSnapshot, all: readonly LocalInstance[], work: LocalInstance, steps: Steps): Steps {
   const wait = isWaiting(work) && steps.actions.some(({ kind }) => kind === 'start_unit') ? dependencyWait(snapshot, all, work) : undefined;
   if (!wait) return steps;

@@ -14,12 +14,12 @@ export interface EngineVersion {
   MinAPIVersion?: string;
 }
 
-/** Whether a version, such as `1.44`, is `least` or a later one. */
+/** Checks whether a version, such as `1.44`, is `least` or a later one. */
 export function isAtLeast(version: string, least: string): boolean {
   return version.localeCompare(least, 'en', { numeric: true }) >= 0;
 }
 
-/** Why PhotonCloud and the engine have no version in common, and what to do; undefined if they have one. */
+/** Returns why PhotonCloud and the engine have no version in common, and what to do; undefined if they have one. */
 export function apiMismatchOf(engine: EngineVersion): { message: string; advice: string } | undefined {
   const { oldest, newest } = spokenApi;
   const { ApiVersion: most = oldest, MinAPIVersion: least = most, Version: version = 'of an unknown version' } = engine;
@@ -45,7 +45,7 @@ export interface StoreInfo {
   DriverStatus?: string[][] | null;
 }
 
-/** Whether Docker keeps images and containers in containerd, as a new Docker 29 does. */
+/** Checks whether Docker keeps images and containers in containerd, as a new Docker 29 does. */
 export function usesContainerdStore({ DriverStatus: rows }: StoreInfo): boolean {
   return rows?.some(([name, value]) => name === 'driver-type' && value?.startsWith('io.containerd.snapshotter.')) === true;
 }

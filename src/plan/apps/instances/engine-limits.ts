@@ -1,4 +1,4 @@
-// What an engine can't do with a container, from Docker's answer to `GET /info`.
+// Finds what an engine can't do with a container, from Docker's response to `GET /info`.
 import { resolveRun } from '#model/apps/run.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Service } from '#model/core/generated.ts';
@@ -30,12 +30,12 @@ export function ignoredLimits({ resources, run }: Pick<Service, 'resources' | 'r
   return missing.filter((name) => limits[name] !== undefined);
 }
 
-/** Whether containers can read a file in a private directory, whose label is not theirs. */
+/** Checks whether containers can read a file in a private directory, whose label is not theirs. */
 export function canReadPrivateFiles({ SecurityOptions: options = [] }: EngineInfo): boolean {
   return !options.some((option) => /^name=(selinux|userns)\b/.test(option));
 }
 
-/** Whether Docker filters system calls by its own profile. An operator's profile may be stricter than that of the agent. */
+/** Checks whether Docker filters system calls by its own profile. An operator's profile may be stricter than that of the agent. */
 export function hasUsualSeccomp({ SecurityOptions: options = [] }: EngineInfo): boolean {
   return options.some((option) => /^name=seccomp,profile=(default|builtin)$/.test(option));
 }

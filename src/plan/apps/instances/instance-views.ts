@@ -54,7 +54,7 @@ export interface ServiceParts {
   broken: InvalidRecord[];
 }
 
-/** The instances and assignments of a service. `minReadyMs`: how long an instance must be ready to count as available. */
+/** Returns the instances and assignments of a service. `minReadyMs`: how long an instance must be ready to count as available. */
 export function partsOf(context: PlanContext, name: string, minReadyMs: number): ServiceParts {
   const { tables } = context.snapshot;
   const invalid = context.invalid.partsOf.get(name) ?? [];
@@ -129,7 +129,7 @@ function viewInstance(
 /** Time that an agent may need after a drain, to stop and remove the app. */
 const strandedAfterMs = 60_000;
 
-/** Whether a draining instance does not run or is long past the end of its drain, on a node that lacks the engine to remove it. */
+/** Checks whether a draining instance does not run or is long past its drain, on a node that lacks the engine to remove it. */
 export function isStranded(
   { nowMs }: { nowMs: number },
   node: Node | undefined,
@@ -141,14 +141,14 @@ export function isStranded(
   return hasReason(record, 'engine_lost') || nowMs > (parseTimestamp(deadline) ?? nowMs) + strandedAfterMs;
 }
 
-/** Whether an instance accepts calls, according to the records. */
+/** Checks whether an instance accepts calls, according to the records. */
 export function isReady(record: ServiceInstance, node: NodeView): boolean {
   return record.state === 'ready' && node.health !== 'lost' && node.health !== 'failed';
 }
 
 const assignmentKeys = new WeakMap<Entry<ServiceInstance>, string>();
 
-/** Key of an instance's assignment, built once per entry. */
+/** Returns the key of an instance's assignment, built once per entry. */
 function assignmentKeyOf(context: PlanContext, entry: Entry<ServiceInstance>): string {
   let key = assignmentKeys.get(entry);
   if (key === undefined) {
@@ -158,17 +158,16 @@ function assignmentKeyOf(context: PlanContext, entry: Entry<ServiceInstance>): s
   return key;
 }
 
-/** Whether the instance may still run, and its agent will report its end. */
+/** Checks whether the instance may still run, and its agent will report its end. */
 export function exists(view: InstanceView): boolean {
   return !view.gone && !view.failedWithNode && !view.stranded;
 }
 
-/** Whether an instance has this reason. */
 export function hasReason({ reason_code }: Pick<ServiceInstance, 'reason_code'>, code: string): boolean {
   return reason_code === code;
 }
 
-/** An id that no instance of the service has: `{service}-{slot}-{6 hex digits}`, shortened to a DNS label. */
+/** Returns an id that no instance of the service has: `{service}-{slot}-{6 hex digits}`, shortened to a DNS label. */
 export function newInstanceId(context: PlanContext, service: string, slot: number, revision: string): string {
   const taken = context.snapshot.tables.instances.get(service);
   for (let attempt = 0; ; attempt++) {
@@ -184,7 +183,7 @@ function idWith(service: string, tail: string): string {
   return `${service.slice(0, 63 - tail.length).replace(/-+$/, '')}${tail}`;
 }
 
-/** Whether `newInstanceId` can give this id to the service. */
+/** Checks whether `newInstanceId` can give this id to the service. */
 export function isInstanceIdOf(service: string, id: string): boolean {
   return id === idWith(service, /-\d+-[0-9a-f]{6}$/.exec(id)?.[0] ?? '-');
 }

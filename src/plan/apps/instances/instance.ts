@@ -55,7 +55,7 @@ export function countAgainInMs(work: LocalInstance, monotonicMs: number): number
   return Math.min(500, Math.max(100, (monotonicMs - since) / 2));
 }
 
-/** Milliseconds until this instance needs another plan; undefined if time alone changes nothing. */
+/** Returns the milliseconds until this instance needs another plan; undefined if time alone changes nothing. */
 export function dueInMs(work: LocalInstance, monotonicMs: number): number | undefined {
   if (!isEnding(work)) {
     const exited = work.unit.known && work.unit.value?.state === 'exited';
@@ -69,7 +69,7 @@ export function dueInMs(work: LocalInstance, monotonicMs: number): number | unde
   return Math.max(0, Math.min(drainMs(work), elapsedMs < drainAtLeastMs ? drainAtLeastMs : Infinity) - elapsedMs);
 }
 
-/** The next steps of an instance that the agent runs itself. */
+/** Plans the next steps of an instance that the agent runs itself. */
 export function planInstance(snapshot: NodeSnapshot, work: LocalInstance): Steps {
   const driver = driverOf(work.assignment);
   if (!driver) return { actions: [], blocked: [] };
@@ -121,7 +121,7 @@ function about(at: Position): { key: string; service: string; instance: string; 
   return { key: instanceKey(at.work.name), service, instance: instance_id, driver: at.driver };
 }
 
-/** The handler checks the copies itself: an observation would be outdated after an image pull. */
+/** Returns the fields of a start, with the expected copies. Its handler checks them: an observation would be outdated after a pull. */
 function aboutStart(at: Position): ReturnType<typeof about> & Pick<Assignment, 'copies'> {
   const { copies } = at.work.assignment;
   return { ...about(at), ...(copies && { copies }) };
@@ -183,7 +183,7 @@ function firstStart(at: Position, unit: Unit, reason: string): Steps {
 /** A previous sidecar may keep its ports for a moment. */
 const takenAfterMs = 10_000;
 
-/** Why an app must not run with its current control address: another process listens there and would receive the app's calls. */
+/** Returns why an app must not run with its control address: another process listens there and would receive the app's calls. */
 function takenControl(snapshot: NodeSnapshot, assignment: Assignment, unit: Unit | undefined): Reason | undefined {
   const { monotonicMs, mesh, trustLevel } = snapshot;
   const control = controlAddress(snapshot, assignment.service);
@@ -195,7 +195,7 @@ function takenControl(snapshot: NodeSnapshot, assignment: Assignment, unit: Unit
   return unit ? undefined : reasonOf('sidecar_pending', { address: control });
 }
 
-/** Whether the unit can never start again and may be replaced. The unit of a task is replaced only for another address, before it ever ran. */
+/** Checks whether the unit can never start again and may be replaced; that of a task only for another address, before it ever ran. */
 function isBroken({ snapshot, work }: Position): boolean {
   if (snapshot.trustLevel !== 'trusted' || work.origin !== 'assigned') return false;
   // The address is part of the unit: only another unit can have another one.
@@ -206,14 +206,14 @@ function isBroken({ snapshot, work }: Position): boolean {
   return wait?.code === 'unit_broken' && wait.failures >= brokenAfter;
 }
 
-/** Every start waits for the rules that confine the app. */
+/** Returns why a start must wait for the firewall rules that confine the app. Every start waits for them. */
 function filterGate({ snapshot, work: { assignment } }: Position): Reason | undefined {
   return internalGate(snapshot, assignment) ?? metadataGate(snapshot, assignment);
 }
 
 /**
- * The first start, also that after a boot, waits for the rules of its bridge, for a certificate, without which the sidecar can't identify
- * the app to other services, and for a sidecar that answers its first DNS query.
+ * Returns why a first start, also that after a boot, must wait: for the rules of its bridge, for a certificate, without which the sidecar
+ * can't identify the app to other services, or for a sidecar that responds to its first DNS query.
  */
 function startGate(at: Position): Reason | undefined {
   const { snapshot, work } = at;
@@ -294,7 +294,7 @@ function stopUnit(at: Position, unit: Unit, reason: string): NodeAction {
   return { ...about(at), kind: 'stop_unit', unit: unit.id, signal: run.stop_signal, timeoutS: run.stop_timeout_s, reason };
 }
 
-/** The run spec with its defaults, and with the user that a new process gets on this node. */
+/** Returns the run spec with its defaults, and with the user that a new process gets on this node. */
 function runHere(snapshot: NodeSnapshot, assignment: Assignment): ResolvedRun {
   const user = userOf(snapshot.processUsers, assignment);
   return resolveRun({ ...assignment.run, ...(user !== undefined && { user }) });
@@ -328,7 +328,7 @@ function environmentOf(snapshot: NodeSnapshot, assignment: Assignment): Record<s
   };
 }
 
-/** The extra ports of an app that callers reach at a port of this machine. */
+/** Returns the extra ports of an app that callers reach at a port of this machine. */
 function publishedExtra(snapshot: NodeSnapshot, assignment: Assignment, network: UnitNetwork | undefined): PublishedPort[] {
   const { app, extra_ports: extra = [] } = assignment;
   if (!app || assignment.run?.network === 'host') return [];

@@ -33,7 +33,7 @@ export function withJoins<One extends Local>(work: One[], nowMs: number, isGrant
   });
 }
 
-/** The container, or why there is none. */
+/** Returns the container that an instance joins, or a text that says why there is none. */
 function targetOf(joiner: Local, service: string, work: readonly Local[]): Unit | string {
   const { run = {}, stack } = joiner.assignment;
   const isJoined = (one: Local): number => Number(unitOf(one)?.id === unitOf(joiner)?.joined);
@@ -53,7 +53,7 @@ function targetOf(joiner: Local, service: string, work: readonly Local[]): Unit 
   return file === undefined ? unit : `it mounts its own ${file}; mount one here too`;
 }
 
-/** A container that lost its right to shared namespaces may take an hour to stop, and reaches new processes there until then. */
+/** Names a container that must stop first: one that lost its right to shared namespaces reaches new processes there for up to an hour. */
 function intruderBeside(joiner: Local, work: readonly Local[], nowMs: number): string | undefined {
   const { stack } = joiner.assignment;
   const found = work.find((one) => {

@@ -30,13 +30,13 @@ function unitOf(snapshot: NodeSnapshot, assignment: Assignment): Observed<Unit |
   return { known: true, value: engine.value.find((unit) => unit.labels.service === service && unit.labels.instance === instance_id) };
 }
 
-/** Why the agent does nothing for an instance whose driver is off. If the instance is leaving, it may still be running. */
+/** Returns the reason `driver_off`: the agent does nothing for this instance. If the instance is leaving, it may still be running. */
 export function driverOff({ desired, node_id, service, instance_id }: Assignment, driver: DriverName): Reason<'driver_off'> {
   const assignment = desired === 'running' ? undefined : `assignments/${node_id}/${service}/${instance_id}`;
   return reasonOf('driver_off', { driver, assignment });
 }
 
-/** The assignment for a unit without one: only the unit's labels are known. */
+/** Builds an assignment for a unit without one: only the unit's labels are known. */
 function orphanAssignment(unit: Unit, driver: DriverName, nodeId: string): Assignment {
   return {
     instance_id: unit.labels.instance,
@@ -50,7 +50,7 @@ function orphanAssignment(unit: Unit, driver: DriverName, nodeId: string): Assig
   };
 }
 
-/** The controller has checked this too, but the grant may have ended since, also while no controller runs. */
+/** Returns why no grant covers an assignment. The controller checks this too, but a grant may expire later, or while no controller runs. */
 function whyUngranted({ grants }: NodeSnapshot, assignment: Assignment): Reason | undefined {
   const workload = workloadOfAssignment(assignment, reservedBy(grants));
   const gap = runGap(
@@ -60,7 +60,7 @@ function whyUngranted({ grants }: NodeSnapshot, assignment: Assignment): Reason 
   return gap && grantMissing(assignment.service, workload, gap);
 }
 
-/** Placement does not know the addresses of bridges. At one of them, an app would get the calls for a stopped sidecar. */
+/** Returns `port_taken` for a port at a bridge's address, which placement does not know: the app would get a stopped sidecar's calls. */
 function takenGateway({ networks }: NodeSnapshot, { run }: Assignment): Reason | undefined {
   for (const { addr, port } of machinePortsOf(run)) {
     const owner = networks.known ? networks.value.find(({ gateway }) => gateway === addr) : undefined;
@@ -87,14 +87,14 @@ function admitted(snapshot: NodeSnapshot, assignment: Assignment): Pick<LocalIns
   return { assignment: assignment.managed ? limited : unreached, refusal };
 }
 
-/** `run`: see `DesiredState.resting`. */
+/** Checks whether an app has not run since the boot. `run`: see `DesiredState.resting`. */
 function isResting(run: string | null | undefined, observed: LocalInstance['unit']): boolean {
   const unit = observed.known ? observed.value : undefined;
   if (run === undefined || unit?.state === 'running') return false;
   return unit?.state !== 'exited' || run === null || run === runKey(unit);
 }
 
-/** During a shutdown, an instance serves until the apps of this node that depend on it have ended. Those of a cycle stop together. */
+/** Orders a shutdown: an instance serves until the apps of this node that depend on it have exited. Those of a cycle stop together. */
 function inShutdown(snapshot: NodeSnapshot, work: readonly LocalInstance[]): LocalInstance[] {
   const byService = Map.groupBy(work, ({ assignment }) => assignment.service);
   const neededBy = (service: string): Set<string> => {
@@ -115,7 +115,7 @@ function inShutdown(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Loc
   });
 }
 
-/** Everything that is assigned to this node or still exists here, in a stable order. */
+/** Returns every instance that is assigned to this node or still exists here, in a stable order. */
 export function localInstancesOf(snapshot: NodeSnapshot): LocalInstance[] {
   const work = new Map<string, LocalInstance>();
   const add = (assignment: Assignment, origin: LocalInstance['origin'], name = instanceName(assignment)): void => {
@@ -147,7 +147,7 @@ export function localInstancesOf(snapshot: NodeSnapshot): LocalInstance[] {
   );
 }
 
-/** The instances that run with a copy, or may: their engine does not answer, or an action may be starting them. */
+/** Returns the instances that run with a copy, or may: their engine does not respond, or an action may be starting them. */
 export function instancesUsing({ busy }: Pick<NodeSnapshot, 'busy'>, work: readonly LocalInstance[], source: string): string[] {
   const mayRun = ({ name, unit }: LocalInstance): boolean => !unit.known || unit.value?.state === 'running' || busy.has(instanceKey(name));
   return work.filter((one) => usesCopy(one.assignment, source) && mayRun(one)).map(({ name }) => name);

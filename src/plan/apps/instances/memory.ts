@@ -95,7 +95,7 @@ function atRest(assignments: readonly Assignment[]): Record<string, null> {
   return Object.fromEntries(assignments.filter((one) => driverOf(one) && !one.job).map((one) => [instanceName(one), null]));
 }
 
-/** The desired state that was saved in a previous boot. */
+/** Marks a saved desired state as that of a previous boot, with all its apps at rest. */
 export function afterBoot(saved: DesiredState): DesiredState {
   return { ...saved, isFromLastBoot: true, resting: atRest([...saved.assignments, ...saved.leaving]) };
 }
@@ -145,7 +145,7 @@ export function withEnded(desired: DesiredState, work: readonly LocalInstance[])
   return codes.length > 0 ? { ...rest, ended } : rest;
 }
 
-/** Memory of each instance after this snapshot. Calls `chance` once for each exited unit. */
+/** Returns the memory of each instance after this snapshot. Calls `chance` once for each exited unit. */
 export function remember(
   snapshot: Pick<
     NodeSnapshot,

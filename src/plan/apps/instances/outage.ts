@@ -11,7 +11,7 @@ import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 /** Time that a new agent gets to reach the store. */
 const patienceMs = 10_000;
 
-/** What an outage of the store means for an instance now. */
+/** Decides whether an outage of the store stops an instance now. */
 export function outageOf(
   { isFromLastBoot, storeOutage, trustLevel }: Pick<NodeSnapshot, 'isFromLastBoot' | 'storeOutage' | 'trustLevel'>,
   assignment: Assignment,
@@ -24,7 +24,7 @@ export function outageOf(
   return storeOutage.triedForMs >= Math.min(patienceMs, limitMs) ? 'stop' : 'stay';
 }
 
-/** Milliseconds until the result of `outageOf` may change; undefined if time alone does not change it. */
+/** Returns the milliseconds until the result of `outageOf` may change; undefined if time alone does not change it. */
 export function outageDueInMs(
   { storeOutage, trustLevel }: Pick<NodeSnapshot, 'storeOutage' | 'trustLevel'>,
   assignment: Assignment,
@@ -38,12 +38,12 @@ export function outageDueInMs(
 export const shutdownCause = 'the machine shuts down';
 const stopAttempts = 3;
 
-/** Whether a shutdown no longer waits for the end of what this key runs. */
+/** Checks whether stopping what this key runs has failed so often that a shutdown no longer waits for it. */
 export function hasFailedToStop({ waits }: Pick<NodeSnapshot, 'waits'>, key: string): boolean {
   return (waits.get(`${key}/end`)?.failures ?? 0) >= stopAttempts;
 }
 
-/** Why the agent creates, stops and removes nothing. */
+/** Returns the reason `frozen`: why the agent creates, stops and removes nothing. */
 export function frozen({ distrustReason }: Pick<NodeSnapshot, 'distrustReason'>): Reason {
   return reasonOf('frozen', { problem: distrustReason ?? 'it has not read the store yet' });
 }

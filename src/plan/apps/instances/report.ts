@@ -61,7 +61,7 @@ import { caddyAddressesOf } from '#model/ingress/routes.ts';
 /** How long an app may answer while its sidecar does not serve it before the agent reports the reason. */
 const sidecarPatienceMs = 10_000;
 
-/** Current state and reason of an instance. */
+/** Returns the current state and reason of an instance. */
 export function verdictOf(snapshot: NodeSnapshot, plan: NodePlan, work: LocalInstance, record: ServiceInstance): Verdict {
   const kept: Verdict = { state: record.state, ...reasonFieldsOf(record) };
   if (record.state === 'gone') return kept;
@@ -107,12 +107,12 @@ export function verdictOf(snapshot: NodeSnapshot, plan: NodePlan, work: LocalIns
   return verdictOfProbe(snapshot, work, record);
 }
 
-/** The wait for the sidecar is part of each boot. */
+/** Returns why an app has not run since the boot. The wait for the sidecar is part of each boot, so it counts as `rebooting`. */
 function whyResting(waits: ReasonFields | undefined): ReasonFields {
   return waits?.reason_code === undefined || waits.reason_code === 'sidecar_pending' ? reasonFields(reasonOf('rebooting')) : waits;
 }
 
-/** Whether the agent would report an instance as ready now. */
+/** Checks whether the agent would report an instance as ready now. */
 export function isReadyHere(snapshot: NodeSnapshot, work: LocalInstance): boolean {
   const runs = !driverOf(work.assignment) || (work.unit.known && work.unit.value?.state === 'running');
   return runs && verdictOfProbe(snapshot, work, { state: 'starting' }).state === 'ready';
@@ -122,12 +122,12 @@ function unhealthy(reason: Reason): Verdict {
   return { state: 'unhealthy', ...reasonFields(reason) };
 }
 
-/** An instance that is not ready: starting if it never was ready, otherwise unhealthy. */
+/** Returns the state of an instance that is not ready: starting if it never was ready, otherwise unhealthy. */
 function notReady(record: Verdict, reason: ReasonFields | undefined): Verdict {
   return { state: record.state === 'starting' ? 'starting' : 'unhealthy', ...reason };
 }
 
-/** Why the last start failed, unless that may pass within seconds. Kept until a start succeeds, so that the reason does not flap. */
+/** Returns why the last start failed, unless that may pass within seconds. It stays until a start succeeds, so that it does not flap. */
 function startFailure(snapshot: NodeSnapshot, work: LocalInstance): Reason | undefined {
   const wait = snapshot.waits.get(instanceKey(work.name));
   if (!wait || isTransientFailure(wait)) return undefined;
@@ -196,7 +196,7 @@ function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Ver
   return { state: 'ready' };
 }
 
-/** Why the sidecar of a service serves no call, unless it only restarts. */
+/** Returns why the sidecar of a service serves no call, unless it only restarts. */
 function whySidecarDown({ mesh, waits }: NodeSnapshot, service: string): Reason | undefined {
   if (!mesh.processes.known || mesh.served.has(service)) return undefined;
   const process = meshProcessOf(mesh.isolation, service);
@@ -205,7 +205,7 @@ function whySidecarDown({ mesh, waits }: NodeSnapshot, service: string): Reason 
   return problem === undefined ? undefined : reasonOf('sidecar_down', { problem: `its sidecar does not run: ${problem}` });
 }
 
-/** A container of a stack gets calls at its mesh port also if it declares no port. */
+/** Checks whether an instance waits for its sidecar. A container of a stack gets calls at its mesh port even if it declares no port. */
 function awaitsSidecar(snapshot: NodeSnapshot, work: LocalInstance): boolean {
   const { assignment } = work;
   if (!needsMesh(snapshot, assignment)) return false;
@@ -228,7 +228,7 @@ export interface InstanceFacts {
   copies?: CopyIds | undefined;
 }
 
-/** The record with what the agent observes now. */
+/** Returns the record of an instance with what the agent observes now. */
 export function instanceAfter(record: ServiceInstance, verdict: Verdict, unit: Unit | undefined, facts: InstanceFacts): ServiceInstance {
   const { reason: _reason, reason_code: _code, reason_details: _details, ...rest } = record;
   const next: ServiceInstance = { ...rest, ...verdict, ...withListeningPorts(record, facts.listening) };
@@ -244,8 +244,8 @@ export function instanceAfter(record: ServiceInstance, verdict: Verdict, unit: U
 }
 
 /**
- * The report of an instance; undefined if it would add nothing to the last report or, without one, to the record. `isAsked`: the controller
- * waits for a report, whatever it says.
+ * Returns the report of an instance; undefined if it would add nothing to the last report or, without one, to the record. `isAsked`: the
+ * controller waits for a report, whatever it says.
  */
 export function instanceReport(
   { before, after, last, isAsked }: { before: ServiceInstance; after: ServiceInstance; last: InstanceReport | undefined; isAsked: boolean },
@@ -317,7 +317,7 @@ export const agentConditions = [
 ] as const;
 type AgentCondition = (typeof agentConditions)[number];
 
-/** The node's current problems. */
+/** Returns the node's current problems. */
 export function conditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionView[] {
   const found: ConditionView[] = [];
   const add = (type: AgentCondition, reason: Reason): void => {
@@ -393,7 +393,7 @@ export function conditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionV
 
 const mostConditions = 40;
 
-/** The report of the node; undefined if nothing has changed and no heartbeat is due. `facts` has all conditions to report. */
+/** Returns the report of the node; undefined if nothing has changed and no heartbeat is due. `facts` has all conditions to report. */
 export function nodeReport(
   snapshot: NodeSnapshot,
   before: Partial<NodeReport>,
@@ -433,7 +433,7 @@ export function nodeReport(
   return heartbeatDue || !sameJson(next, before) ? { ...next, last_heartbeat: since } : undefined;
 }
 
-/** Revision of the ingress table that Caddy runs. An unreachable Caddy keeps its routes. */
+/** Returns the revision of the ingress table that Caddy runs. An unreachable Caddy keeps its routes. */
 function appliedNow(snapshot: NodeSnapshot, before: number | undefined): number | undefined {
   const { running, table } = snapshot.caddy;
   if (!running.known && table) return before;

@@ -45,7 +45,7 @@ function positionOf(snapshot: NodeSnapshot, work: LocalInstance): Position | und
   return { snapshot, work, unit: unit.value, run, used: secretsOf({ ...assignment, run }), written };
 }
 
-/** `steps` with those that the secrets of the instance need, and without a start that must wait for them. */
+/** Adds the steps that an instance's secrets need to `steps`, and removes a start that must wait for them. */
 export function withSecrets(snapshot: NodeSnapshot, work: LocalInstance, steps: Steps): Steps {
   const [at, driver] = [positionOf(snapshot, work), driverOf(work.assignment)];
   const isDesired = snapshot.trustLevel !== 'waiting' && !work.refusal && phaseOf(work, snapshot.monotonicMs) === 'desired';
@@ -70,7 +70,7 @@ export function withSecrets(snapshot: NodeSnapshot, work: LocalInstance, steps: 
   return { actions: [...actions, ...steps.actions.filter((one) => !startsApp(one))], blocked: [{ key: about.key, ...whyWaiting(at) }] };
 }
 
-/** Not the key of the instance: an unreachable controller must not delay a restart or a stop. */
+/** Returns the action key for fetching secrets. It is not the instance's: an unreachable controller must not delay a restart or a stop. */
 function fetchKey({ name }: LocalInstance): string {
   return `secrets/${name}`;
 }
@@ -85,7 +85,7 @@ function whyWaiting({ snapshot, used, work }: Position): ReturnType<typeof expla
   return explainReason(reasonOf('secret_pending', { secrets: secrets.slice(0, 8), ...failure }));
 }
 
-/** All at once, or none. An app that ran here before a boot starts with its previous files if no controller gives the new ones. */
+/** Returns the versions to write: all, or none. After a boot, an app starts with its previous files if no controller gives new ones. */
 function versionsToWrite({ run, snapshot, unit, used, work, written }: Position): string[] | undefined {
   const takesPrevious = unit !== undefined && unit.state !== 'running' && !written && snapshot.waits.has(fetchKey(work));
   const versions = used.flatMap((one, index) => {
@@ -138,7 +138,7 @@ export function planSecretRemovals(snapshot: NodeSnapshot, work: readonly LocalI
   };
 }
 
-/** The cached versions that stay: those in use, and previous ones until their successors have arrived. */
+/** Returns the cached versions that stay: those in use, and previous ones until their successors have arrived. */
 export function keptSecrets(snapshot: NodeSnapshot, work: readonly LocalInstance[]): readonly SecretVersionId[] {
   const { cached } = snapshot.secrets;
   if (snapshot.trustLevel !== 'trusted' || cached.length === 0) return cached;
@@ -148,7 +148,7 @@ export function keptSecrets(snapshot: NodeSnapshot, work: readonly LocalInstance
   return [...cached.filter(isUsed), ...usedRouteSecrets(snapshot)];
 }
 
-/** The versions of the files that change without a restart, as the app has them; undefined until it has got its signal. */
+/** Returns the versions of the files that change without a restart, as the app has them; undefined until it has got its signal. */
 export function secretVersionsOf(snapshot: NodeSnapshot, work: LocalInstance): string[] | undefined {
   const at = positionOf(snapshot, work);
   if (!at?.written || dueSignals(at).length > 0) return undefined;

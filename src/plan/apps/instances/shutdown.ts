@@ -29,7 +29,7 @@ export function planShutdown(snapshot: NodeSnapshot, work: readonly LocalInstanc
   return { caddy: ofCaddy, sidecars: ofCaddy.actions.length === 0 && haveAppsEnded(snapshot, work) ? stepsOf(stops) : undefined };
 }
 
-/** Whether the machine shuts down, and nothing is left to stop. */
+/** Checks whether the machine shuts down, and nothing is left to stop. */
 export function isShutDown(snapshot: NodeSnapshot, work: readonly LocalInstance[]): boolean {
   return snapshot.isShuttingDown === true && planShutdown(snapshot, work).sidecars?.actions.length === 0;
 }

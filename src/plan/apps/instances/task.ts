@@ -17,7 +17,7 @@ export type Verdict = Pick<ServiceInstance, 'state'> & ReasonFields;
 
 type Seen = Pick<NodeSnapshot, 'begun' | 'outputs'>;
 
-/** How a task ended; undefined if it has not, or if the instance is not a task. */
+/** Returns how a task ended; undefined if it has not, or if the instance is not a task. */
 export function taskEnd(
   { assignment, unit, memory }: Pick<LocalInstance, 'assignment' | 'unit' | 'memory'>,
   nowMs: number,
@@ -39,15 +39,15 @@ function endOf(unit: Unit, { resources }: LocalInstance['assignment'], nowMs: nu
   };
 }
 
-/** Whether the task's unit has exited or disappeared: no unit is created or started for it again. */
+/** Checks whether the task's unit has exited or disappeared: no unit is created or started for it again. */
 export function isOver({ begun }: Seen, { assignment, name, unit }: Pick<LocalInstance, 'assignment' | 'name' | 'unit'>): boolean {
   if (!assignment.job || !unit.known) return false;
   return unit.value ? unit.value.state === 'exited' : begun.has(name);
 }
 
 /**
- * Whether the task certainly never ran, although its engine is unreachable: the agent starts a unit only after it has seen it. An agent
- * that lost its state files relies on the record.
+ * Checks whether the task certainly never ran, although its engine is unreachable: the agent starts a unit only after it has seen it. An
+ * agent that lost its state files relies on the record.
  */
 export function neverBegan(
   { begun }: Seen,
@@ -57,7 +57,7 @@ export function neverBegan(
   return assignment.job !== undefined && !unit.known && !begun.has(name) && record.container_id === undefined;
 }
 
-/** Whether the task's output must still be saved before its unit is removed. */
+/** Checks whether the task's output must still be saved before its unit is removed. */
 export function outputIsDue(
   { outputs }: Seen,
   { assignment, name, origin, unit }: Pick<LocalInstance, 'assignment' | 'name' | 'origin' | 'unit'>,
@@ -65,7 +65,7 @@ export function outputIsDue(
   return assignment.job !== undefined && origin === 'assigned' && unit.known && unit.value?.state === 'exited' && !outputs.has(name);
 }
 
-/** Names of tasks whose unit was seen, until nothing of them is left on this node. A unit that is replaced before it ran does not count. */
+/** Returns the tasks whose unit was seen, until nothing of them is left on this node. A unit replaced before it ran does not count. */
 export function begunAfter(before: readonly string[], work: readonly LocalInstance[]): string[] {
   const known = new Set(before);
   const isSeen = ({ name, unit }: LocalInstance): boolean => known.has(name) || (unit.known && unit.value !== undefined);
@@ -76,7 +76,7 @@ export function begunAfter(before: readonly string[], work: readonly LocalInstan
     .sort();
 }
 
-/** Why a task can't start yet. It starts only once, so everything that it needs must be ready. */
+/** Returns why a task can't start yet. It starts only once, so everything that it needs must be ready. */
 export function taskGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
   if (!assignment.job) return undefined;
   if (snapshot.trustLevel !== 'trusted') return frozen(snapshot);
@@ -84,7 +84,7 @@ export function taskGate(snapshot: NodeSnapshot, assignment: Assignment): Reason
   return reasonOf('sidecar_pending');
 }
 
-/** State of a task that has ended by itself; undefined: the task is reported like any other instance. */
+/** Returns the state of a task that has exited by itself; undefined if the task is reported like any other instance. */
 export function taskVerdict(snapshot: Seen, work: LocalInstance, record: ServiceInstance): Verdict | undefined {
   if (!isOver(snapshot, work)) return undefined;
   if (outputIsDue(snapshot, work)) return { state: record.state, ...reasonFieldsOf(record) };
@@ -93,13 +93,13 @@ export function taskVerdict(snapshot: Seen, work: LocalInstance, record: Service
   return { state: 'gone', ...reasonFields(reasonOf('vanished')) };
 }
 
-/** Exit code and end time for the record of a completed task. */
+/** Returns the exit code and end time for the record of a completed task. */
 export function endFacts(state: ServiceInstance['state'], end: TaskEnd | undefined): Pick<ServiceInstance, 'exit_code' | 'ended_at'> {
   if (state !== 'gone' || !end) return {};
   return { ended_at: timestamp(end.endedAtMs), ...(end.exitCode !== undefined && { exit_code: end.exitCode }) };
 }
 
-/** Environment variables that identify the task to its app. */
+/** Returns the environment variables that identify a task to its app. */
 export function taskEnvironment({ job }: Assignment): Record<string, string> {
   if (!job) return {};
   return { PHOTONCLOUD_RUN: job.run_id, PHOTONCLOUD_TASK: String(job.index), PHOTONCLOUD_ATTEMPT: String(job.attempt) };

@@ -36,7 +36,7 @@ export function actOnSlots(pass: Pass, slots: readonly Slot[]): void {
 /** No other instance takes the calls of a held one, so a long drain would only make the stop longer. */
 const heldDrainS = 1;
 
-/** Whether a slot is held. If so, its instances end whatever the budget: the owner of the hold has chosen the time. */
+/** Stops the instances of a held slot whatever the budget, as the hold's owner has chosen the time. Returns whether the slot is held. */
 function keepStopped(pass: Pass, { number, occupants, state }: Slot): boolean {
   const { context, service } = pass.managed;
   if (context.holds.length === 0) return false;
@@ -53,7 +53,7 @@ function keepStopped(pass: Pass, { number, occupants, state }: Slot): boolean {
   return true;
 }
 
-/** With a surge, slots whose successors may find no room come last: the replacement of other slots frees room for them. */
+/** Orders the slots. With a surge, those whose successors may find no room come last: replacing the others frees room for them. */
 function inOrder({ budget, managed }: Pass, slots: readonly Slot[]): readonly Slot[] {
   const outdated = slots.filter((slot) => slot.state !== 'surplus' && slot.occupants.some(({ state }) => state === 'outdated'));
   if (outdated.length < 2 || managed.slotNodes || managed.update.order === 'stop-first' || budget.starts <= 0) return slots;
@@ -62,7 +62,7 @@ function inOrder({ budget, managed }: Pass, slots: readonly Slot[]): readonly Sl
   return slots.toSorted((a, b) => turn(a) - turn(b));
 }
 
-/** The instance of a global service leaves a node whatever the budget, as no other instance replaces it. */
+/** Stops a surplus instance. That of a global service leaves a node whatever the budget, as no other instance replaces it. */
 function stopSurplus(pass: Pass, view: InstanceView): void {
   const { context, service, slotNodes } = pass.managed;
   if (!slotNodes) return stop(pass, view, 'there are more instances than replicas');

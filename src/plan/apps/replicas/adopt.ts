@@ -42,14 +42,14 @@ export function adoptManual(context: PlanContext, target: InstanceSpec, { instan
   });
 }
 
-/** The instances, with the adopted records. An adopted instance stays as it is until the store has these records. */
+/** Returns the instances with the adopted records. An adopted instance stays as it is until the store has these records. */
 export function withAdopted(instances: InstanceView[], adoptions: readonly Adoption[]): InstanceView[] {
   if (adoptions.length === 0) return instances;
   const adopted = new Map(adoptions.map((adoption) => [adoption.view, adoptedView(adoption)]));
   return instances.map((view) => adopted.get(view) ?? view);
 }
 
-/** An instance that has yet to start replaces no other one yet, whatever state was written by hand. */
+/** Returns the view of an adopted instance. One that has yet to start replaces no other one yet, whatever state was written by hand. */
 function adoptedView({ record, view }: Adoption): InstanceView {
   const unready = record?.state === 'starting' && { ready: false, available: false, mayServe: false, slow: false };
   return { ...view, record: record ?? view.record, staysAsIs: true, ...unready };

@@ -1,4 +1,4 @@
-// How many instances of a managed service may start and stop in one pass.
+// Decides how many instances of a managed service may start and stop in one pass.
 // Guarantees: starts never lead to more than replicas + max_surge instances, and stops never leave fewer than replicas − max_unavailable
 // available ones, whichever actions of a plan succeed. With start-first, up to `replicas` draining instances do not count. During a mass loss,
 // and while the node of an instance is in doubt, the last instance that is known to work stays.
@@ -18,7 +18,7 @@ export interface Budget {
   working: number;
 }
 
-/** The disruption budget at the start of a pass, from `max_surge` and `max_unavailable`. */
+/** Returns the disruption budget at the start of a pass, from `max_surge` and `max_unavailable`. */
 export function budgetOf({ context, replicas, room, running, update }: ManagedService): Budget {
   // Instances on nodes in doubt keep their last state, so the other counts may include dead ones.
   const keepsOne = replicas > 0 && (context.nodes.massLoss || running.some(({ node }) => isInDoubt(node)));
@@ -33,12 +33,12 @@ export function budgetOf({ context, replicas, room, running, update }: ManagedSe
   };
 }
 
-/** Whether an instance is ready, and its node confirms that. */
+/** Checks whether an instance is ready, and its node confirms that. */
 export function isKnownToWork({ node, ready }: InstanceView): boolean {
   return ready && !isInDoubt(node);
 }
 
-/** Whether an instance must stay because no other one is known to work. A drain is the operator's decision. */
+/** Checks whether an instance must stay because no other one is known to work. A drain is the operator's decision. */
 export function isLastWorking({ working }: Budget, view: InstanceView): boolean {
   return view.mayServe && view.node.intent !== 'draining' && working - Number(isKnownToWork(view)) < 1;
 }

@@ -8,7 +8,7 @@ import { type Budget, isKnownToWork } from './budget.ts';
 import { type ManagedService, startsOf } from './managed-service.ts';
 import { sharesData } from './start.ts';
 
-/** Without `canaries`, `replicas` is the whole service. */
+/** Splits a service into its replicas and its canaries. Without `canaries`, `replicas` is the whole service. */
 export function groupsOf(managed: ManagedService): { replicas: ManagedService; canaries?: ManagedService } {
   const { context, decision, image, login, parts, service, update } = managed;
   const { revision, rollout } = decision;
@@ -45,7 +45,7 @@ function membersOf({ parts, running }: ManagedService, has: (revision?: string) 
   };
 }
 
-/** What `apply` can't know: the volumes of an image, and the records of other services. */
+/** Returns why canaries can't run, from what `apply` can't know: the volumes of an image, and the records of other services. */
 function whyImpossible(canaries: ManagedService, old: ServiceParts): Explained | undefined {
   const { context, service } = canaries;
   const writer = old.instances.find((view) => sharesData(canaries, view));
@@ -54,7 +54,7 @@ function whyImpossible(canaries: ManagedService, old: ServiceParts): Explained |
   return explain('canary_impossible', { service: service.name, problem: 'another service shares their namespaces' });
 }
 
-/** The budget of the canaries: their own instances, and what the replicas have left or lack. */
+/** Returns the budget of the canaries: their own instances, and what the replicas have left or lack. */
 export function canaryBudget({ room, running }: ManagedService, left: Budget): Budget {
   const count = (counts: (view: InstanceView) => boolean): number => running.filter(counts).length;
   return {

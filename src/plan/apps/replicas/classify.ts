@@ -39,7 +39,7 @@ export interface Classified {
 
 const current: Classified = { state: 'current', cause: '' };
 
-/** Whether an instance stays or is replaced, and why. */
+/** Decides whether an instance stays or is replaced, and why. */
 export function classifyInstance(managed: ManagedService, view: InstanceView): Classified {
   if (view.staysAsIs) return current;
   const { entry: node, health, id } = view.node;
@@ -63,7 +63,7 @@ function staysWithFailedNode(managed: ManagedService, view: InstanceView): Class
   return blocked(view, record.pinned ? explain('pinned', about) : explain('local_volume', { ...about, volume: volumeOf(managed, view) }));
 }
 
-/** Its service waits longer for a lost node than the cluster does. */
+/** Keeps an instance on a lost node, because its service waits longer than the cluster does. */
 function waitsForNode({ service }: ManagedService, view: InstanceView, untilMs: number): Classified {
   const afterS = service.disconnect?.replace_after_s ?? 0;
   return blocked(view, explain('node_lost', { instance: view.id, node: view.node.id, replace_after_s: afterS }), untilMs);
@@ -92,7 +92,7 @@ function whyOutdated(managed: ManagedService, view: InstanceView, node: Node): s
   return specFor(managed, record.revision) ? undefined : 'its assignment and the record of its revision are missing';
 }
 
-/** Whether the addresses and the sidecar of an instance match its node and its service. */
+/** Checks whether the addresses and the sidecar of an instance match its node and its service. */
 function fitsNode(assignment: Assignment, instance: ServiceInstance, service: Service, node: Node): boolean {
   const mode = meshModeOf(service);
   const addr = appAddressOf({ node }, mode);
@@ -145,7 +145,7 @@ function classifyPlace(managed: ManagedService, view: InstanceView, node: Node):
   return blocked(view, explain('moves_soon', { instance: view.id, node: id, problem }), atMs);
 }
 
-/** A policy applies at each start: a container or process stays until its agent refuses to start it again. */
+/** Returns why the node's policy refuses an instance. It applies at each start: a unit stays until its agent refuses to start it again. */
 function refusedRun({ assignment, ready, record }: InstanceView, node: Node): PolicyRefusal | undefined {
   const mayRun = ready || (record.container_id !== undefined && record.reason_code !== 'policy_refused');
   return mayRun || !assignment ? undefined : refusalBy(node, assignment.record);
@@ -162,7 +162,7 @@ function leaves(managed: ManagedService, view: InstanceView, state: InstanceStat
   return blocked(view, explain('bound', { instance: view.id, node: view.node.id, problem: cause, volume }));
 }
 
-/** The data that binds an instance to its node. */
+/** Returns the first volume that binds an instance to its node. */
 function volumeOf({ context }: ManagedService, { assignment }: InstanceView): string {
   return tiesOf(context, assignment?.record)[0] ?? '';
 }
@@ -171,7 +171,7 @@ function assignedDriver({ assignment }: InstanceView): DriverName {
   return driverOfRun(assignment?.record.run ?? {});
 }
 
-/** Whether another process uses a port that was allocated for the instance: its successor gets another one. A fixed port can't change. */
+/** Checks whether another process uses a port allocated for the instance: its successor gets another one. A fixed port can't change. */
 function usesTakenPort({ snapshot }: PlanContext, view: InstanceView): boolean {
   if (view.ready || !hasReason(view.record, 'port_taken')) return false;
   const fixed = hostPortsOf(view.assignment?.record ?? {});

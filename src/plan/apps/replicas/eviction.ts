@@ -13,7 +13,7 @@ import { sharesData } from './start.ts';
 /** Reasons of an instance that its node causes, and not its app. */
 const ofNode = ['certificate_pending', 'network_pending', 'sidecar_pending', 'sidecar_down', 'disk_full'];
 
-/** When the instance must leave (wall clock, ms), and what its node suffers from; undefined if it stays. */
+/** Returns when the instance must leave (wall clock, ms), and the fault of its node; undefined if it stays. */
 export function evictionOf(managed: ManagedService, view: InstanceView, node: Node): { atMs: number; problem: string } | undefined {
   if (!isUnfit(node)) return undefined;
   const { assignment, record } = view;
@@ -38,7 +38,7 @@ function mustStay(managed: ManagedService, view: InstanceView, node: Node): bool
   return hasWritableVolumes(record, run) || (runsAlone && !hasReason(record, 'engine_lost'));
 }
 
-/** Whether a node without a fault has room for the instance, or runs its successor. */
+/** Checks whether a node without a fault has room for the instance, or runs its successor. */
 function hasFitNode(managed: ManagedService, { entry, record: { slot } }: InstanceView): boolean {
   const { context, decision, parts } = managed;
   if (slot === undefined || decision.unreadable !== undefined) return false;

@@ -53,7 +53,7 @@ function conditionOf(explained: Explained): ReportedCondition {
   return { type: explained.reason, ...explained };
 }
 
-/** The revision with the image that the tag named last. */
+/** Returns the revision with the image that the tag named last. */
 function newestOf({ base, context, service }: ManagedService): ServiceRevision | undefined {
   const revisions = revisionsOfSpec(recordedRevisions(context.snapshot.tables, service.name), base);
   return revisions.sort((a, b) => (a.created_at < b.created_at ? 1 : -1))[0];
@@ -116,7 +116,7 @@ function updateTo(managed: ManagedService, answer: Extract<ImageAnswer, { digest
   return 'waits';
 }
 
-/** The entry keeps the service from counting as settled. */
+/** Records that the service waits for its schedule, so that it does not count as settled. */
 function waits({ context, entry }: ManagedService): Outcome {
   context.blocked.push({ key: entry.key, ...explain('schedule') });
   return 'waits';

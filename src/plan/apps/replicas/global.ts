@@ -15,7 +15,7 @@ interface Claim {
   node: string;
 }
 
-/** The node of each slot. */
+/** Returns the node of each slot of a global service. */
 export function globalSlots(
   context: PlanContext,
   service: Service,
@@ -49,7 +49,7 @@ export function globalSlots(
 
 const bySlot = (a: Claim, b: Claim): number => a.slot - b.slot || (a.node < b.node ? -1 : 1);
 
-/** Of several slots on a node, one with a ready instance comes first. */
+/** Lists the slots that instances claim on nodes, by their state. Of several slots on a node, one with a ready instance comes first. */
 function claimsOf({ snapshot }: PlanContext, { instances, name }: ServiceParts): Record<'ended' | 'failed' | 'living', Claim[]> {
   const claims = (test: (view: InstanceView) => boolean): Claim[] =>
     instances
@@ -69,7 +69,7 @@ function claimsOf({ snapshot }: PlanContext, { instances, name }: ServiceParts):
   };
 }
 
-/** `occupied`: nodes with an instance, which stays while the state of the node is in doubt. */
+/** Returns the nodes that a global service runs on. `occupied`: nodes with an instance, which stays while their state is in doubt. */
 function nodesOf(context: PlanContext, service: Service, occupied: ReadonlySet<string>): Set<string> {
   const { nodes, snapshot } = context;
   const draining = new Set(nodes.known.flatMap(({ id, intent }) => (intent === 'draining' ? id : [])));

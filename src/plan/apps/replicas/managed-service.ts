@@ -56,9 +56,9 @@ export interface ManagedService {
   room: number;
   /** How much of `room` exists only because draining instances do not count. */
   overlap: number;
-  /** Created when the first instance is placed. */
+  /** Returns the service's placer, which is created when the first instance is placed. */
   placer(): Placer;
-  /** The grant or the dependencies that new instances wait for; evaluated at most once. */
+  /** Returns the grant or the dependencies that new instances wait for; evaluated at most once. */
   dependency(): Explained | undefined;
   backUp: BackUpBeforeUpdate;
 }
@@ -125,7 +125,7 @@ export function observeService(context: PlanContext, entry: Entry<Service>, back
   };
 }
 
-/** Where instances of a revision start, and what they wait for. */
+/** Returns the placer for instances of a revision, and what they wait for, both evaluated on first use. */
 export function startsOf(context: PlanContext, target: InstanceSpec, parts: ServiceParts): Pick<ManagedService, 'dependency' | 'placer'> {
   const { service, spec } = target;
   return {
@@ -152,27 +152,27 @@ function isComplete(running: readonly InstanceView[], revision: string, replicas
   return slots.size + Math.min(held.difference(slots).size, maxUnavailable) >= replicas;
 }
 
-/** Revisions of instances, most frequent first. */
+/** Returns the revisions of instances, the most frequent first. */
 function revisionsOf(views: readonly InstanceView[]): string[] {
   const counts = new Map<string, number>();
   for (const { record } of views) if (record.revision !== undefined) counts.set(record.revision, (counts.get(record.revision) ?? 0) + 1);
   return [...counts].sort(([a, of], [b, others]) => others - of || (a < b ? -1 : 1)).map(([revision]) => revision);
 }
 
-/** When the drain of the last draining instance ends, by the wall clock; 0 if none drains. */
+/** Returns when the drain of the last draining instance ends, by the wall clock; 0 if none drains. */
 export function drainedByMs({ instances }: ServiceParts): number {
   const deadlines = instances.flatMap(({ assignment, isEnding }) => (isEnding && assignment?.record.drain_deadline) || []);
   return Math.max(0, ...deadlines.map((deadline) => parseTimestamp(deadline) ?? 0));
 }
 
-/** Node of the instance that stays in each slot: the newest one that is not ending. */
+/** Returns the node of the instance that stays in each slot: the newest one that is not ending. */
 function stayingNodes({ instances }: ServiceParts): Map<number, string> {
   const living = instances.filter((view) => !view.isEnding && !view.gone && !view.failedWithNode);
   living.sort((a, b) => a.entry.createRevision - b.entry.createRevision);
   return new Map(living.flatMap(({ node, record: { slot } }) => (slot === undefined ? [] : [[slot, node.id]])));
 }
 
-/** What the next instance of a slot needs from a node. */
+/** Returns what the next instance of a slot needs from a node. */
 export function requestFor(
   managed: ManagedService,
   slot: number,
@@ -193,18 +193,18 @@ export function requestFor(
   });
 }
 
-/** Those of the image of a revision; undefined if they are unknown. */
+/** Returns the architectures of a revision's image; undefined if they are unknown. */
 export function architecturesOf({ context, decision, image, service }: ManagedService, revision = ''): readonly string[] | undefined {
   const known = revision === decision.revision ? image : context.snapshot.tables.revisions.get(service.name)?.get(revision)?.record;
   return known?.image_architectures;
 }
 
-/** Whether only the operator may move an instance to another node. */
+/** Checks whether only the operator may move an instance to another node. */
 export function isBound({ context }: ManagedService, view: InstanceView): boolean {
   return view.record.pinned === true || tiesOf(context, view.assignment?.record).length > 0;
 }
 
-/** The step of a rebalance that replaces an instance. */
+/** Returns the step of a rebalance that replaces an instance. */
 export function rebalanceOf({ context, service }: ManagedService, view: InstanceView): RebalanceStep | undefined {
   const step = context.rebalancing.get(service.name);
   return step?.instance_id === view.id ? step : undefined;

@@ -6,7 +6,7 @@ import { secretWait } from '#plan/apps/services/secrets.ts';
 import { planFollow } from './follow.ts';
 import type { ManagedService } from './managed-service.ts';
 
-/** The status of the service. Also adds what blocks it, and its timers, to the plan. */
+/** Returns the status of the service. Also adds what blocks it, and its timers, to the plan. */
 export function reportOf(managed: ManagedService, blocked: BlockedSlot[]): ServiceReport {
   const { adoptions, context, decision, entry, replicas, running } = managed;
   const { revision, rollout } = decision;
@@ -43,7 +43,7 @@ interface RunningImage {
   nodes: Set<string>;
 }
 
-/** The images that the instances of the requested revision run, by the digest without the name of the repository. */
+/** Returns the images that the instances of the requested revision run, by their digest without the name of the repository. */
 function imagesOf({ decision, running }: ManagedService): Map<string, RunningImage> {
   const images = new Map<string, RunningImage>();
   for (const { record } of running) {

@@ -39,7 +39,7 @@ export interface Classification {
   blocked: BlockedSlot[];
 }
 
-/** `orphans`: assignments whose instance record was deleted by hand; the instance may still run. */
+/** Chooses the slots to keep, with their states. `orphans`: assignments whose instance record was deleted by hand; they may still run. */
 export function classifySlots(managed: ManagedService, orphans: readonly Entry<Assignment>[]): Classification {
   const { parts, replicas } = managed;
   const found = new Map<number, Candidate>();
@@ -93,7 +93,7 @@ function chooseSlots(found: ReadonlyMap<number, Candidate>, room: number, beside
   return [...surplus.map(({ number, occupants }): Slot => ({ number, state: 'surplus', occupants })), ...kept.map(stateOf), ...empty];
 }
 
-/** The slots of a global service. An instance with data on a failed node stays, so that no second one starts beside it if the node returns. */
+/** Returns a global service's slots. An instance with data on a failed node stays, so that no second one starts if the node returns. */
 function slotsOnNodes(found: ReadonlyMap<number, Candidate>, slotNodes: ReadonlyMap<number, string>): Slot[] {
   const stays = ({ state, view }: Occupant): boolean => view.failedWithNode && state === 'current';
   const surplus = [...found.values()]
@@ -112,12 +112,12 @@ function stateOf({ isUnknown, number, occupants }: Candidate): Slot {
   return { number, state: occupants.some(({ view }) => view.unreported) ? 'unreported' : 'needsSuccessor', occupants };
 }
 
-/** Slots to keep first: unknown, placed by hand, ready, perhaps ready, on a living node; then the lowest number. */
+/** Orders slots by which to keep first: unknown, placed by hand, ready, perhaps ready, on a living node; then the lowest number. */
 function byWorth(a: Candidate, b: Candidate): number {
   return worth(b) - worth(a) || a.number - b.number;
 }
 
-/** Of equal slots, takes one on each node first, then a second one on each, so that the kept slots stay spread. */
+/** Orders equal slots so that the kept ones stay spread: first one on each node, then a second one on each. */
 function inTurn(ordered: Candidate[]): Candidate[] {
   const views = ordered.flatMap(({ occupants }) => occupants.map(({ view }) => view));
   if (views.some(({ assignment }) => dataVolumes(assignment?.record.run).length > 0)) return ordered;
@@ -143,22 +143,22 @@ function worth(slot: Candidate): number {
   );
 }
 
-/** The slot of an instance with a broken record, if the controller generated its id. */
+/** Returns the slot of an instance with a broken record, if the controller generated its id. */
 function slotOfBroken(service: string, broken: InvalidRecord): number | undefined {
   const found = /^(.*)-(\d{1,9})-[0-9a-f]{6}$/.exec(broken.ids['instance_id'] ?? '');
   return found && (found[1] === service || service.startsWith(found[1] ?? '')) ? Number(found[2]) : undefined;
 }
 
 /**
- * The current instance that fills a slot: one that stays as it is, else a ready one, else one placed by hand, else the oldest. Never a
- * draining one, which counts as current while its assignment is broken.
+ * Returns the current instance that fills a slot: one that stays as it is, else a ready one, else one placed by hand, else the oldest.
+ * Never a draining one, which counts as current while its assignment is broken.
  */
 function fillerOf(occupants: readonly Occupant[]): InstanceView | undefined {
   const current = occupants.filter(({ state, view }) => state === 'current' && !view.isEnding).map(({ view }) => view);
   return current.sort((a, b) => Number(b.staysAsIs) - Number(a.staysAsIs) || Number(b.ready) - Number(a.ready) || byOrigin(a, b))[0];
 }
 
-/** The instance that serves a slot until its successor does: an available one, else a ready one, else one that may serve. */
+/** Returns the instance that serves a slot until its successor does: an available one, else a ready one, else one that may serve. */
 export function servingInstanceOf(living: readonly Occupant[]): InstanceView | undefined {
   return living
     .map(({ view }) => view)
@@ -171,7 +171,7 @@ export function servingInstanceOf(living: readonly Occupant[]): InstanceView | u
     )[0];
 }
 
-/** Instances placed by hand first, then the oldest. */
+/** Orders instances: those placed by hand first, then the oldest. */
 function byOrigin(a: InstanceView, b: InstanceView): number {
   return (
     Number(b.record.pinned ?? false) - Number(a.record.pinned ?? false) ||

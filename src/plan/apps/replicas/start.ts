@@ -91,7 +91,7 @@ function waitsForBudget(pass: Pass): boolean {
   return true;
 }
 
-/** Whether `after`, a missing grant, a quota or the size of the service blocks the start of a slot; if so, records the reason. */
+/** Checks whether `after`, a missing grant, a quota or the size of the service blocks the start of a slot; if so, records the reason. */
 export function waitsForDependency({ blocked, managed }: Pass, slot: number): boolean {
   const { context, decision, service } = managed;
   const dependency =
@@ -102,7 +102,7 @@ export function waitsForDependency({ blocked, managed }: Pass, slot: number): bo
   return dependency !== undefined;
 }
 
-/** Where the instance must run because of its volumes, or of `run.join`. */
+/** Returns where the instance must run because of its volumes, or of `run.join`. */
 function homeFor({ context, decision, parts, service, slotNodes }: ManagedService, slot: number): Home | undefined {
   // Each instance of a global service uses the volumes of its own node.
   if (slotNodes) return undefined;
@@ -114,7 +114,7 @@ function homeFor({ context, decision, parts, service, slotNodes }: ManagedServic
   return joinedHomeOf(context, subject, dataHomeOf(context, subject, place));
 }
 
-/** Whether no node has all data that the next instance of a slot needs, or the one that has it has no room. */
+/** Checks whether no node has all data that the next instance of a slot needs, or the one that has it has no room. */
 export function waitsForData(pass: Pass, slot: number): boolean {
   const { blocked, managed } = pass;
   const home = homeFor(managed, slot);
@@ -126,7 +126,7 @@ export function waitsForData(pass: Pass, slot: number): boolean {
   return homeless !== undefined || (tie !== undefined && !isThere && chooseNode(pass, slot, tie) === undefined);
 }
 
-/** Whether the next instance of a slot might not start on the node of the present one, and no other node can take it; if so, records why. */
+/** Checks whether a slot's successor might not start on the present node, and no other node can take it; if so, records why. */
 export function waitsForNode(pass: Pass, slot: number): boolean {
   const { managed } = pass;
   const { context, decision, parts, service } = managed;
@@ -152,7 +152,7 @@ export function waitsForNode(pass: Pass, slot: number): boolean {
   return (tie !== undefined || !hasRoom(managed, slot)) && chooseNode(pass, slot, tie) === undefined;
 }
 
-/** Whether the record of the revision is unreadable, or the node with the data is unknown. */
+/** Checks whether the record of the revision is unreadable, or the node with the data is unknown. */
 function lacksRecord({ blocked, managed }: Pass, slot: number, home: Home | undefined): boolean {
   const { context, decision, service } = managed;
   const homeless = whyNoNodeForData(home);
@@ -165,7 +165,7 @@ function lacksRecord({ blocked, managed }: Pass, slot: number, home: Home | unde
   return true;
 }
 
-/** Whether an instance of the slot must end first: it uses the same data, or the service requests this order. */
+/** Checks whether an instance of the slot must end first: it uses the same data, or the service requests this order. */
 function waitsForPrevious(pass: Pass, slot: number, { ending }: Previous): boolean {
   const { blocked, managed } = pass;
   const rival = managed.parts.instances.find((view) => view.record.slot === slot && sharesData(managed, view));
@@ -178,7 +178,7 @@ function waitsForPrevious(pass: Pass, slot: number, { ending }: Previous): boole
   return true;
 }
 
-/** Whether an instance may use the data that its successor needs: the two must never run at the same time. */
+/** Checks whether an instance may use the data that its successor needs: the two must never run at the same time. */
 export function sharesData(managed: ManagedService, view: InstanceView): boolean {
   const { run } = managed.decision.target.spec;
   // If the operator has released the data, an engine that does not answer delays nothing.
@@ -192,7 +192,7 @@ export function sharesData(managed: ManagedService, view: InstanceView): boolean
 /** A normal drain ends within this time. */
 const reportDrainAfterMs = 10_000;
 
-/** If the next instance waits long for draining ones, the status shows it. */
+/** Reports in the status that the next instance has waited long for draining ones. */
 export function reportDrain({ blocked, managed, waitsForEnd }: Pass): void {
   const { context, entry, parts } = managed;
   const draining = parts.instances.filter((view) => view.isEnding && exists(view));
@@ -247,8 +247,8 @@ function placeNear(managed: ManagedService, slot: number, node: string): NodeUse
 }
 
 /**
- * A slot returns to a cordoned or draining node where it would have kept running: after a hold, during a move, and if its app wrote its first data when
- * the drain stopped it, as Redis does.
+ * Returns the cordoned or draining node to which a slot returns because it would have kept running there: after a hold, during a move, and
+ * if its app wrote its first data when the drain stopped it, as Redis does.
  */
 function placeAgain(managed: ManagedService, slot: number, tie: Tie | undefined, gone: readonly InstanceView[]): NodeUse | undefined {
   const { createRevision: boundAt = 0 } = managed.context.snapshot.tables.volumes.get(managed.service.name)?.get(String(slot)) ?? {};
@@ -278,7 +278,7 @@ function chooseNode(pass: Pass, slot: number, tie?: Tie): NodeUse | undefined {
   return undefined;
 }
 
-/** Undefined if the instance may run on several nodes. */
+/** Returns why an instance can't start on the one node that it must run on; undefined if it may run on several. */
 function whyNotThere(managed: ManagedService, request: PlacementRequest, tie: Tie | undefined): Explained | undefined {
   const node = managed.slotNodes?.get(request.slot);
   if (node !== undefined) return explain('node_unfit', { node, problem: lackOf(managed, node, request) });
@@ -294,7 +294,7 @@ function whyNotThere(managed: ManagedService, request: PlacementRequest, tie: Ti
   return explain('no_node', { ...tie, lacks: [lackOf(managed, tie.node, request)], faulty });
 }
 
-/** Why an instance can't start on its only possible node. */
+/** Describes what an instance lacks on its only possible node. */
 function lackOf(managed: ManagedService, node: string, request: PlacementRequest): string {
   const { context } = managed;
   const use = context.fleet().use(node);
@@ -302,17 +302,17 @@ function lackOf(managed: ManagedService, node: string, request: PlacementRequest
   return use && filter ? lackText(context, filter, use, request) : `${node} ${whyNotPlaceable(context.nodes.get(node))}`;
 }
 
-/** Whether another node has room for the instance of a slot that stops first; if not, reports the reason. */
+/** Checks whether another node has room for the instance of a slot that stops first; if not, reports the reason. */
 export function mayMove(pass: Pass, slot: number): boolean {
   return hasRoom(pass.managed, slot) || chooseNode(pass, slot) !== undefined;
 }
 
-/** Whether a node has room for another instance now. */
+/** Checks whether a node has room for another instance now. */
 export function hasRoom(managed: ManagedService, slot: number): boolean {
   return [...managed.placer().refusals(requestFor(managed, slot)).values()].includes(undefined);
 }
 
-/** When the first avoided port may be allocated again. */
+/** Returns when the first avoided port may be allocated again. */
 function portsFreeAt({ snapshot }: PlanContext): number | undefined {
   const { memory, monotonicMs, nowMs } = snapshot;
   const untilMs = [...memory.avoidedPorts.values()].flatMap((ports) => [...ports.values()]).filter((ms) => ms > monotonicMs);

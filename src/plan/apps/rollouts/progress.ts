@@ -61,7 +61,7 @@ export interface Progress {
   share?: number;
 }
 
-/** The progress of a service. Ignores its status until the controller has seen the write. */
+/** Returns the progress of a service. Ignores its status until the controller has seen the write. */
 export function progressOf(target: Target, observed: Observed): Progress {
   const { status, instances } = observed;
   if (observed.service === undefined) return { state: 'failed', text: 'its record was deleted' };
@@ -133,7 +133,7 @@ export function failureOf(instance: ServiceInstance, text: string): Progress {
   return { state: 'failed', text: `${text}: ${reason}: ${message}`, advice: adviceOn(reason, about, details) };
 }
 
-/** Instances of other revisions, draining ones, and tasks of a previous job. Unmanaged services have no revision. */
+/** Checks whether an instance is of another revision, drains, or is a task of a previous job. Unmanaged services have no revision. */
 function isOther(instance: ServiceInstance, status: ServiceStatus): boolean {
   if (desiredOf(instance) !== 'running' || instance.job) return true;
   return status.revision !== undefined && instance.revision !== undefined && instance.revision !== status.revision;

@@ -4,17 +4,17 @@ import { revisionOfStored } from '#model/apps/revision.ts';
 import type { Condition, Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
-/** The recorded revisions with the spec whose revision is `base`. */
+/** Returns the recorded revisions with the spec whose revision is `base`. */
 export function revisionsOfSpec(revisions: readonly ServiceRevision[], base: string | undefined): ServiceRevision[] {
   return revisions.filter(({ followed, revision }) => (followed?.base ?? revision) === base);
 }
 
-/** Whether the controller has left this revision by itself, because its update failed. */
+/** Checks whether the controller has left this revision by itself, because its update failed. */
 export function isAbandoned({ failed, followed }: ServiceRevision): boolean {
   return failed === true && followed?.from !== undefined && !followed.has_data;
 }
 
-/** Undefined without `run`. `base`: the revision of its spec. */
+/** Returns the revision that a service requests; undefined without `run`. `base`: the revision of its spec. */
 export function requestedRevision(
   service: Service,
   revisions: readonly ServiceRevision[],
@@ -38,34 +38,34 @@ export function recordedRevisions({ revisions }: Pick<ClusterTables, 'revisions'
   return [...(revisions.get(service)?.values() ?? [])].map(({ record }) => record);
 }
 
-/** The same, from the tables. */
+/** Returns the revision that a service requests, reading its revisions and its status from the tables. */
 export function requestedIn(tables: ClusterTables, service: Service, base = revisionOfStored(service) ?? ''): string {
   return requestedRevision(service, recordedRevisions(tables, service.name), tables.statuses.get(service.name)?.record, base) ?? base;
 }
 
-/** A number above those of all revisions, and above that of the last `rollout undo`. */
+/** Returns a number above those of all revisions, and above that of the last `rollout undo`. */
 export function nextNumber(service: Service, revisions: readonly ServiceRevision[]): number {
   return 1 + Math.max(service.returned_to?.after_number ?? 0, ...revisions.map(({ number = 0 }) => number));
 }
 
-/** The service, with the permission for this revision to replace all instances. */
+/** Returns the service with the permission for this revision to replace all instances. */
 export function withPromotion(service: Service, revision: string, revisions: readonly ServiceRevision[]): Service {
   return { ...service, promoted: { revision, after_number: nextNumber(service, revisions) - 1 } };
 }
 
-/** A promotion holds until the service requests another revision: if the promoted one returns later, it gets canaries again. */
+/** Checks whether a revision is promoted. That holds until the service requests another: if it returns later, it gets canaries again. */
 export function isPromoted({ promoted }: Service, revision: string, revisions: readonly ServiceRevision[]): boolean {
   return (
     promoted?.revision === revision && revisions.every((one) => one.revision === revision || (one.number ?? 0) <= promoted.after_number)
   );
 }
 
-/** The condition of an update that may have changed data. Its advice replaces that for other failed rollouts: an undo would harm. */
+/** Returns the condition of a failed update that may have changed data. Its advice replaces the usual one: an undo would harm. */
 export function failedUpdateOf(status: ServiceStatus | undefined): Condition | undefined {
   return status?.conditions.find(({ type }) => type === 'update_failed');
 }
 
-/** When the backup before an update ended, until that update has succeeded or is undone. */
+/** Returns when the backup before an update ended, until that update has succeeded or is undone. */
 export function backupBeforeUpdate({ revisions, statuses }: ClusterTables, service: string): string | undefined {
   const { revision = '', state } = statuses.get(service)?.record.rollout ?? {};
   return state === 'complete' ? undefined : revisions.get(service)?.get(revision)?.record.followed?.backup_at;

@@ -17,7 +17,7 @@ import { isAbandoned, recordedRevisions } from './requested-revision.ts';
 /** The fields of a revision's record about its image. */
 export type RevisionImage = Pick<ServiceRevision, 'image_architectures' | 'image_digest' | 'image_problem'>;
 
-/** Undefined until the registry has answered, or while it requires a login: no instance may start. `instances`: those of the service. */
+/** Returns a revision's image; undefined until the registry responds, or while it requires a login: then no instance may start. */
 export function imageOfRevision(
   context: PlanContext,
   service: Service,
@@ -70,12 +70,12 @@ function pinOf(tables: ClusterTables, service: Service): string | undefined {
   return last && pinnedDigestOf(last.spec.run) === pinned && last.image_digest !== pinned ? undefined : pinned;
 }
 
-/** The field of a revision's record for the architectures in an answer. */
+/** Returns the field of a revision's record for the architectures in an answer. */
 export function architecturesIn({ architectures }: { architectures?: string[] }): RevisionImage {
   return architectures ? { image_architectures: architectures } : {};
 }
 
-/** Why a revision without an image waits for a person; undefined if it only waits for an answer. */
+/** Returns why a revision without an image waits for a user's login; undefined if it only waits for the registry. */
 export function loginWait(context: PlanContext, service: Service, revision: string | undefined): Explained | undefined {
   if (revision === undefined) return undefined;
   const { key, question } = questionOf(context, service, revision);
@@ -84,7 +84,7 @@ export function loginWait(context: PlanContext, service: Service, revision: stri
   return explain('login_needed', { problem: answer.refusal, advice: answer.advice, version: question.secret?.version });
 }
 
-/** Another login gives another key, so the controller asks again. */
+/** Returns the registry lookup for a revision, and its key. Another login gives another key, so the controller asks again. */
 export function questionOf(
   context: PlanContext,
   { name, run, stack }: Service,
@@ -96,7 +96,7 @@ export function questionOf(
   return { key: `${context.key('revision', name, revision)} ${login.secret?.version ?? ''}`, question: { image, ...login } };
 }
 
-/** Whether a node may have this image by the login of another stack. Then the registry decides, although the digest is known. */
+/** Checks whether a node may have this image by the login of another stack. Then the registry decides, although the digest is known. */
 function mayBeOfOtherStack({ secrets }: ClusterTables, image: string, own: string | undefined): boolean {
   const host = registryHostOf(image);
   return [...secrets.values()].some(({ record }) => {

@@ -73,7 +73,7 @@ export function recordRevisions(recording: Recording): void {
   deleteOldRevisions(context, service.name, isUsed);
 }
 
-/** Canaries that end without a promotion count as failed, so that a second `rollout undo` does not return to them. */
+/** Marks a revision as failed if its canaries end without a promotion, so that a second `rollout undo` does not roll back to it. */
 function markAborted({ context, decision, entry }: Recording): void {
   const { revisions, statuses } = context.snapshot.tables;
   const { canary, revision = '' } = statuses.get(entry.record.name)?.record.rollout ?? {};

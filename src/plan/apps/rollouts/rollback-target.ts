@@ -1,8 +1,8 @@
-// The revision to which `rollout undo` returns.
+// Chooses the revision to which `rollout undo` rolls back.
 import type { Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import { requestedRevision } from './requested-revision.ts';
 
-/** The previous revision of an incomplete rollout, else the newest other revision that did not fail. `revisions`: newest first. */
+/** Returns the previous revision of an incomplete rollout, else the newest other revision that did not fail. `revisions`: newest first. */
 export function previousRevision(
   service: Service,
   revisions: readonly ServiceRevision[],

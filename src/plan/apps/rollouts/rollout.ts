@@ -24,7 +24,7 @@ export interface RolloutDecision {
   target: InstanceSpec;
   /** The revision that should run, if its record is broken or missing: no instance starts. */
   unreadable: string | undefined;
-  /** Whether an instance of this revision must be replaced. */
+  /** Checks whether an instance of this revision must be replaced. */
   isOutdated(revision: string | undefined, ready: boolean): boolean;
   /** When the deadline ends, by the wall clock. */
   deadlineMs: number | undefined;
@@ -56,7 +56,7 @@ export interface RolloutInput {
   available: number;
 }
 
-/** The next state of the rollout, and the revision of new instances: the requested one, or the previous one after a failure. */
+/** Decides the next state of the rollout, and the revision of new instances: the requested one, or the previous one after a failure. */
 export function decideRollout(input: RolloutInput): RolloutDecision {
   const rollout = afterProgress(input, afterCanaries(input, afterRequest(input)));
   const { revision } = input;
@@ -80,7 +80,7 @@ function followedOf({ revision, revisions }: RolloutInput): ServiceRevision['fol
   return revisions?.get(revision)?.record.followed;
 }
 
-/** Whether the image of an update that no person has chosen may have changed data. Without its record, that is unknown. */
+/** Checks whether the image of an automatic update may have changed data. Without its record, that is unknown. */
 function hasChangedData(input: RolloutInput): boolean {
   const followed = followedOf(input);
   return followed ? followed.has_data === true : input.isFollowed === true;
@@ -88,7 +88,7 @@ function hasChangedData(input: RolloutInput): boolean {
 
 // ---------------------------------------------------------------- request of the operator
 
-/** The recorded rollout, or a changed one if the service requests another revision, a pause or its end. */
+/** Returns the recorded rollout, or a changed one if the service requests another revision, a pause or its end. */
 function afterRequest(input: RolloutInput): RolloutState {
   const { revision, running, service, status } = input;
   const recorded = status?.record.rollout && afterPromotion(input, status.record.rollout);
@@ -119,7 +119,7 @@ function beginRollout(input: RolloutInput, previous: string | undefined): Rollou
   return canPause(input, from) ? { state: 'paused', ...common } : { state: 'progressing', ...common, deadline: deadlineOf(input) };
 }
 
-/** Without a previous revision there is nothing to keep, so an operator's pause has no effect. */
+/** Checks whether the rollout pauses. Without a previous revision there is nothing to keep, so an operator's pause has no effect. */
 function canPause(input: RolloutInput, previous: string | undefined): boolean {
   return input.needsLogin || (updateOf(input.service.record).paused && previous !== undefined && isKnown(input, previous));
 }
@@ -188,7 +188,7 @@ function completed(rollout: RolloutState, hasReplicas: boolean): RolloutState {
 
 // ---------------------------------------------------------------- revision of new instances
 
-/** The revision of the service, or the previous one if the rollout has stopped or has canaries. `unreadable`: the previous one, if its record is lost. */
+/** Returns the revision of new instances: the previous one if the rollout has stopped or has canaries. `unreadable`: its record is lost. */
 function targetOf(
   input: RolloutInput,
   { canary, from_revision: previous, state }: RolloutState,
@@ -210,7 +210,7 @@ function targetOf(
   };
 }
 
-/** Whether the record or an instance of a revision still exists. */
+/** Checks whether the record or an instance of a revision still exists. */
 function isKnown({ isBroken, revisions, running }: RolloutInput, revision: string): boolean {
   return (revisions?.has(revision) ?? false) || isBroken(revision) || running.includes(revision);
 }

@@ -20,7 +20,7 @@ import { heldAddressOf, type NodeUse } from '#plan/placement/node-usage.ts';
 import { oncePer } from '#model/core/once-per.ts';
 import { meshOf } from '#plan/placement/sidecar-ports.ts';
 
-/** How the agent checks an instance. `revision`: the health check of its revision; `protocol`: undefined if it has no port. */
+/** Returns the health check of an instance. `revision`: the health check of its revision; `protocol`: undefined if it has no port. */
 function healthFor(service: Service, revision: Service['health'], protocol: Assignment['protocol']): Assignment['health'] {
   const health = healthOfRevision(service.health, revision);
   return healthOf({ protocol, ...(health && { health }) });
@@ -41,7 +41,7 @@ export function takePorts(
   return main && { port: main.app, ...(main.mesh !== undefined && { mesh_port: main.mesh }), ...withPairs(extra, others) };
 }
 
-/** Empty without extra ports, so that the record of the instance stays as it was. */
+/** Allocates an instance's extra ports; undefined if none is free. Without any, the result is empty, so the record stays as it was. */
 export function takeExtraPorts(
   use: NodeUse,
   service: Service,
@@ -68,7 +68,7 @@ function withPairs(ports: readonly ResolvedExtraPort[], pairs: readonly Pair[]):
   return taken.length === 0 ? {} : { extra_ports: taken };
 }
 
-/** Fixed ports are taken first, so that none of them is allocated for another port of the instance. */
+/** Takes an app port and a mesh port for each of `ports`. Fixed ones are taken first, so that none is allocated for another port. */
 function takePairs(use: NodeUse, service: Service, ports: readonly (number | undefined)[], run?: Run): Pair[] | undefined {
   const appAddr = heldAddressOf(run, appAddressOf(use, meshModeOf(service)));
   for (const port of ports) if (port !== undefined) use.ports.take(appAddr, port);
@@ -82,7 +82,7 @@ function takePairs(use: NodeUse, service: Service, ports: readonly (number | und
   return pairs;
 }
 
-/** The address of an app: the node's app_addr, or its ip if there is no sidecar. */
+/** Returns the address of an app: the node's app_addr, or its ip if there is no sidecar. */
 export function appAddressOf(use: Pick<NodeUse, 'node'>, meshMode: 'agent' | 'none'): string {
   return meshMode === 'none' ? use.node.ip : appAddrOf(use.node);
 }
@@ -90,7 +90,7 @@ export function appAddressOf(use: Pick<NodeUse, 'node'>, meshMode: 'agent' | 'no
 /** Resolves the `run` that all new instances of a revision share. */
 const runOfNew = oncePer(({ service, spec }: InstanceSpec) => resolveRun(withVersionsOf(spec.run, service.run)));
 
-/** The managed assignment of a new instance that has its node, ports, slot and revision. */
+/** Returns the managed assignment of a new instance that has its node, ports, slot and revision. */
 export function managedAssignment(use: NodeUse, from: InstanceSpec, instance: ServiceInstance): Assignment {
   const { service, spec } = from;
   const run = runOfNew(from);
@@ -118,7 +118,7 @@ export function managedAssignment(use: NodeUse, from: InstanceSpec, instance: Se
   };
 }
 
-/** How the agent ends an instance, its order in a reboot, and the commands of its backups. This belongs to the service, not to its revision. */
+/** Returns the fields that say how an instance stops, its order in a reboot, and its backup commands. They are not part of a revision. */
 export function endingOf(service: Service): Pick<Assignment, 'after' | 'after_started' | 'backup' | 'pre_stop' | 'stop_after_s'> {
   const { after, after_started, disconnect, pre_stop } = service;
   return {
@@ -130,7 +130,7 @@ export function endingOf(service: Service): Pick<Assignment, 'after' | 'after_st
   };
 }
 
-/** An assignment for an app that the operator starts: the agent only runs its sidecar and its probe. `access`: what needs a grant. */
+/** Builds the assignment of an app that the operator starts: the agent runs only its sidecar and probe. `access`: what needs a grant. */
 export function unmanagedAssignment(use: NodeUse, service: Service, instance: ServiceInstance, access: string[]): Assignment {
   return {
     instance_id: instance.instance_id,
@@ -148,7 +148,7 @@ export function unmanagedAssignment(use: NodeUse, service: Service, instance: Se
   };
 }
 
-/** The record of an instance with the ports that its assignment uses; the same object if nothing changes. */
+/** Returns the record of an instance with the ports that its assignment uses; the same object if nothing changes. */
 export function withLocalPorts(instance: ServiceInstance, { mesh, protocol }: Pick<Assignment, 'mesh' | 'protocol'>): ServiceInstance {
   const { control, upstreams = [] } = mesh;
   const { mesh_port: meshPort } = instance;
@@ -166,19 +166,19 @@ export function withLocalPorts(instance: ServiceInstance, { mesh, protocol }: Pi
   return { ...rest, ...used };
 }
 
-/** The current health check of an instance. While a rollout adds or removes the port of its service, it keeps its own. */
+/** Returns the current health check of an instance. While a rollout adds or removes the port of its service, it keeps its own. */
 export function healthNow(service: Service, { health, protocol }: Assignment): Assignment['health'] {
   const isAlike = (protocol === undefined) === (calledProtocolOf(service) === undefined);
   return isAlike ? healthFor(service, health, protocol) : health;
 }
 
-/** An assignment with the versions that its service requests now; the same object if they are equal. The caller must check the grant. */
+/** Returns the assignment with the secret versions that its service requests now, or the same object. The caller must check the grant. */
 export function withRequestedVersions(service: Service, assignment: Assignment): Assignment {
   const run = assignment.run && assignment.stack === service.stack ? withVersionsOf(assignment.run, service.run) : undefined;
   return !run || run === assignment.run ? assignment : { ...assignment, run };
 }
 
-/** An assignment with the versions, the hooks and the probe of its service: what changes in place, as far as a grant covers it. */
+/** Returns the assignment with its service's secret versions, hooks and probe: what changes in place, as far as a grant covers it. */
 export function inPlace(service: Service, assignment: Assignment): Assignment {
   const next = withRequestedVersions(service, assignment);
   if (!assignment.managed || assignment.job || service.kind === 'job') return next;
@@ -186,7 +186,7 @@ export function inPlace(service: Service, assignment: Assignment): Assignment {
   return { ...rest, ...endingOf(service), health: healthNow(service, assignment) };
 }
 
-/** The updated assignment; its identity and its run spec stay. */
+/** Returns the updated assignment; its identity and its run spec stay. */
 export function refreshed(use: NodeUse, service: Service, assignment: Assignment, imageDigest: string | undefined): Assignment {
   const { after: _after, after_started: _started, backup: _commands, pre_stop: _hook, stop_after_s: _limit, ...rest } = assignment;
   const next: Assignment = {

@@ -9,7 +9,7 @@ import { isReady } from '#plan/apps/instances/instance-views.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 
-/** The services that new instances wait for, and why; undefined if an instance may start. */
+/** Returns the services that new instances wait for, and why; undefined if an instance may start. */
 export function dependencyWait(context: PlanContext, service: Dependent): Explained<'waiting_for_dependency'> | undefined {
   const waits = dependenciesOf(service).flatMap((name) => {
     const target = name === service.run?.join?.service ? context.snapshot.tables.services.get(name)?.record : undefined;
@@ -41,7 +41,7 @@ function hasReady(context: PlanContext, name: string): boolean {
   return false;
 }
 
-/** An app that has exited since counts too. A registered app has started if it is ready. */
+/** Checks whether an app of a service has started, even if it has exited since. A registered app has started if it is ready. */
 function hasStarted(context: PlanContext, name: string): boolean {
   const { instances, jobRuns } = context.snapshot.tables;
   for (const { record } of instances.get(name)?.values() ?? [])
@@ -60,14 +60,14 @@ function jobWait(tables: ClusterTables, name: string): string | undefined {
     : `${name}: its run ${id} has not ended yet`;
 }
 
-/** The latest run. */
+/** Returns the most recently created run. */
 export function lastRun(runs: readonly JobRun[]): JobRun | undefined {
   return [...runs].sort((a, b) =>
     a.created_at === b.created_at ? (a.run_id < b.run_id ? 1 : -1) : a.created_at < b.created_at ? 1 : -1,
   )[0];
 }
 
-/** The cycle through `after` from a service back to itself; undefined if there is none. */
+/** Returns the cycle through `after` from a service back to itself; undefined if there is none. */
 export function cycleOf(name: string, afterOf: (name: string) => readonly string[]): string[] | undefined {
   const from = new Map<string, string>();
   const open = [name];
@@ -86,7 +86,7 @@ export function cycleOf(name: string, afterOf: (name: string) => readonly string
   return undefined;
 }
 
-/** Services that may be part of a cycle: each waits for another of them, and another of them waits for it. */
+/** Returns the services that may be part of a cycle: each waits for another of them, and another of them waits for it. */
 function suspects(after: ReadonlyMap<string, readonly string[]>): Map<string, string[]> {
   let left = new Map([...after].map(([name, names]) => [name, names.filter((one) => after.has(one))]));
   for (;;) {
@@ -105,7 +105,7 @@ function suspects(after: ReadonlyMap<string, readonly string[]>): Map<string, st
 
 const suspectsOf = new WeakMap<PlanContext, Map<string, string[]>>();
 
-/** The condition of a service that waits for itself, directly or through others: none of them can start. */
+/** Returns the condition of a service that waits for itself, directly or through others: none of them can start. */
 export function cycleConditions(context: PlanContext, name: string): ReportedCondition[] {
   let found = suspectsOf.get(context);
   if (!found) {

@@ -11,7 +11,7 @@ import { isInDoubt, neverHadAgent } from '#plan/nodes/node-health.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import type { InstanceView, ServiceParts } from '#plan/apps/instances/instance-views.ts';
 
-/** Whether an instance can be ended: it runs, and the state of its node and its assignment is known. */
+/** Checks whether an instance can be ended: it runs, and the state of its node and its assignment is known. */
 export function mayEnd(view: InstanceView): boolean {
   return !view.isEnding && !view.gone && !view.staysAsIs && !isInDoubt(view.node);
 }
@@ -28,7 +28,7 @@ export function endInstance(context: PlanContext, view: InstanceView, reason: st
   }
 }
 
-/** The write that makes an agent drain an instance within `drainS` seconds. */
+/** Returns the write that makes an agent drain an instance within `drainS` seconds. */
 export function drainAssignment(context: PlanContext, entry: Entry<Assignment>, drainS = entry.record.drain_s ?? drainOf({})): RecordWrite {
   const deadline = timestamp(context.snapshot.nowMs + 1000 * drainS);
   return replace(entry, { ...entry.record, desired: 'draining', drain_deadline: deadline, drain_s: drainS });
@@ -54,7 +54,7 @@ function deleteInstance(context: PlanContext, view: InstanceView, reason: string
   planAction(context, 'instance_delete', view.entry.key, reason, deletionOf(view), view.gone ? [] : absent(context, view.node));
 }
 
-/** The writes that delete an instance with its assignment. */
+/** Returns the writes that delete an instance with its assignment. */
 export function deletionOf({ assignment, entry }: InstanceView): RecordWrite[] {
   return assignment ? [remove(entry), remove(assignment)] : [remove(entry)];
 }

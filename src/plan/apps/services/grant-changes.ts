@@ -31,7 +31,7 @@ export interface Requested {
   registered: readonly Registered[];
 }
 
-/** What a service requests: its revision, with the image if that is recorded; without `run`, the ports of its registered instances. */
+/** Returns the workload that a service requests: its revision, with the image if recorded; without `run`, its registered ports. */
 export function requestedWorkload(service: Service, { registered, reserved, revisions }: Requested): Workload {
   if (!service.run) {
     // A node that has not joined yet will most likely have the default `app_addr`.
@@ -54,7 +54,7 @@ function withImage(workload: Workload, image: string | undefined): Workload {
   return image === undefined ? workload : { ...workload, image };
 }
 
-/** What is reserved once an operator has granted these services too. `laterRevisions`: as in `ServiceChange`. */
+/** Returns what is reserved once an operator has granted these services too. `laterRevisions`: as in `ServiceChange`. */
 export function reservedAfter(grants: readonly Grant[], services: readonly Service[], laterRevisions: boolean): Reserved {
   const kept = grants.map((grant) =>
     services.some(({ name }) => name === grant.service) ? { ...grant, access: grant.access.filter((one) => !isName(one)) } : grant,
@@ -74,8 +74,8 @@ export function reservedAfter(grants: readonly Grant[], services: readonly Servi
 }
 
 /**
- * The grants as they count for an operator's change of these services. One for later revisions loses the volumes and namespaces that only
- * the change reserves: the operator allowed them when no app trusted them.
+ * Returns the grants as they count for an operator's change of these services. One for later revisions loses the volumes and namespaces
+ * that only the change reserves: the operator allowed them when no app trusted them.
  */
 export function grantsDuring(grants: readonly Grant[], services: readonly Service[], laterRevisions: boolean): Grant[] {
   const current = grants.map(({ previous: _previous, ...grant }) => grant);
@@ -101,12 +101,12 @@ export interface ServiceChange extends Requested {
 /** `keep` the grant as it is, `renew` it without a question, or `ask` an operator. */
 export type GrantVerdict = 'keep' | 'renew' | 'ask';
 
-/** Why the present grant does not cover the changed service; undefined if it does. */
+/** Returns why the present grant does not cover the changed service; undefined if it does. */
 export function gapAfter(change: ServiceChange): GrantGap | undefined {
   return requestGap(change.grant, change.after, requestedWorkload(change.after, change));
 }
 
-/** What an operator's change does to the grant. */
+/** Decides whether an operator's change keeps the grant, renews it, or needs a confirmation. */
 export function grantVerdict(change: ServiceChange): GrantVerdict {
   const { after, before, grant, isUndo, laterRevisions, othersSecrets } = change;
   const requested = requestedWorkload(after, change);
@@ -130,7 +130,7 @@ export function isConsentImplied(change: ServiceChange, environment: ClusterMeta
   return environment === 'dev' && access.join() === 'process' && !change.laterRevisions && change.othersSecrets.length === 0;
 }
 
-/** A confined record does not count: a deployer may have replaced the granted one with it. */
+/** Checks whether the grant covered the previous record. A confined one does not count: a deployer may have replaced the granted one. */
 function wasCovered(change: ServiceChange): boolean {
   const { before, grant } = change;
   const workload = before?.run && requestedWorkload(before, change);
@@ -145,7 +145,7 @@ function placementOf({ placement: { constraints = [], roles = [] } = {}, run }: 
 /** What an operator confirms. */
 export type GrantTerms = Pick<Grant, 'service' | 'access' | 'spec_sha256' | 'later_revisions' | 'placement'>;
 
-/** The terms of the next grant. More access holds for later revisions only if the operator says so again. */
+/** Returns the terms of the next grant. More access holds for later revisions only if the operator says so again. */
 export function termsAfter(change: ServiceChange): GrantTerms {
   const { after, grant, laterRevisions } = change;
   const requested = requestedWorkload(after, change);
@@ -168,7 +168,7 @@ export interface InUse {
   isIncomplete: boolean;
 }
 
-/** The grant after an operator's change whose verdict is not `keep`, without its author; undefined if the service needs none any more. */
+/** Returns the grant, without its author, after a change whose verdict is not `keep`; undefined if the service no longer needs one. */
 export function grantAfter(change: ServiceChange, inUse: InUse): Grant | undefined {
   const terms = termsAfter(change);
   const image = terms.spec_sha256 === undefined ? undefined : keptImage(change);
@@ -185,7 +185,7 @@ export function grantAfter(change: ServiceChange, inUse: InUse): Grant | undefin
   return next.access.length > 0 ? next : undefined;
 }
 
-/** Without it, the controller pins the registry's answer again. */
+/** Returns the grant's image if the change keeps it. Without it, the controller pins the registry's answer again. */
 function keptImage(change: ServiceChange): string | undefined {
   const { after, before, grant } = change;
   const isSameImage = (['image', 'pinned_image'] as const).every((field) => before?.run?.[field] === after.run?.[field]);
@@ -199,7 +199,7 @@ function allTermsOf(grant: Grant | undefined): NonNullable<Grant['previous']> {
   return spec === undefined ? previous : [{ access, spec_sha256: spec, ...(image !== undefined && { image }) }, ...previous];
 }
 
-/** What the present grant covers of everything in use, and the same with the hooks and probes of the changed record. */
+/** Returns the workloads in use that the present grant covers, and the same with the hooks and probes of the changed record. */
 function coveredWorkloads(change: ServiceChange, { assignments, fromRevision, runs }: InUse): Workload[] {
   const { after, before, grant, reserved, revisions } = change;
   const isCovered = (one: Workload): boolean => one.access.length > 0 && runGap(grant, one) === undefined;

@@ -29,7 +29,7 @@ import { imageOfRevision } from '#plan/apps/rollouts/revision-image.ts';
 import { secretWait } from './secrets.ts';
 import { clusterVolumesOf } from '#plan/grants/reserved.ts';
 
-/** Why a workload waits for its grant; undefined if it need not. `gapIn` gets undefined if the service has no grant. */
+/** Returns why a workload waits for its grant; undefined if it need not. `gapIn` gets undefined if the service has no grant. */
 export function grantWait(
   context: PlanContext,
   service: string,
@@ -44,7 +44,7 @@ export function grantWait(
   return gap && explainReason(grantMissing(service, workload, gap));
 }
 
-/** Why the revision that a service requests must not start; undefined if it may. Adds the image to a grant that has none yet. */
+/** Returns why the revision that a service requests must not start; undefined if it may. Adds the image to a grant that has none yet. */
 export function admitRequest(context: PlanContext, { record: service }: Entry<Service>): Explained | undefined {
   const requested = workloadOfService(service, context.reserved);
   const wait = grantWait(context, service.name, requested, (grant) => requestGap(grant, service, requested));
@@ -66,7 +66,7 @@ export function admitRequest(context: PlanContext, { record: service }: Entry<Se
   return grantWait(context, service.name, workload, (granted) => requestGap(granted, service, workload));
 }
 
-/** Why no instance of this revision may start; undefined if one may. It may be a previous revision, with the service's current settings. */
+/** Returns why no instance of this revision may start, or undefined. It may be a previous revision, with the service's current settings. */
 export function startWait(context: PlanContext, { imageDigest, service, spec }: InstanceSpec): Explained | undefined {
   const image = imageDigest ?? spec.run.image;
   const workload = { ...workloadOfService(service, context.reserved, spec), ...(image !== undefined && { image }) };
@@ -81,7 +81,7 @@ export function startWait(context: PlanContext, { imageDigest, service, spec }: 
   return wait ?? secretWait(context, user) ?? writerWait(context, spec.run.volumes?.map(({ source }) => source) ?? []);
 }
 
-/** An instance that lost a volume to a grant may take an hour to stop, and write to it until then. */
+/** Returns why a start waits for an instance that lost a volume to a grant: that may take an hour to stop, and write to it until then. */
 function writerWait(context: PlanContext, sources: readonly string[]): Explained | undefined {
   const reserved = sources.filter((one) => context.reserved.volumes.includes(one));
   if (reserved.length === 0) return undefined;
@@ -97,7 +97,7 @@ function writerWait(context: PlanContext, sources: readonly string[]): Explained
   return undefined;
 }
 
-/** Whether the grant of its service is known not to cover an assignment. */
+/** Checks whether the grant of its service is known not to cover an assignment. */
 export function isUngranted(context: PlanContext, assignment: Assignment): boolean {
   return grantWait(context, assignment.service, workloadOfAssignment(assignment, context.reserved))?.reason === 'grant_missing';
 }

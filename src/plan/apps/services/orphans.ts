@@ -12,7 +12,7 @@ import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { withLocalPorts } from './assignments.ts';
 import { drainAssignment } from './ending.ts';
 
-/** delete: nothing runs for the assignment. restore: an agent has its instance. stay: the state of the node is in doubt. */
+/** Decides on an orphaned assignment. delete: nothing runs for it. restore: an agent has its instance. stay: its node is in doubt. */
 export function fateOf(context: PlanContext, { record }: Entry<Assignment>): 'delete' | 'restore' | 'stay' {
   const node = context.nodes.get(record.node_id);
   if (isInDoubt(node)) return 'stay';
@@ -42,7 +42,7 @@ export function deleteOrphan(context: PlanContext, orphan: Entry<Assignment>): v
   planAction(context, 'assignment_delete', orphan.key, reason, [remove(orphan)], isAbsent ? absent(context, node) : []);
 }
 
-/** The deleted record as this controller last saw it, or else rebuilt from the assignment. */
+/** Returns the deleted record as this controller last saw it, or else rebuilt from the assignment. */
 function deletedRecord(context: PlanContext, { record }: Entry<Assignment>): { key: string; instance: ServiceInstance } {
   const { memory, nowMs } = context.snapshot;
   const key = context.key('instance', record.service, record.instance_id);

@@ -9,7 +9,7 @@ import { grantedByRegistering } from '#plan/grants/grants.ts';
 import { planAction, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 
-/** Whether an operator has written the instance, and the controller has not recorded yet what that grants. */
+/** Checks whether an operator has written the instance, and the controller has not recorded yet what that grants. */
 export function awaitsDecision(record: ServiceInstance, assignment: Assignment | undefined): boolean {
   const isOfController = record.revision !== undefined || assignment?.managed === true || record.service === reservedService;
   return !isOfController && record.granted_for === undefined && desiredOf(record) === 'running';
@@ -32,7 +32,7 @@ export function decideRegistrations(context: PlanContext, name: string): boolean
   return context.actions.length > before;
 }
 
-/** An instance may precede the first record of its service, if it asks for a sidecar itself. */
+/** Checks whether an instance was written for this record of its service. It may precede the first one, if it asks for a sidecar itself. */
 function isMeant(service: Entry<Service>, instance: Entry<ServiceInstance>): boolean {
   const isFirst = service.createRevision === service.modRevision;
   return service.modRevision <= instance.modRevision || (isFirst && instance.record.mesh_port !== undefined);

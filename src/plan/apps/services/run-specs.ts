@@ -9,7 +9,7 @@ import { planAction } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 
-/** Call it after all other parts: makes their assignments name run specs, restores lost ones, and deletes unused ones. */
+/** Makes planned assignments name run specs, restores lost specs, and deletes unused ones. Call it after all other parts. */
 export function planRunSpecs(context: PlanContext): void {
   const named = new Set<string>();
   const { clusterId, specs } = context.snapshot.tables;
@@ -26,7 +26,7 @@ export function planRunSpecs(context: PlanContext): void {
   }
 }
 
-/** The write of an assignment with the id of its run spec; any other write as it is. Adds to the action what the id needs. */
+/** Adds the id of its run spec to the write of an assignment, and to the action what the id needs. Any other write stays as it is. */
 function withSpecId(context: PlanContext, action: ClusterAction, write: RecordWrite, named: Set<string>): RecordWrite {
   const { clusterId, specs } = context.snapshot.tables;
   const assignment = write.record as Assignment | undefined;

@@ -8,7 +8,7 @@ import { invalidReason } from '#plan/core/cluster/status.ts';
 import { secretsOf } from '#plan/secrets/used.ts';
 import { secretMissing } from '#plan/secrets/versions.ts';
 
-/** Why no instance with these secrets can start; undefined if all exist. */
+/** Returns why no instance with these secrets can start; undefined if all exist. */
 export function secretWait(context: PlanContext, user: Pick<Service, 'run' | 'stack'>): Explained | undefined {
   const { invalid, secrets } = context.snapshot.tables;
   for (const used of secretsOf(user)) {

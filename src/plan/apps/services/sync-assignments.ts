@@ -108,7 +108,7 @@ export function replaceTakenControl(context: PlanContext, view: InstanceView): b
   return true;
 }
 
-/** An instance with host access keeps its probe, its hooks and its open ports, unless its grant covers the new ones. */
+/** Limits an update to the grant: an instance with host access keeps its probe, hooks and open ports unless the new ones are covered. */
 function withinGrant(context: PlanContext, desired: Assignment, { backup, health, mesh, pre_stop }: Assignment): Assignment {
   if (!grantWait(context, desired.service, workloadOfAssignment(desired, context.reserved))) return desired;
   const { backup: _commands, pre_stop: _hook, ...rest } = desired;
@@ -122,13 +122,13 @@ function withinGrant(context: PlanContext, desired: Assignment, { backup, health
   };
 }
 
-/** The write of the instance record, if its local ports change with its assignment. */
+/** Returns the write of the instance record, if its local ports change with its assignment. */
 function portsWrite(view: InstanceView, assignment: Assignment): RecordWrite[] {
   const noted = withLocalPorts(view.record, assignment);
   return noted === view.record ? [] : [replace(view.entry, noted)];
 }
 
-/** The updated assignment; undefined if a cheap test shows that it is up to date. */
+/** Returns the updated assignment; undefined if a cheap test shows that it is up to date. */
 function desiredAssignment(
   context: PlanContext,
   entry: Entry<Service>,

@@ -57,7 +57,7 @@ export function planUnmanaged(context: PlanContext, entry: Entry<Service>): Serv
   };
 }
 
-/** Why its node passes no calls to a registered instance. */
+/** Returns why its node passes no calls to a registered instance. */
 function whyCallsAreRefused({ isEnding, record }: InstanceView): Explained[] {
   const reason = isEnding ? undefined : readReason(record.reason_code, record.reason_details);
   return reason?.code === 'policy_refused' || reason?.code === 'grant_missing' ? [explainReason(reason)] : [];
@@ -86,7 +86,7 @@ export function withdrawUngranted(context: PlanContext, name: string): boolean {
   return context.actions.length > before;
 }
 
-/** Why a registered instance must not have the ports that it has now. Those that only its service names do not count yet. */
+/** Returns why a registered instance must not have the ports that it has now. Those that only its service names do not count yet. */
 function presentWait(context: PlanContext, { assignment, node, record }: InstanceView): Explained | undefined {
   const service = context.snapshot.tables.services.get(record.service)?.record;
   const extra = (record.extra_ports ?? []).map(({ app_port: port }) => port);
@@ -113,7 +113,7 @@ function countReady(parts: ServiceParts): Pick<ServiceReport, 'desired' | 'ready
   return { desired: running.length, ready, updated: ready };
 }
 
-/** The extra ports of a registered instance: its app listens where the service says. */
+/** Returns the extra ports of a registered instance: its app listens where the service says. */
 function registeredPorts(service: Service, { extra_ports: before = [] }: ServiceInstance): InstancePort[] {
   return extraPortsOf(service).map((one) => {
     const own = meshModeOf(service) === 'none' ? undefined : before.find(({ port }) => port === one.port)?.mesh_port;
@@ -163,7 +163,7 @@ function register(context: PlanContext, written: Service, view: InstanceView, ac
   planAction(context, 'assignment_write', key, 'it was registered on a node with an agent', writes);
 }
 
-/** A service with a broken record: its instances stay as they are, and its status reports the problem. */
+/** Plans a service with a broken record: its instances stay as they are, and its status reports the problem. */
 export function planBroken(context: PlanContext, name: string, broken: InvalidRecord): ServiceReport {
   context.blocked.push({ key: broken.key, ...explainReason(invalidReason(broken)) });
   // The run of a task records its end, but not before the service is fixed.
@@ -171,13 +171,13 @@ export function planBroken(context: PlanContext, name: string, broken: InvalidRe
   return { ...report, conditions: [invalidCondition(broken)] };
 }
 
-/** A service that requests more than its grant or the limit of its size allows: nothing of the request is applied, and its status reports why. */
+/** Plans a service that requests more than its grant or its size limit allows: nothing of that is applied, and its status reports why. */
 export function planUngranted(context: PlanContext, { key, record }: Entry<Service>, wait: Explained): ServiceReport {
   context.blocked.push({ key, ...wait });
   return { ...planFrozen(context, record.name, () => false), desired: replicasOf(record), updated: 0, blocked: [wait] };
 }
 
-/** `isKept`: ending instances whose records stay as they are too. */
+/** Plans a service whose instances stay as they are. `isKept`: ending instances whose records stay too. */
 function planFrozen(context: PlanContext, name: string, isKept: (view: InstanceView) => boolean): ServiceReport {
   const parts = partsOf(context, name, 0);
   for (const orphan of parts.orphans) if (fateOf(context, orphan) === 'restore') restoreOrphan(context, orphan);

@@ -73,7 +73,7 @@ export interface ClusterAction extends Action<ClusterActionKind> {
   acts?: readonly Act[];
 }
 
-/** The run specs that must be written before these actions, each once. */
+/** Returns the run specs that must be written before these actions, each once. */
 export function specsOf(actions: readonly ClusterAction[]): RecordWrite[] {
   return [...new Map(actions.flatMap(({ specs = [] }) => specs).map((write) => [write.key, write])).values()];
 }

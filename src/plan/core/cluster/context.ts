@@ -21,7 +21,7 @@ export interface CoreContext {
   unaddressed: ReadonlyMap<string, Explained>;
   actions: ClusterAction[];
   blocked: Blocked[];
-  /** Key of a record of this cluster. */
+  /** Returns the key of a record of this cluster. */
   key(kind: Kind, ...ids: string[]): string;
 }
 
@@ -37,17 +37,17 @@ export function planAction(
   context.actions.push({ kind, key, reason, writes, guards });
 }
 
-/** Replaces the record of an entry. */
+/** Returns the write that replaces the record of an entry. */
 export function replace<R extends AnyRecord>(entry: Entry<R>, record: R): RecordWrite {
   return { key: entry.key, record, expect: entry.modRevision };
 }
 
-/** The write that deletes a record, unless it has changed since the snapshot. */
+/** Returns the write that deletes a record, unless it has changed since the snapshot. */
 export function remove(entry: Entry<AnyRecord>): RecordWrite {
   return { key: entry.key, expect: entry.modRevision };
 }
 
-/** The guard of a decision that depends on the absence of a node's agent. */
+/** Returns the guard that fails an action if the node's agent has a liveness key again. */
 export function absent(context: CoreContext, node: NodeView): ClusterAction['guards'] {
   return [{ key: context.key('liveness', node.id), modRevision: 0 }];
 }

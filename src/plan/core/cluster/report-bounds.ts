@@ -20,7 +20,7 @@ const mostBytes = {
 
 const sizeOf = (value: unknown): number => Buffer.byteLength(JSON.stringify(value));
 
-/** Keeps the smallest conditions. A policy that is left out still holds, as the agent enforces it. */
+/** Leaves out the oversized parts of a node's report, and keeps the smallest conditions. The agent still enforces an omitted policy. */
 export function boundedNodeReport({
   capacity,
   conditions,
@@ -44,7 +44,7 @@ export function boundedNodeReport({
   };
 }
 
-/** Also leaves out unknown fields, which can take twenty times their size in memory. */
+/** Returns the report without its oversized parts, and without unknown fields, which can take twenty times their size in memory. */
 export function boundedInstanceReport(report: InstanceReport): InstanceReport {
   const { copies, reason_details: details, ...rest } = observedPart(report);
   return {
@@ -55,7 +55,7 @@ export function boundedInstanceReport(report: InstanceReport): InstanceReport {
   };
 }
 
-/** Undefined if the report is too large. */
+/** Returns the status in the report of an order; undefined if it is too large. */
 export function boundedOrderStatus({ status }: OrderReport): OrderStatus | undefined {
   return sizeOf(status) <= mostBytes.order ? status : undefined;
 }

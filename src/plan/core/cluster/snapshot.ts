@@ -141,9 +141,9 @@ export interface Schedule {
 
 /** Evaluates schedules with calendars and time zones; comes with the snapshot. */
 export interface Schedules {
-  /** The first time of the schedule after `afterMs`; undefined if there is none, or if the schedule is invalid. */
+  /** Returns the first time of the schedule after `afterMs`; undefined if there is none, or if the schedule is invalid. */
   nextRun(schedule: Schedule, afterMs: number): number | undefined;
-  /** Why a schedule is invalid, with the path of the problem. */
+  /** Returns why a schedule is invalid, with the path of the problem. */
   problem(schedule: Schedule): { path: string; message: string } | undefined;
 }
 
@@ -194,7 +194,7 @@ export interface ClusterSnapshot {
   isPartial?: boolean;
 }
 
-/** Tables without records; `putParsed` fills them. */
+/** Returns tables without records; `putParsed` fills them. */
 export function emptyTables(clusterId: string): ClusterTables {
   return {
     clusterId,
@@ -241,7 +241,7 @@ export function emptyTables(clusterId: string): ClusterTables {
   };
 }
 
-/** Memory without any observation, so that nothing is in doubt because of time. For `diff` and tests. */
+/** Returns a memory without observations, so that nothing is in doubt because of time. For `diff` and tests. */
 export function emptyMemory(): ClusterMemory {
   return {
     leaderSinceMs: Number.NEGATIVE_INFINITY,
@@ -271,7 +271,7 @@ export function putParsed(tables: ClusterTables, given: ParsedEntry): void {
   }
 }
 
-/** `parseEntry` does not check expressions, as agents and sidecars use it too. */
+/** Marks a service as invalid if one of its expressions is. `parseEntry` does not check them, as agents and sidecars use it too. */
 function withExpressionsChecked(parsed: ParsedEntry): ParsedEntry {
   if (!parsed.ok || parsed.kind !== 'service') return parsed;
   const { createRevision, key, modRevision, record } = parsed.entry;
@@ -402,7 +402,7 @@ function removeBackup(
   else if (kind === 'backup-target') tables.backupTargets.delete(name);
 }
 
-/** Whether an agent wrote it below its node's reports. An invalid report affects nothing but its copy. */
+/** Checks whether a record is a report that an agent wrote. An invalid report affects nothing but its copy. */
 function isReport(kind: Kind, ids: Readonly<Record<string, string>>): boolean {
   return kinds[kind].path.startsWith('reports/') || (isReportedKind(kind) && ids['node_id'] !== undefined);
 }
@@ -504,7 +504,7 @@ function touch(tables: ClusterTables, kind: Kind, ids: Readonly<Record<string, s
   if (service !== undefined) tables.touched.set(service, ++tables.changes);
 }
 
-/** Most changes of instances do not concern addresses. The ports of a deleted instance are released by the next full pass. */
+/** Counts a change of an instance's listening ports; most changes are none. The next full pass releases the ports of a deleted one. */
 function notePorts(tables: ClusterTables, { instance_id: id, listening_ports: ports, service }: t.ServiceInstance): void {
   if (ports?.length !== tables.instances.get(service)?.get(id)?.record.listening_ports?.length) tables.nameChanges++;
 }

@@ -71,7 +71,7 @@ export function reportStatus(context: CoreContext, name: string, observed: numbe
 /** Characters of the details of blocked entries: a record may have 1.5 MB, and every watcher receives each change of it. */
 const mostDetails = 250_000;
 
-/** As many entries as a record can have. Once their details are too long, the following ones have only their message. */
+/** Cuts the blocked slots to the size of a record. Once their details are too long, the following ones keep only their message. */
 function withinRecord(blocked: ServiceReport['blocked']): ServiceReport['blocked'] {
   let length = 0;
   return blocked.slice(0, 200).map((entry) => {
@@ -106,13 +106,13 @@ const ownFields: ReadonlySet<string> = new Set([
   'hosts',
 ]);
 
-/** Fields of a status that another version wrote: they stay. */
+/** Returns the fields of a status that another version wrote: they stay. */
 function unknownFieldsOf(before: Entry<ServiceStatus> | undefined): Partial<ServiceStatus> {
   if (!before || before.unknown.length === 0) return {};
   return Object.fromEntries(Object.entries(before.record).filter(([name]) => !ownFields.has(name)));
 }
 
-/** Conditions with the time since when each exists. */
+/** Returns the conditions, each with the time since when it exists. */
 export function keepSince(before: readonly Condition[], now: readonly ReportedCondition[], since: string): Condition[] {
   return now.map((condition) => {
     const same = before.find(
@@ -127,19 +127,19 @@ function short(message: string): string {
   return message.length > 1000 ? `${message.slice(0, 999)}…` : message;
 }
 
-/** The condition of a broken record, for the status of each affected service. */
+/** Returns the condition that reports a broken record in the status of each affected service. */
 export function invalidCondition(broken: InvalidRecord): ReportedCondition {
   const [problem] = broken.problems;
   const path = problem && { path: problem.path.slice(0, 512) };
   return { type: 'invalid_record', ...explainReason(invalidReason(broken)), key: broken.key, ...path };
 }
 
-/** The reason for an invalid record, with its first problem. */
+/** Returns the reason for an invalid record, with its first problem. */
 export function invalidReason({ key, problems: [problem] }: InvalidRecord): Reason {
   return reasonOf('invalid_record', { key, path: problem?.path, problem: problem?.message ?? 'does not match its key' });
 }
 
-/** One condition for each field that the record's schema does not have. */
+/** Returns one condition for each field that the record's schema does not have. */
 export function unknownFieldConditions(entry: Entry<unknown>): ReportedCondition[] {
   return entry.unknown.map(({ path, nearest }) => ({
     type: 'unknown_field',
@@ -149,7 +149,7 @@ export function unknownFieldConditions(entry: Entry<unknown>): ReportedCondition
   }));
 }
 
-/** Conditions that do not depend on the service's own record: broken parts, broken nodes, no virtual address, mass loss. */
+/** Returns the conditions that do not depend on the service's own record: broken parts, broken nodes, no virtual address, mass loss. */
 export function sharedConditions(context: CoreContext, name: string): ReportedCondition[] {
   const { invalid } = context;
   const conditions: ReportedCondition[] = [];
@@ -174,7 +174,7 @@ function brokenNodeConditions({ invalid, snapshot }: CoreContext, name: string):
   return broken.map(([, record]) => invalidCondition(record));
 }
 
-/** Undefined unless so many nodes are lost that the controller moves nothing. */
+/** Returns the condition `mass_loss` if so many nodes are lost that the controller moves nothing. */
 export function massLossCondition(context: CoreContext): ReportedCondition | undefined {
   if (!context.nodes.massLoss) return undefined;
   return { type: 'mass_loss', ...explain('mass_loss', { nodes: context.nodes.lostCount }) };

@@ -7,23 +7,23 @@ import type { NodeSnapshot } from './snapshot.ts';
 
 type Seen = Pick<NodeSnapshot, 'engines'>;
 
-/** The drivers that the agent runs, also if their engines do not answer. */
+/** Returns the drivers that the agent runs, even if their engines do not respond. */
 export function enabledDrivers({ engines }: Seen): DriverName[] {
   return driverNames.filter((driver) => engines[driver] !== undefined);
 }
 
-/** The enabled driver whose apps have their own network. A node has at most one. */
+/** Returns the enabled driver whose apps have their own network. A node has at most one. */
 export function networkDriverOf(snapshot: Seen): DriverName | undefined {
   return enabledDrivers(snapshot).find((driver) => abilitiesOf({ driver }).hasOwnNetwork);
 }
 
-/** The units of a driver; empty if it is disabled, or if its engine does not answer. */
+/** Returns the units of a driver; empty if it is disabled, or if its engine does not answer. */
 export function knownUnits({ engines }: Seen, driver: DriverName | undefined): readonly Unit[] {
   const engine = driver && engines[driver];
   return engine?.known ? engine.value : [];
 }
 
-/** Why a unit does not run, if its engine does not answer and the kernel has no process of it. */
+/** Returns the reason `engine_lost` if a unit's engine does not respond and the kernel has no process of the unit. */
 export function whyLost({ alive, engines, packetFilter }: NodeSnapshot, driver: DriverName, id: string | undefined): Reason | undefined {
   const engine = engines[driver];
   // An engine without a bridge here may run its units on another machine.

@@ -23,7 +23,7 @@ export interface PulledImage {
   stacks?: readonly string[];
 }
 
-/** The entry of `NodeSnapshot.images`. One stack's use of an image allows nothing to another stack. */
+/** Returns the key of an image in `NodeSnapshot.images`. It has the stack: one stack's use of an image allows nothing to another. */
 export function imageKey(image: string, stack: string | undefined): string {
   return stack === undefined ? image : `${image} ${stack}`;
 }

@@ -31,12 +31,12 @@ export interface LocalInstance {
 /** halting, halted: the agent stops it, or has stopped it, for an outage of the store or a shutdown. */
 export type Phase = 'desired' | 'draining' | 'stopping' | 'gone' | 'halting' | 'halted' | 'unknown';
 
-/** Whether the controller stops it, or its assignment is gone. */
+/** Checks whether the controller stops an instance, or has deleted its assignment. */
 export function isLeaving(work: LocalInstance): boolean {
   return work.origin === 'leaving' || (work.origin === 'assigned' && work.assignment.desired !== 'running');
 }
 
-/** Whether its connections must end, for good or for an outage. */
+/** Checks whether an instance's connections must close, permanently or for an outage. */
 export function isEnding(work: LocalInstance): boolean {
   return isLeaving(work) || work.outage === 'stop';
 }
@@ -55,7 +55,7 @@ export interface Joining {
   isLost: boolean;
 }
 
-/** Why the agent stops a running container, to start it in new namespaces; undefined if it may stay. */
+/** Returns why the agent stops a running container, to start it in new namespaces; undefined if it may stay. */
 export function whyRejoin({ assignment, joining }: Pick<LocalInstance, 'assignment' | 'joining'>): Reason | undefined {
   const service = assignment.run?.join?.service;
   return joining?.isLost && service !== undefined ? reasonOf('join_lost', { service }) : undefined;
@@ -64,7 +64,7 @@ export function whyRejoin({ assignment, joining }: Pick<LocalInstance, 'assignme
 /** stay: it is not started, but keeps running for now; stop: it is drained and stopped. */
 export type Outage = 'none' | 'stay' | 'stop';
 
-/** Whether the app listens: queue workers and most tasks have no port for a protocol. */
+/** Checks whether the app listens: queue workers and most tasks have no port for a protocol. */
 export function listens({ protocol }: Pick<Assignment, 'protocol'>): boolean {
   return protocol !== undefined;
 }
@@ -72,7 +72,7 @@ export function listens({ protocol }: Pick<Assignment, 'protocol'>): boolean {
 /** Shortest drain, if the controller has not announced it to callers. */
 export const drainAtLeastMs = 3000;
 
-/** Phase of an instance. `gone` only if it is certain that nothing of it is left. */
+/** Returns the phase of an instance: `gone` only if it is certain that nothing of it is left. */
 export function phaseOf(work: LocalInstance, monotonicMs: number): Phase {
   if (!isLeaving(work)) return work.outage === 'none' ? 'desired' : phaseInOutage(work, monotonicMs);
   if (!work.unit.known) return 'unknown';
@@ -96,15 +96,15 @@ export function serves(work: LocalInstance): boolean {
 }
 
 /**
- * An app without a port has no connections to wait for; of a unit without `app`, this is unknown. A missing record needs a minimum drain:
- * if the whole store was emptied, the agent may notice that only later.
+ * Returns how long an instance may drain. An app without a port has no connections to wait for; of a unit without `app`, this is unknown. A
+ * missing record needs a minimum drain: if the whole store was emptied, the agent may notice that only later.
  */
 export function drainMs({ assignment, memory, origin }: LocalInstance): number {
   const drainS = listens(assignment) || memory.listening || !assignment.app ? (assignment.drain_s ?? defaultDrainS) : 0;
   return Math.max(1000 * drainS, origin === 'leaving' ? drainAtLeastMs : 0);
 }
 
-/** Whether its connections have ended, or its time for them. */
+/** Checks whether an instance's connections have closed, or its drain has timed out. */
 export function isDrained(work: LocalInstance, monotonicMs: number): boolean {
   const since = work.memory.drainingSinceMs;
   if (!serves(work) && work.origin === 'assigned') return true;
@@ -117,7 +117,7 @@ export function isDrained(work: LocalInstance, monotonicMs: number): boolean {
   return work.memory.inbound === 0 && (isAnnounced || elapsedMs >= drainAtLeastMs);
 }
 
-/** When the app is stopped even if connections are open, ms since 1970. */
+/** Returns when the agent stops the app even if connections are open, in ms since 1970. */
 export function drainEndsAt(work: LocalInstance): number | undefined {
   const { drainBeganAt } = work.memory;
   return drainBeganAt === undefined ? undefined : drainBeganAt + drainMs(work);

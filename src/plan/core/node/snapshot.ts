@@ -474,7 +474,7 @@ const endings: ReadonlySet<NodeActionKind> = new Set([
   'remove_routes',
 ]);
 
-/** Key of an action's backoff. Removals have their own, so that a failed start does not delay them. */
+/** Returns the key of an action's backoff. Removals have their own, so that a failed start does not delay them. */
 export function waitName(action: NodeAction): string {
   const { kind, key } = action;
   // If a replacement failed and the running sidecar then exits, the next start must not wait.
@@ -509,17 +509,17 @@ export function writtenRulesOf({ packetFilter }: { packetFilter?: PacketFilterSn
   return packetFilter?.view.known ? packetFilter.view.value.written?.rules : undefined;
 }
 
-/** Name of an instance on its node. Instance ids are unique only within a service. */
+/** Returns the name of an instance on its node. Instance ids are unique only within a service. */
 export function instanceName(of: { service: string; instance_id: string }): string {
   return `${of.service}/${of.instance_id}`;
 }
 
-/** Key of all actions on an instance. Actions of one key run one after another. */
+/** Returns the key of all actions on an instance. Actions of one key run one after another. */
 export function instanceKey(name: string): string {
   return `instance/${name}`;
 }
 
-/** Key of all actions on a service's sidecar files. */
+/** Returns the key of all actions on a service's sidecar files. */
 export function meshKey(service: string): string {
   return `mesh/${service}`;
 }
@@ -527,7 +527,7 @@ export function meshKey(service: string): string {
 /** A single exit of a sidecar or Caddy is only a restart. After this many in a row, the node reports that it is down. */
 export const downAfterExits = 3;
 
-/** Name of the sidecar process that serves a service. */
+/** Returns the name of the sidecar process that serves a service. */
 export function meshProcessOf(isolation: 'node' | 'service', service: string): string {
   return isolation === 'node' ? 'mesh-agent' : `mesh-agent-${service}`;
 }

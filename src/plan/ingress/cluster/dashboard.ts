@@ -7,7 +7,7 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
 type Dashboard = NonNullable<IngressTable['dashboard']>;
 
-/** While the cluster's record is unreadable, the published one. */
+/** Returns the dashboard's host name; while the cluster's record is unreadable, the published one. */
 export function dashboardHostOf({ ingress, meta }: ClusterTables): string | undefined {
   if (meta) return meta.record.dashboard_host;
   return [...ingress.values()].find(({ record }) => record.dashboard)?.record.dashboard?.host;
@@ -18,7 +18,7 @@ function addressOf(url: string): { ip: string | undefined; port: number } {
   return { ip: normalizedIp(parsed?.hostname.replace(/^\[|\]$/g, '') ?? ''), port: Number(parsed?.port || 443) };
 }
 
-/** By node. `serving`: the ids of all ingress nodes. */
+/** Returns the dashboard's route for each node that serves it. `serving`: the ids of all ingress nodes. */
 export function settleDashboard(tables: ClusterTables, serving: readonly string[]): Map<string, Dashboard> {
   const host = dashboardHostOf(tables);
   if (host === undefined) return new Map();

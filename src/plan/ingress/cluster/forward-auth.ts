@@ -8,12 +8,12 @@ import { accessOf, describeAccess, meshAccessOf } from '#plan/network/policies/a
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { publishedAuth } from '#plan/network/sidecars/call-targets.ts';
 
-/** The port of the service that is asked. */
+/** Returns the service and port that `forward_auth` calls. */
 export function authPortOf({ port, service }: ForwardAuth): CalledPort {
   return { service, ...(port !== undefined && { port }) };
 }
 
-/** Why a route of `source` may not ask this service; undefined if it may. */
+/** Returns why a route of `source` may not ask this service; undefined if it may. */
 export function authRefusal(tables: ClusterTables, source: string, auth: ForwardAuth): Explained | undefined {
   const { service: target } = auth;
   const refusal = (problem: string): Explained => explain('auth_refused', { service: source, target, problem });

@@ -17,7 +17,7 @@ type Route = NonNullable<Service['routes']>[number];
 /** Top-level domains that no public CA issues certificates for. */
 const privateDomains: ReadonlySet<string> = new Set('arpa corp example home internal invalid lan local onion test'.split(' '));
 
-/** The default of `tls`. A CA issues wildcard certificates only after a DNS challenge, and none for an address. */
+/** Returns the default of `tls` for a host. A CA issues wildcard certificates only after a DNS challenge, and none for an address. */
 function defaultTls(host: string, acme: ClusterMeta['acme']): NonNullable<Route['tls']> {
   const labels = host.split('.');
   const last = labels.at(-1) ?? '';
@@ -25,7 +25,7 @@ function defaultTls(host: string, acme: ClusterMeta['acme']): NonNullable<Route[
   return acme?.directory !== undefined || (labels.length > 1 && !privateDomains.has(last)) ? 'acme' : 'off';
 }
 
-/** The hosts with HTTPS. Adds a condition to `conflicts` for each service that asks for another source. */
+/** Returns the hosts with HTTPS. Adds a condition to `conflicts` for each service that asks for another source of the certificate. */
 export function settleHttps(context: PlanContext, claims: readonly Claim[], conflicts: Map<string, ReportedCondition[]>): Https['hosts'] {
   const { ingress, meta, services } = context.snapshot.tables;
   const published = (host: string) =>
@@ -50,7 +50,7 @@ export function settleHttps(context: PlanContext, claims: readonly Claim[], conf
   return [...decided.values()].flatMap(({ source }) => source ?? []).sort((a, b) => (a.host < b.host ? -1 : 1));
 }
 
-/** The part `https` of a node's table. `serving`: the ids of all ingress nodes. */
+/** Returns the part `https` of a node's table. `serving`: the ids of all ingress nodes. */
 export function httpsOf(context: PlanContext, nodeId: string, hosts: Https['hosts'], serving: readonly string[]): Https | undefined {
   const { ingress, meta, nodes } = context.snapshot.tables;
   if (hosts.length === 0) return undefined;

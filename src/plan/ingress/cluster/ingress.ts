@@ -57,9 +57,9 @@ export interface RouteConflict {
 export interface IngressPlan {
   /** Conditions of services whose routes belong to other services. */
   conflicts: ReadonlyMap<string, ReportedCondition[]>;
-  /** The host names that a valid service has. */
+  /** Returns the host names that a valid service has. */
   hostsOf(service: Service): NonNullable<ServiceStatus['hosts']>;
-  /** Whether an ingress node may still route requests to the service. */
+  /** Checks whether an ingress node may still route requests to the service. */
   isRouted(service: string): boolean;
 }
 
@@ -136,7 +136,7 @@ export function settleRoutes(
   return { claims: [...claims.values()], conflicts, hostsOf };
 }
 
-/** The sentence for two services that claim one route. */
+/** Describes in a sentence that two services claim one route. */
 export function describeConflict(conflict: RouteConflict): string {
   return explainConflict(conflict).message;
 }
@@ -146,7 +146,7 @@ function explainConflict({ claim: { host, path, service }, holder, owner }: Rout
   return explain('route_conflict', { host, path, service, holder });
 }
 
-/** The service of each host and path, in the order of the table. */
+/** Decides which service gets each host and path, in the order of the table. */
 function settleClaims(context: PlanContext, reported: Map<string, ReportedCondition[]>): ReturnType<typeof settleRoutes> {
   const { tables } = context.snapshot;
   const settled = settleRoutes([...tables.services.values()], tables.statuses, publishedOfBroken(context));
@@ -207,7 +207,7 @@ function publishedOfBroken(context: PlanContext): Claim[] {
   return [...found.values()];
 }
 
-/** Broken services without routes in any readable table: an unreadable table may have their routes. */
+/** Returns the broken services without routes in any readable table: an unreadable table may have their routes. */
 function brokenWithoutRoutes(context: PlanContext): readonly string[] {
   if (context.invalid.services.size === 0 || context.invalid.ingress.size === 0) return [];
   const reported = new Set(
@@ -216,7 +216,7 @@ function brokenWithoutRoutes(context: PlanContext): readonly string[] {
   return [...context.invalid.services.keys()].filter((service) => !reported.has(service));
 }
 
-/** Exact hosts before wildcards, longer paths first; then by name. */
+/** Orders routes: exact hosts before wildcards, longer paths first; then by name. */
 function bySpecificity(a: Claim, b: Claim): number {
   const wild = Number(a.host.startsWith('*')) - Number(b.host.startsWith('*'));
   return wild || b.path.length - a.path.length || compare(a.host, b.host) || compare(a.path, b.path);
@@ -229,7 +229,7 @@ function compare(a: string, b: string): number {
 /** How long the local port and the target of a removed route stay while the agent has not applied the new table. */
 const patienceMs = 10_000;
 
-/** Whether the node's Caddy may still serve an old table. */
+/** Checks whether the node's Caddy may still serve an old table. */
 function isBehind(context: PlanContext, node: NodeView): boolean {
   const { memory, monotonicMs, nowMs } = context.snapshot;
   const sinceMs = memory.ingressBehindSinceMs.get(node.id);
@@ -324,7 +324,7 @@ function publish(
   return leading;
 }
 
-/** mod_revision of the unreadable record that the controller replaces; 0 if there is none. */
+/** Returns the `mod_revision` of the unreadable record that the controller replaces; 0 if there is none. */
 function modRevisionOf(context: PlanContext, key: string): number {
   return context.snapshot.tables.invalid.get(key)?.modRevision ?? 0;
 }

@@ -10,7 +10,7 @@ import { siteOf } from '#plan/network/sidecars/sites.ts';
 /** Each is in the record of the announcing node, and takes a second to probe. */
 const mostNames = 64;
 
-/** Lower is better. */
+/** Ranks a node as the announcer of `.local` names; lower is better. */
 function rankOf(node: NodeView, announces: boolean): number {
   const { conditions = [], ingress_revision: applied, local_names: names } = node.entry?.record ?? {};
   // No need to wait until a node counts as lost: while it still answers, the next one finds a conflict.
@@ -20,7 +20,7 @@ function rankOf(node: NodeView, announces: boolean): number {
   return faults.reduce((rank, fault) => rank * 2 + Number(fault), 0);
 }
 
-/** The names by node id. `nodes`: the ingress nodes. Takes the names from lost ones, whose tables get no other changes. */
+/** Returns the names that each of the ingress `nodes` announces. Takes the names from lost ones, whose tables get no other changes. */
 export function settleLocalNames(
   context: PlanContext,
   nodes: readonly NodeView[],

@@ -7,13 +7,13 @@ import { routeSecretsOf } from '#plan/secrets/used.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 
-/** Undefined if the secret does not exist. */
+/** Returns the current version of a secret, or `published` while its record is invalid; undefined if the secret does not exist. */
 export function currentVersion(context: PlanContext, id: SecretId, published: string | undefined): string | undefined {
   const { invalid, secrets } = context.snapshot.tables;
   return invalid.has(context.key('secret', id.scope, id.name)) ? published : secrets.get(secretKey(id))?.record.versions[0]?.version;
 }
 
-/** For the services with a published route; undefined if they have none. Adds a condition to `problems` for each missing secret. */
+/** Returns the secret versions for the services with a published route, if any. Adds a condition to `problems` for each missing secret. */
 export function settleSecrets(
   context: PlanContext,
   routed: ReadonlySet<string>,

@@ -20,12 +20,12 @@ interface Route {
   options: RouteOptions;
 }
 
-/** The table and the assignment repeat the names, and add an id, a stack, a port and addresses. */
+/** Estimates a route's bytes in the store. The table and the assignment repeat the names, and add an id, a stack, a port and addresses. */
 function routeBytes({ host, options, path, service }: Route): number {
   return Buffer.byteLength(JSON.stringify([options, path])) + 2 * (host.length + service.length) + 256;
 }
 
-/** A secret is listed with its scope and version, and again for its host. */
+/** Estimates the bytes of a service's secrets in the table: each is listed with its scope and version, and again for its host. */
 function secretBytes({ routes = [], stack = '' }: Partial<Service> = {}): number {
   const names = routes.flatMap((route) => [route.tls_secret ?? [], route.basic_auth ?? []].flat());
   return names.reduce((sum, name) => sum + 2 * (name.length + stack.length + 48), 0);

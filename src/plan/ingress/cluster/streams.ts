@@ -23,7 +23,7 @@ interface StreamClaim {
 /** Conditions by service. */
 type Reported = Map<string, ReportedCondition[]>;
 
-/** The routes of these services, those of the oldest service first. */
+/** Returns the TCP and UDP routes of these services, those of the oldest service first. */
 export function streamClaims(services: Iterable<Entry<Service>>): StreamClaim[] {
   return [...services]
     .filter(({ record }) => record.routes !== undefined)
@@ -52,7 +52,7 @@ export function settleStreams(
 /** The routes of an ingress node, in a stable order. `before`: its present assignment. */
 export type StreamsOfNode = (node: string, before: Assignment | undefined) => StreamRoute[];
 
-/** Adds a condition to each service that does not get one of its routes. */
+/** Decides which TCP and UDP routes ingress nodes get. Adds a condition to each service that does not get one of its routes. */
 export function planStreams(context: PlanContext, reported: Reported): StreamsOfNode {
   const published = lastPublished(context);
   const frozen = [...published.values()].filter(({ service }) => context.invalid.services.has(service));
@@ -80,14 +80,14 @@ export function planStreams(context: PlanContext, reported: Reported): StreamsOf
   };
 }
 
-/** The assignment of an ingress node with these routes. */
+/** Returns the assignment of an ingress node with these routes. */
 export function withStreams(assignment: Assignment | undefined, streams: StreamRoute[]): Assignment | undefined {
   if (!assignment) return undefined;
   const { streams: _previous, ...mesh } = assignment.mesh;
   return { ...assignment, mesh: { ...mesh, ...(streams.length > 0 && { streams }) } };
 }
 
-/** By `streamName`. The assignment of a lost node may be old. */
+/** Returns the latest published route for each `streamName`. The assignment of a lost node may be old. */
 function lastPublished({ snapshot: { memory, tables } }: PlanContext): Map<string, StreamRoute> {
   const assignments = [...(tables.assignments.get(reservedService)?.values() ?? [])].map(({ record }) => record);
   const all = [...assignments, ...memory.recall.assignments.values()].flatMap(({ mesh }) => mesh.streams ?? []);
@@ -96,7 +96,7 @@ function lastPublished({ snapshot: { memory, tables } }: PlanContext): Map<strin
   return new Map(all.map((route) => [streamName(route), route]));
 }
 
-/** Each instance counts: a deployer could start a confined one, and then return to the record that the operator has granted. */
+/** Checks whether a grant covers a route and each instance: a deployer could start a confined one, then return to the granted record. */
 function isGranted(context: PlanContext, stream: Stream, published: StreamRoute | undefined): boolean {
   const access = streamAccessOf(stream);
   if (access.length === 0) return true;
@@ -108,7 +108,7 @@ function isGranted(context: PlanContext, stream: Stream, published: StreamRoute 
   return accessBeyond(grant?.access ?? [], access).length === 0 && [...(assignments.get(stream.service)?.values() ?? [])].every(isCovered);
 }
 
-/** False if an instance has the port on the node's machine. */
+/** Takes a route's port on a node; returns false and reports it if an instance has the port on the node's machine. */
 function takePort(context: PlanContext, node: string, route: StreamRoute, reported: Reported): boolean {
   const [use, port] = [context.fleet().use(node), machinePortOf(route)];
   if (!use) return false;

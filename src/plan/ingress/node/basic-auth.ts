@@ -32,7 +32,7 @@ function checkOf(id: string, text: string): Check {
   return { handler: { '@id': id, handler: 'authentication', providers: { http_basic: provider } } };
 }
 
-/** The handlers for passwords in a configuration, by their ids. */
+/** Collects the password handlers in a configuration of Caddy, by their ids. */
 function handlersIn(value: unknown, found = new Map<unknown, object>()): Map<unknown, object> {
   if (isObject(value) && value['handler'] === 'authentication') found.set(value['@id'], value);
   else if (isObject(value) || Array.isArray(value)) for (const part of Object.values(value)) handlersIn(part, found);
@@ -53,7 +53,7 @@ export function passwordChecks(table: IngressTable, { running, secrets }: Accoun
   };
 }
 
-/** Why the first route without usable accounts answers 503. One only, so that a deployer cannot displace the node's other conditions. */
+/** Returns why the first route without usable accounts responds 503: only one, so that a deployer cannot displace other conditions. */
 export function accountsProblem(caddy: CaddySnapshot): Reason | undefined {
   if (!caddy.table || !caddy.running.known) return undefined;
   const checkFor = passwordChecks(caddy.table, caddy);

@@ -29,15 +29,15 @@ const catchAll = {
   handle: [{ handler: 'static_response', status_code: 404, headers: { [routeErrorHeader]: [noRoute] }, body: 'no such route\n' }],
 };
 
-/** Caddy's path matcher for a path prefix: `/a` matches `/a` and `/a/b`, but not `/ab`. */
+/** Returns Caddy's path matcher for a path prefix: `/a` matches `/a` and `/a/b`, but not `/ab`. */
 function pathMatcher(path: string): { path: string[] } | object {
   if (path === '/') return {};
   return { path: path.endsWith('/') ? [`${path}*`] : [path, `${path}/*`] };
 }
 
 /**
- * The desired server, with HTTPS if it listens on port 443. `taken`: addresses where another process listens instead of the sidecar;
- * requests to their routes get a 503 response.
+ * Returns Caddy's desired server, with HTTPS if it listens on port 443. `taken`: addresses where another process listens instead of the
+ * sidecar; requests to their routes get a 503 response.
  */
 export function desiredServer(table: IngressTable, caddy: Serving, taken: readonly string[]): CaddyServer {
   const listen = caddyAddressesOf(table, caddy);
@@ -80,7 +80,7 @@ function takenOf({ served }: Routed['mesh']): readonly string[] {
   return served.get(reservedService)?.taken ?? [];
 }
 
-/** The next write that brings Caddy to the desired routes; undefined if it has them. */
+/** Returns the next write that brings Caddy to the desired routes; undefined if it has them. */
 function missingWrite({ caddy, mesh }: Routed, table: IngressTable, running: unknown): CaddyWrite | undefined {
   const server = desiredServer(table, caddy, takenOf(mesh));
   const tls = desiredTls(table, caddy, server.listen, desiredPems(table, caddy));
@@ -92,20 +92,20 @@ function missingWrite({ caddy, mesh }: Routed, table: IngressTable, running: unk
   return differs(caddyServerPath, server) ? { path: caddyServerPath, value: server } : undefined;
 }
 
-/** Revision of the ingress record that Caddy runs; undefined if Caddy is unreachable or runs other routes. */
+/** Returns the revision of the ingress record that Caddy runs; undefined if Caddy is unreachable or runs other routes. */
 export function appliedRevision({ caddy, mesh }: Routed): number | undefined {
   const { table, running, mode } = caddy;
   if (mode === 'off' || !table || !running.known) return undefined;
   return missingWrite({ caddy, mesh }, table, running.value) ? undefined : table.revision;
 }
 
-/** Milliseconds until routes no longer wait for the sidecar; undefined if they need not wait. */
+/** Returns the milliseconds until routes no longer wait for the sidecar; undefined if they need not wait. */
 export function routesDueInMs({ caddy, monotonicMs }: NodeSnapshot): number | undefined {
   const leftMs = caddy.behindSinceMs === undefined ? 0 : caddy.behindSinceMs + sidecarPatienceMs - monotonicMs;
   return leftMs > 0 ? leftMs : undefined;
 }
 
-/** Whether a route leads to a port that the sidecar has not opened yet. A stopped sidecar is not waited for. */
+/** Checks whether a route leads to a port that the sidecar has not opened yet. A stopped sidecar is not waited for. */
 function isAheadOfSidecar({ assignments, mesh }: NodeSnapshot, table: IngressTable, running: unknown): boolean {
   const process = mesh.processes.known ? mesh.processes.value.get(meshProcessOf(mesh.isolation, reservedService)) : undefined;
   if (process?.state !== 'running' || !assignments.some(({ service }) => service === reservedService)) return false;
@@ -119,7 +119,7 @@ function dialledIn(value: unknown): unknown[] {
   return 'dial' in value ? [value.dial] : Object.values(value).flatMap(dialledIn);
 }
 
-/** The next step towards the desired routes of this node. */
+/** Plans the next step towards the desired routes of this node. */
 export function planCaddy(snapshot: NodeSnapshot): Steps {
   const { caddy, trustLevel } = snapshot;
   const steps: Steps = { actions: [], blocked: [] };

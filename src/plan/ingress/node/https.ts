@@ -12,7 +12,7 @@ import { certificateId, loadedHosts, type LoadedPem } from './route-secrets.ts';
 
 type Serving = Pick<CaddySnapshot, 'files'>;
 
-/** Of Caddy's listen addresses, the one for HTTPS. */
+/** Returns the one of Caddy's listen addresses that is for HTTPS, if any. */
 export function secureAddress(listen: readonly string[]): string | undefined {
   return listen.find((address) => address.endsWith(`:${installPorts.secureRoutes}`));
 }
@@ -43,7 +43,7 @@ function askPeer(ip: string): object {
   return { handler: 'subroute', routes: [{ handle: [proxy] }], errors: { routes: nextHandler } };
 }
 
-/** Caddy answers the challenges of its own orders before any route. */
+/** Returns the routes that pass ACME challenges on to peers. Caddy responds to the challenges of its own orders before any route. */
 function challengeRoutes(table: IngressTable): object[] {
   const refusal = { match: [{ header: { [passedOn]: [] } }], handle: [unknownChallenge], terminal: true };
   const passing = (host: string[], peers: readonly string[]): object[] => {
@@ -70,7 +70,7 @@ function hostMatcher({ routes }: IngressTable, host: string[], not: object[] = [
   return { host, ...(except.length > 0 && { not: except }) };
 }
 
-/** A host with `tls: internal` or `secret` is never served in plaintext, and without its certificate a redirect would lead nowhere. */
+/** Returns a 503 route for `tls: internal` or `secret` hosts without a certificate: they allow no plaintext, and a redirect would fail. */
 function pendingRoutes(table: IngressTable, { files }: Serving, pems: readonly LoadedPem[]): object[] {
   const tags = new Set(pems.flatMap((pem) => pem.tags));
   // An external Caddy may have certificates of its own.
@@ -91,7 +91,7 @@ function redirectRoutes(table: IngressTable, caddy: Serving, pems: readonly Load
   return [{ match: [match], handle: [{ handler: 'subroute', routes }] }];
 }
 
-/** Each host gets its own certificate, also if another one names it. Without any policy, port 443 would speak plain HTTP. */
+/** Returns TLS policies that give each host its own certificate, even if another one names it. Without any, port 443 would speak HTTP. */
 function connectionPolicies(table: IngressTable, { files }: Serving): object[] {
   const loaded = files ? loadedHosts(table) : [];
   const { exact = [], wildcards = [] } = Object.groupBy(loaded, ({ host }) => (isWildcard(host) ? 'wildcards' : 'exact'));
@@ -103,7 +103,7 @@ function connectionPolicies(table: IngressTable, { files }: Serving): object[] {
   return [...exact.map(policyOf), ...(ordered.length > 0 ? [{ match: { sni: ordered } }] : []), ...wildcards.map(policyOf), {}];
 }
 
-/** The fields of the server that depend on HTTPS. Its `routes` come before those of services. */
+/** Returns the fields of Caddy's server that depend on HTTPS. Its `routes` come before those of services. */
 export function httpsServer(
   table: IngressTable,
   caddy: Serving,
@@ -121,7 +121,7 @@ export function httpsServer(
   };
 }
 
-/** The app `tls` of a managed Caddy; undefined if it needs none. */
+/** Returns the app `tls` of a managed Caddy; undefined if it needs none. */
 export function desiredTls(table: IngressTable, caddy: Serving, listen: readonly string[], pems: readonly LoadedPem[]): object | undefined {
   const { files } = caddy;
   if (!files || !secureAddress(listen) || !table.https) return undefined;

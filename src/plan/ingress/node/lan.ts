@@ -30,7 +30,7 @@ function subnetOf(address: string, cidr: string): string {
 
 export const isInSubnet = (address: string, subnet: string): boolean => subnetOf(address, subnet) === subnet;
 
-/** Prefers the interface with the node's address, then that of the default route. `listen`: the addresses of Caddy. */
+/** Chooses a private interface: preferably that with the node's address, then that of the default route. `listen`: Caddy's addresses. */
 export function chooseLan(all: readonly MachineInterface[], nodeIp: string | undefined, listen: readonly string[]): Lan | undefined {
   const isPrivate = (cidr: string): boolean => privateRanges.some((range) => isInSubnet(addressOf(cidr), range));
   const isServed = (address: string): boolean => listen.some((one) => ['', '0.0.0.0', '[::]', address].includes(one.replace(/:\d+$/, '')));

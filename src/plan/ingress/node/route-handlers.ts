@@ -22,7 +22,7 @@ function doorOf(table: IngressTable, { features = [] }: Caddy): Door {
 
 const asNetwork = (range: string): string => (range.includes('/') ? range : `${range}/${range.includes(':') ? 128 : 32}`);
 
-/** The text for a field in which Caddy expands placeholders. Caddy 2.6 removes escapes only from a text with `{`: the first is empty. */
+/** Escapes a text for a field with placeholders. Caddy 2.6 removes escapes only from a text with `{`, so an empty placeholder leads. */
 const literal = (text: string): string => (/[{}]/.test(text) ? `{http.vars.none}${text.replace(/[{}]/g, '\\$&')}` : text);
 
 export const answer = (status: number, sentence: string): object => ({
@@ -34,7 +34,7 @@ export const answer = (status: number, sentence: string): object => ({
 /** Runs the handlers if one of the matcher sets matches. */
 const when = (match: object[], ...handle: object[]): object => ({ handler: 'subroute', routes: [{ match, handle }] });
 
-/** The settings of Caddy's server for the load balancers in front of it. */
+/** Returns the settings of Caddy's server for the load balancers in front of it. */
 export function proxySettings(table: IngressTable, caddy: Caddy): Partial<CaddyServer> {
   const { has, trusted } = doorOf(table, caddy);
   if (!trusted) return {};
@@ -46,7 +46,7 @@ export function proxySettings(table: IngressTable, caddy: Caddy): Partial<CaddyS
   };
 }
 
-/** Matcher sets for requests that a trusted proxy received over HTTPS. */
+/** Returns the matcher sets for requests that a trusted proxy received over HTTPS. */
 export function proxiedHttps({ proxies }: IngressTable): object[] {
   return proxies ? [{ remote_ip: { ranges: proxies.trusted_proxies }, header: { 'X-Forwarded-Proto': ['https'] } }] : [];
 }
@@ -85,7 +85,7 @@ const parentSegment = `${slash}${dot}${dot}([^a-z0-9]|$)`;
 const separator = `(${slash}(${dot})?|;[^/]*)`;
 const quoted = (path: string): string => path.replace(/[.+]/g, '\\$&');
 
-/** A wildcard also gets the requests that match no route of their own host. */
+/** Returns the path guards of a route, for each host of the `inner` routes: a wildcard also gets requests that match no route there. */
 function pathGuards({ host, path }: TableRoute, inner: readonly TableRoute[]): object[] {
   const pathsAt = (name: string): string[] => inner.flatMap((other) => (other.host === name ? [other.path] : []));
   const others = [...new Set(inner.map((other) => other.host))].filter((name) => name !== host);
@@ -131,7 +131,7 @@ function addressGuard(ranges: string[], { has, trusted }: Door): object[] {
   ];
 }
 
-/** With a stated length, the app does not see the request at all. */
+/** Returns the handlers that limit the size of a request's body. If the stated length is too large, the app does not see the request. */
 function bodyLimit(bytes: number): object[] {
   const length = '{http.request.header.Content-Length}';
   return [
@@ -140,7 +140,7 @@ function bodyLimit(bytes: number): object[] {
   ];
 }
 
-/** Caddy's operations for headers by name, of which an empty one is removed. */
+/** Returns Caddy's operations that set these headers, and delete those with an empty value. */
 function headerOperations(headers: Readonly<Record<string, string>>): object {
   const entries = Object.entries(headers);
   return {
@@ -169,7 +169,7 @@ function proxyTo(address: string, { trusted }: Door): object {
   return { handler: 'reverse_proxy', upstreams: [{ dial: address }], ...(trusted && { trusted_proxies: trusted }) };
 }
 
-/** Go's spelling of a header, which Caddy's placeholders need. */
+/** Returns Go's spelling of a header, which Caddy's placeholders need. */
 const canonical = (name: string): string => name.toLowerCase().replace(/(^|-)[a-z]/g, (start) => start.toUpperCase());
 
 function forwardAuth(
@@ -201,7 +201,7 @@ function forwardAuth(
 /** The sidecar's codes for a service without a usable instance. */
 const noInstance = ['no_endpoint', 'connect_failed', 'app_unreachable'];
 
-/** Each change of any route replaces a proxy's handler, which closes its websockets after this time. */
+/** Returns the setting that keeps websockets open: each change of any route replaces a proxy's handler, which would close them. */
 export const streamSettings = (hasDelay: boolean): object => (hasDelay ? { stream_close_delay: '3650d' } : {});
 
 function proxyToApp(route: TableRoute, prefix: string, door: Door): object {

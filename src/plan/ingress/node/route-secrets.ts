@@ -20,17 +20,17 @@ export interface RouteCertificate {
 /** Of 90 days. */
 const renewBeforeMs = 30 * 86_400_000;
 
-/** The id under which the agent caches the certificate of a host. No service can name it. */
+/** Returns the id under which the agent caches the certificate of a host. No service can name it. */
 export function certificateId({ host, secret }: SecuredHost): SecretId {
   return { scope: secret?.scope ?? clusterScope, name: `tls:${secret?.name ?? host}` };
 }
 
-/** The version of a cached certificate from the internal CA. */
+/** Returns the version of a cached certificate from the internal CA. */
 export function internalVersion(notAfterMs: number, ca = ''): string {
   return `${notAfterMs}-${ca}`;
 }
 
-/** The hosts whose certificates the agent gives to Caddy. */
+/** Returns the hosts whose certificates the agent gives to Caddy. */
 export function loadedHosts({ https }: IngressTable): SecuredHost[] {
   return (https?.hosts ?? []).filter(({ tls }) => tls !== 'acme');
 }
@@ -74,7 +74,7 @@ function needsOf({ caddy: { mode, table }, nowMs }: Cached): Need[] {
   return [...fetched, ...issued];
 }
 
-/** Each need with its cached version: the current one, or else the last that has arrived. */
+/** Returns each need with its cached version: the current one, or else the last that has arrived. */
 function withCached(snapshot: Cached): (Need & { cached: SecretVersionId | undefined })[] {
   const needs = needsOf(snapshot);
   const all = needs.length === 0 ? undefined : Map.groupBy(snapshot.secrets.cached, secretKey);
@@ -84,7 +84,7 @@ function withCached(snapshot: Cached): (Need & { cached: SecretVersionId | undef
   });
 }
 
-/** The cached versions that routes use. */
+/** Returns the cached versions that routes use. */
 export function usedRouteSecrets(snapshot: Cached): SecretVersionId[] {
   return withCached(snapshot).flatMap(({ cached }) => cached ?? []);
 }
@@ -94,7 +94,7 @@ export function planRouteSecrets(snapshot: NodeSnapshot): NodeAction[] {
   return withCached(snapshot).flatMap((need) => (need.cached && need.isCurrent(need.cached.version) ? [] : [need.action]));
 }
 
-/** Caddy would serve the certificate for this host too, as it chooses by name. */
+/** Returns a host with `tls: acme` that this untrusted certificate names too. Caddy would serve it there, as it chooses by name. */
 function displacedBy({ isTrusted, names }: RouteCertificate, { https }: IngressTable): string | undefined {
   return isTrusted ? undefined : https?.hosts.find(({ host, tls }) => tls === 'acme' && names.includes(host))?.host;
 }
@@ -109,7 +109,7 @@ export interface LoadedPem extends Pick<RouteCertificate, 'certificate' | 'key'>
   tags: string[];
 }
 
-/** `running`: what Caddy has now. It keeps a certificate that the agent has not fetched again since its own start. */
+/** Returns the certificates to load into Caddy. It keeps one of `running` that the agent has not fetched again since its own start. */
 export function loadedPems(table: IngressTable, caddy: Pick<CaddySnapshot, 'secrets'>, running: readonly LoadedPem[]): LoadedPem[] {
   // Caddy 2.6 ignores the tags of a second entry with the same certificate.
   const pems = new Map<string, LoadedPem>();
@@ -124,7 +124,7 @@ export function loadedPems(table: IngressTable, caddy: Pick<CaddySnapshot, 'secr
   return [...pems.values()];
 }
 
-/** Why a host with `tls: internal` or `secret` lacks its current certificate. */
+/** Returns why a host with `tls: internal` or `secret` lacks its current certificate. */
 export function certificateProblem({ caddy, waits }: NodeSnapshot, host: SecuredHost): string | undefined {
   if (caddy.mode !== 'managed') return `tls ${host.tls} needs a managed Caddy`;
   const [failed, cached] = [waits.get(actionKey(certificateId(host))), cachedCertificate(caddy, host)];

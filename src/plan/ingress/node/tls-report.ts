@@ -1,4 +1,4 @@
-// What an ingress node reports about the certificates of its hosts, and when it checks them again. Pure.
+// Decides what an ingress node reports about the certificates of its hosts, and when it checks them again. Pure.
 import type { TlsReport } from '#model/core/generated.ts';
 import { isObject } from '#model/core/json.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -7,10 +7,10 @@ export type HostReport = TlsReport['hosts'][number];
 
 const mostHosts = 2000;
 
-/** As much as a report has room for. */
+/** Truncates a problem to the length that a report has room for. */
 export const shortProblem = (problem: string | undefined): string | undefined => problem?.slice(0, 400);
 
-/** The result of each host's last order in Caddy's log: the CA's reason, or undefined after a success. */
+/** Reads the result of each host's last order from Caddy's log: the CA's reason, or undefined after a success. */
 export function orderResults(log: string): Map<string, string | undefined> {
   const results = new Map<string, string | undefined>();
   for (const line of log.split('\n')) {
@@ -38,12 +38,12 @@ function fieldsOf(line: string): Record<string, unknown> {
   }
 }
 
-/** The pause until the next handshake: a renewal shows within a twentieth of the remaining time. */
+/** Returns the pause until the next handshake, so that a renewal shows within a twentieth of the remaining time. */
 export function checkAgainInMs({ expires_at: expiresAt = '', problem }: HostReport, nowMs: number): number {
   return problem !== undefined ? 60_000 : Math.min(600_000, ((parseTimestamp(expiresAt) ?? 0) - nowMs) / 20);
 }
 
-/** Keeps the hosts with a problem if there are too many. */
+/** Builds a node's report about certificates. If there are too many hosts, it keeps those with a problem. */
 export function tlsReport(nodeId: string, hosts: readonly HostReport[], isHttpOnly: boolean): TlsReport {
   const isFine = (one: HostReport): number => Number(one.problem === undefined && one.expires_at !== undefined);
   const kept = hosts.toSorted((a, b) => isFine(a) - isFine(b)).slice(0, mostHosts);

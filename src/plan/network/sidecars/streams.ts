@@ -36,7 +36,7 @@ function obstacleOf({ grants, ownPorts, policy }: NodeSnapshot, route: StreamRou
   return accessBeyond(granted, streamAccessOf(route)).length > 0 ? { cause: 'grant', problem: 'its service has no grant' } : undefined;
 }
 
-/** The addresses of Caddy's settings; empty for all addresses. A host name counts as loopback: the sidecar resolves none. */
+/** Returns the addresses where Caddy listens; empty for all addresses. A host name counts as loopback: the sidecar resolves none. */
 function addressesOf({ caddy }: NodeSnapshot): string[] {
   const hosts = caddy.listen.map((one) => one.slice(0, one.lastIndexOf(':')).replace(/^([a-z0-9]+\/)?\[?|\]$/g, ''));
   if (hosts.some((host) => host === '' || (isIp(host) && isUnspecified(host)))) return [];
@@ -47,17 +47,17 @@ function tableOf(snapshot: NodeSnapshot, { listen, port, protocol, service }: St
   return { listen, protocol, service, ...(port !== undefined && { port }), addresses: addressesOf(snapshot) };
 }
 
-/** The routes that this node may open. */
+/** Returns the routes that this node may open. */
 function allowedStreams(snapshot: NodeSnapshot): StreamRoute[] {
   return routesOf(snapshot).filter((route) => !obstacleOf(snapshot, route));
 }
 
-/** The `[[stream]]` tables in the sidecar's configuration of a service. */
+/** Returns the `[[stream]]` tables in the sidecar's configuration of a service. */
 export function streamTables(snapshot: NodeSnapshot, service: string): StreamTable[] {
   return service === reservedService ? allowedStreams(snapshot).map((route) => tableOf(snapshot, route)) : [];
 }
 
-/** The service at each port where the sidecar listens. While the sidecar loads a change, the `previous` result holds. */
+/** Returns the service at each port where the sidecar listens. While the sidecar loads a change, the `previous` result holds. */
 export function servedStreams(snapshot: NodeSnapshot, previous: Readonly<Record<string, string>> = {}): Record<string, string> | undefined {
   const routes = routesOf(snapshot);
   const [loaded, answer] = [loadedConfigOf(snapshot.mesh, reservedService), snapshot.mesh.served.get(reservedService)];
@@ -72,14 +72,14 @@ export function servedStreams(snapshot: NodeSnapshot, previous: Readonly<Record<
   return served.length > 0 ? Object.fromEntries(served) : undefined;
 }
 
-/** The routes of `servedStreams`. `wasServed`: the previous result. */
+/** Returns the routes on which the sidecar listens, as in `servedStreams`. `wasServed`: the previous result. */
 export function listeningStreams(snapshot: NodeSnapshot, wasServed: (route: StreamRoute) => boolean): StreamRoute[] {
   const routes = allowedStreams(snapshot);
   const served = servedStreams(snapshot, Object.fromEntries(routes.filter(wasServed).map((route) => [streamName(route), route.service])));
   return routes.filter((route) => served?.[streamName(route)] !== undefined);
 }
 
-/** Why routes are closed on this node. */
+/** Returns why routes are closed on this node. */
 export function closedStreams(snapshot: NodeSnapshot): Reason[] {
   const closed = snapshot.mesh.served.get(reservedService)?.closedStreams ?? {};
   const reasons = routesOf(snapshot).flatMap((route) => {

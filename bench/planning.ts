@@ -13,7 +13,7 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Node, Service, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf, parseKey } from '#model/core/keys.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
-import { type ClusterAction, specsOf } from '#plan/core/cluster/actions.ts';
+import { type ClusterAction, runSpecWritesOf } from '#plan/core/cluster/actions.ts';
 import { timestamp } from '#model/core/time.ts';
 import { planCluster } from '#plan/loops/cluster/cluster.ts';
 import { eventsOfAction, findingsOf } from '#plan/loops/cluster/events.ts';
@@ -64,7 +64,7 @@ class Model {
   }
 
   apply(actions: readonly ClusterAction[]): void {
-    for (const { key, record } of [...specsOf(actions), ...actions.flatMap((action) => action.writes)]) {
+    for (const { key, record } of [...runSpecWritesOf(actions), ...actions.flatMap((action) => action.writes)]) {
       if (record) this.put(key, record);
       else this.remove(key);
     }
@@ -263,7 +263,7 @@ class ControllerView {
     this.#take(key, kv);
     const actions = this.plan();
     const taken = performance.now() - begin;
-    for (const write of [...specsOf(actions), ...actions.flatMap((action) => action.writes)]) {
+    for (const write of [...runSpecWritesOf(actions), ...actions.flatMap((action) => action.writes)]) {
       if (write.record) this.#take(write.key, this.#model.put(write.key, write.record));
       else throw new Error(`${write.key} would be deleted`);
     }

@@ -4,7 +4,7 @@
 // Callers must: never pass a plan from a view that is older than `writtenRevision`.
 import type { Clock, Guard, Log, Random, Store } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { type ClusterAction, specsOf } from '#plan/core/cluster/actions.ts';
+import { type ClusterAction, runSpecWritesOf } from '#plan/core/cluster/actions.ts';
 import { actionBackoff, afterFailure, type Backoff } from '#plan/core/backoff.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import { commit, type Outcome, type WriteGroup } from '#store/commit.ts';
@@ -62,7 +62,7 @@ export class Applier {
     const due = actions.filter((action) => (this.#backoffs.get(nameOf(action))?.retryAt ?? 0) <= nowMs);
     // The transactions of one commit have no order, and a sidecar must find the record of a service that is placed.
     const { targets = [], others = [] } = Object.groupBy(due, ({ kind }) => (kind === 'target_write' ? 'targets' : 'others'));
-    const specs = specsOf(others).map(
+    const specs = runSpecWritesOf(others).map(
       (write): ClusterAction => ({ kind: 'spec_write', key: write.key, reason: 'a new assignment names it', writes: [write], guards: [] }),
     );
     const first = await commitActions(this.#ports, [...targets, ...specs], fence);

@@ -23,7 +23,7 @@ import type { OrderApp } from '#plan/backups/dumps.ts';
 import type { DatabaseKind } from '#plan/volumes/databases.ts';
 import { isRemote } from '#plan/backups/repository.ts';
 import { appSpecOf, type Described } from '#plan/backups/one-shots.ts';
-import { directoryOf, secretFilesOf, variablesOf } from '#plan/secrets/contents.ts';
+import { secretsDirectoryOf, secretFilesOf, variablesOf } from '#plan/secrets/contents.ts';
 import type { RestServer } from '#platform/net/rest-relay.ts';
 import type { Clock, MemoryFiles, UnitSpec, VolumeDirectories } from '#platform/ports.ts';
 import { type OpenVolume, confined, type Shown, withOpen } from './sandbox.ts';
@@ -181,7 +181,7 @@ export class Session {
     for (const image of imagesOfOrder(this.#run.order)) await pullImage(this.#run, image);
     const root = `${memory.root}/${ordersDirectory}`;
     await this.#writeSecrets({ ...memory, root });
-    const secretsDirectory = directoryOf(root, `${app.service}/${orderId}`);
+    const secretsDirectory = secretsDirectoryOf(root, `${app.service}/${orderId}`);
     const spec = appSpecOf(app, { clusterId: config.cluster.cluster_id, nodeId, orderId, secretsDirectory });
     return { spec, described: await this.#oneShots().describe(spec) };
   }

@@ -13,7 +13,7 @@ import { portOf } from '#plan/network/addresses/service-addresses.ts';
 import { mayHaveNames, namesOf } from '#plan/network/firewall/packet-filter.ts';
 import { tableOf, cgroupNameOf } from '#plan/network/firewall/table-names.ts';
 import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
-import { userOf } from '#plan/grants/process-users.ts';
+import { processUserOf } from '#plan/grants/process-users.ts';
 import { remember } from '#plan/apps/instances/memory.ts';
 import { isMeshPending } from '#plan/network/sidecars/sidecars.ts';
 import {
@@ -205,7 +205,7 @@ export class SnapshotMaker {
       return { process, running, isTaken: lasts && running !== undefined && this.#taken.includes(running), isActive };
     });
     const assignments = [...desired.assignments, ...desired.leaving];
-    const users = assignments.flatMap((one) => userOf(processUsers, one) ?? []);
+    const users = assignments.flatMap((one) => processUserOf(processUsers, one) ?? []);
     const table = tableOf(config.cluster.cluster_id, config.node.node_id);
     const cgroups = assignments.filter(({ run }) => run?.network === 'host').map(({ service }) => cgroupNameOf(table, service));
     return filter.observe({

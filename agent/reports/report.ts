@@ -17,13 +17,13 @@ import { jittered } from '#platform/random.ts';
 import { type Seen, steadyConditions } from '#plan/core/conditions.ts';
 import { sameJson } from '#model/core/json.ts';
 import {
-  conditionsOf,
+  nodeConditionsOf,
   instanceAfter,
   type InstanceFacts,
   instanceReport,
   type NodeFacts,
   nodeReport,
-  verdictOf,
+  instanceVerdictOf,
 } from '#plan/apps/instances/report.ts';
 import type { CopyIds, NodePlan, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { commit, type Outcome, type Write } from '#store/commit.ts';
@@ -259,7 +259,7 @@ export class Reporter {
     const { snapshot } = view;
     const nowMs = this.#options.clock.monotonic();
     const unit = one.unit.known ? one.unit.value : undefined;
-    const after = instanceAfter(before, verdictOf(snapshot, view.plan, one, before), unit, this.#factsOf(view, one, before));
+    const after = instanceAfter(before, instanceVerdictOf(snapshot, view.plan, one, before), unit, this.#factsOf(view, one, before));
     const isAsked = assignment.restored_at !== undefined;
     const report = instanceReport({ before, after, last: known.last.record, isAsked }, snapshot.nowMs);
     if (!report) {
@@ -338,7 +338,7 @@ export class Reporter {
   }
 
   #steadyConditions({ snapshot, plan, facts }: ReportView, reported: readonly Condition[], nowMs: number): NodeFacts['conditions'] {
-    const now = [...conditionsOf(snapshot, plan), ...facts.conditions];
+    const now = [...nodeConditionsOf(snapshot, plan), ...facts.conditions];
     const options = { nowMs, afterMs: steadyAfterMs };
     const { steady, seen } = steadyConditions(now, reported, this.#seen, options);
     this.#seen = seen;

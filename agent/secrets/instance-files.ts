@@ -4,7 +4,7 @@
 import { dirname } from 'node:path';
 import { resolveUser } from '#agent/processes/users.ts';
 import type { SecretsWrite, WrittenSecrets } from '#plan/core/node/snapshot.ts';
-import { directoryOf, variablesFile, variablesOf } from '#plan/secrets/contents.ts';
+import { secretsDirectoryOf, variablesFile, variablesOf } from '#plan/secrets/contents.ts';
 import type { MemoryFiles } from '#platform/ports.ts';
 import type { SecretCache } from './cache.ts';
 
@@ -37,7 +37,7 @@ export class InstanceFiles {
   async write(action: Write): Promise<void> {
     const { after, during, files, instance, isContainer, isNew, scope, service, user, uses } = action;
     const name = `${service}/${instance}`;
-    const directory = directoryOf(this.#memory.root, name);
+    const directory = secretsDirectoryOf(this.#memory.root, name);
     const secrets = uses.map((use) => ({ use, value: this.#cache.get({ scope, ...use }) }));
     const variables = variablesOf(secrets);
     const { uid } = user === undefined ? { uid: undefined } : await resolveUser(user);
@@ -62,15 +62,15 @@ export class InstanceFiles {
   /** Notes that no signal is due. */
   async signalled(name: string): Promise<void> {
     const { due: _due, ...state } = await this.#read(name);
-    await this.#changing(() => this.#writeJson(directoryOf(this.#memory.root, name), stateFile, state));
+    await this.#changing(() => this.#writeJson(secretsDirectoryOf(this.#memory.root, name), stateFile, state));
   }
 
   remove(name: string): Promise<void> {
-    return this.#changing(() => this.#memory.remove(directoryOf(this.#memory.root, name)));
+    return this.#changing(() => this.#memory.remove(secretsDirectoryOf(this.#memory.root, name)));
   }
 
   async #read(name: string): Promise<WrittenSecrets> {
-    const text = await this.#memory.read(`${directoryOf(this.#memory.root, name)}/${stateFile}`);
+    const text = await this.#memory.read(`${secretsDirectoryOf(this.#memory.root, name)}/${stateFile}`);
     return text === undefined ? { revision: '', versions: [] } : (JSON.parse(text) as WrittenSecrets);
   }
 

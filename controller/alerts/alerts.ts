@@ -21,7 +21,7 @@ import {
 } from '#plan/explain/problems/alerts.ts';
 import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/problem.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
-import { recordsOf } from '#plan/core/entries.ts';
+import { validRecordsOf } from '#plan/core/entries.ts';
 import type { Clock, Guard, KeyValue, Log, Random, Store, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { commit } from '#store/commit.ts';
@@ -108,7 +108,7 @@ export class Alerts {
     // Unknown keys and waiting machines are notices, and a frozen controller reports that in its record.
     const facts = { all, leader: 'this', nowMs: clock.now(), strays: [], waiting: 0, previousMeta: undefined, access: this.#access };
     const problems = findProblems(facts);
-    for (const channel of recordsOf(all, 'alert-channel')) this.#begin(channel.name, () => this.#serve(lead, channel, problems));
+    for (const channel of validRecordsOf(all, 'alert-channel')) this.#begin(channel.name, () => this.#serve(lead, channel, problems));
   }
 
   async #serve({ term }: Lead, channel: AlertChannel, problems: readonly ClusterProblem[]): Promise<void> {

@@ -1,7 +1,7 @@
 // Selects subnets for the bridges of services from the configured pool. Pure.
 import { createHash } from 'node:crypto';
 import { PhotonError } from '#model/core/errors.ts';
-import { overlaps, parseSubnet, sizeOf, type Subnet } from '#plan/core/subnet.ts';
+import { overlaps, parseSubnet, addressCountOf, type Subnet } from '#plan/core/subnet.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
 
 /** Checks the pool and the prefix of its subnets. */
@@ -30,7 +30,7 @@ export function* freeSubnets(pool: Subnet, prefix: number, used: readonly Subnet
   const count = 2 ** (prefix - pool.prefix);
   const start = createHash('sha256').update(seed).digest().readUInt32BE(0) % count;
   for (let step = 0; step < count; step++) {
-    const candidate = { base: pool.base + ((start + step) % count) * sizeOf(prefix), prefix };
+    const candidate = { base: pool.base + ((start + step) % count) * addressCountOf(prefix), prefix };
     if (!used.some((other) => overlaps(candidate, other))) yield candidate;
   }
 }

@@ -9,7 +9,7 @@ import type { PublishedPort } from '#plan/core/unit.ts';
 import { networkName } from '#agent/drivers/docker/container-spec.ts';
 import { inUse, notOwn } from '#agent/drivers/docker/volumes.ts';
 import { freeSubnets, ipv6SubnetOf, parsePool } from '#agent/drivers/docker/subnets.ts';
-import { gatewayOf, parseSubnet, sizeOf, type Subnet, subnetText } from '#plan/core/subnet.ts';
+import { gatewayOf, parseSubnet, addressCountOf, type Subnet, subnetText } from '#plan/core/subnet.ts';
 import type { Life } from './gate.ts';
 import type { SimulatedMachine } from './machine.ts';
 
@@ -328,7 +328,7 @@ export class SimulatedDocker {
       throw new PhotonError('unit_broken', `could not start container ${unit.id.slice(0, 12)}: Address already in use`, { facts });
     }
     const { base, prefix } = parseSubnet(network.subnet) ?? { base: 0, prefix: 32 };
-    const hosts = Array.from({ length: sizeOf(prefix) - 2 }, (_, at) => addressOfNumber(base + 1 + at));
+    const hosts = Array.from({ length: addressCountOf(prefix) - 2 }, (_, at) => addressOfNumber(base + 1 + at));
     const address = spec.address ?? hosts.find((one) => !taken.has(one));
     if (address === undefined) throw new PhotonError('engine_failed', `no available IPv4 addresses on ${network.name}`);
     if (this.hasBridges) unit.address = address;

@@ -3,7 +3,7 @@ import type { Rebalance } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { planRebalance } from '#plan/moves/rebalance/plan.ts';
-import { describeStep, isOpen, type RebalanceStep, servicesOf } from '#plan/volumes/rebalance-step.ts';
+import { describeStep, isOpen, type RebalanceStep, servicesOfStep } from '#plan/volumes/rebalance-step.ts';
 import { emptyMemory, emptyTables, putParsed } from '#plan/core/cluster/snapshot.ts';
 import { cronSchedules } from '#platform/time/cron.ts';
 import type { History } from '#e2e/sim/world/history.ts';
@@ -47,7 +47,7 @@ export const rebalanceOperations: readonly Operation[] = [
 /** A controller only advances steps, and a service has one under way. `value`: the record that it writes. */
 export function rebalanceViolations(history: History, value: string): string[] {
   const { steps } = JSON.parse(value) as Rebalance;
-  const moving = steps.filter(({ state }) => state === 'moving').flatMap((step) => [...new Set(servicesOf(step))]);
+  const moving = steps.filter(({ state }) => state === 'moving').flatMap((step) => [...new Set(servicesOfStep(step))]);
   const reopened = stepsOf(history).filter((before, at) => !isOpen(before) && steps[at]?.state !== before.state);
   return [
     ...(new Set(moving).size < moving.length ? [`a service has two steps under way: ${moving.join()}`] : []),

@@ -9,7 +9,7 @@ import { lockDirectory } from '#platform/system/directory-lock.ts';
 import { fileError, makeDirectory } from '#platform/system/files.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { formatIn, formatMisfit, formatVersion } from '#model/store/format.ts';
-import { kindOf } from '#plan/store/migration.ts';
+import { kindOfKey } from '#plan/store/migration.ts';
 import { isDiskFull, Reserve } from './disk-reserve.ts';
 import { checkFile, damaged } from './file.ts';
 import type { Tree, Trees } from './history.ts';
@@ -141,7 +141,7 @@ const metaEnd = Buffer.from('/meta');
 /** Call it within the transaction of each put. The file gets this program's format when a cluster in it does. */
 export function followFormat({ meta }: Pick<Data, 'meta'>, key: Buffer, value: Buffer): void {
   if (key.length < metaEnd.length || metaEnd.compare(key, key.length - metaEnd.length) !== 0) return;
-  if (kindOf(key.toString()) === 'cluster' && formatIn(value.toString()) === formatVersion)
+  if (kindOfKey(key.toString()) === 'cluster' && formatIn(value.toString()) === formatVersion)
     void meta.put(formatKey, Buffer.from([formatVersion]));
 }
 

@@ -3,7 +3,7 @@ import { type Command, Option } from '@commander-js/extra-typings';
 import { count } from '#model/core/count.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { RebalanceSteps } from '#ops/moves/rebalance.ts';
-import { slotsOf } from '#plan/volumes/rebalance-step.ts';
+import { slotsOfStep } from '#plan/volumes/rebalance-step.ts';
 import { type Action, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printResult } from '#cli/output/result.ts';
@@ -48,7 +48,9 @@ async function cancelAll(context: Context, names: readonly string[]): Promise<nu
 }
 
 function printSteps({ terminal }: Context, { stays, steps, under_way: isUnderWay }: RebalanceSteps, isDryRun: boolean): void {
-  const rows = steps.map((step) => [slotsOf(step).join(', '), step.from, step.to, step.data_of ? 'moves' : ''].map((text) => ({ text })));
+  const rows = steps.map((step) =>
+    [slotsOfStep(step).join(', '), step.from, step.to, step.data_of ? 'moves' : ''].map((text) => ({ text })),
+  );
   if (rows.length > 0) terminal.out(renderTable(['SLOT', 'FROM', 'TO', 'DATA'], rows, terminal.colour));
   for (const { problem, service } of stays) terminal.out(`${service} stays: ${visible(problem)}\n`);
   const all = count(steps.length, 'step');

@@ -8,7 +8,7 @@ import { putAs, settle } from '#ops/testing/context.ts';
 import { vaultOf } from '#ops/testing/secrets.ts';
 import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
-import { specOf } from '#plan/apps/rollouts/spec.ts';
+import { revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
 import type { TestContext } from '#cli/testing/context.ts';
 import { answering, cluster, deployerOf, expect, run } from '#cli/testing/people.ts';
 
@@ -189,7 +189,7 @@ test('an undo names its versions: those of the revision, unless they change with
   const context = await withToken(serviceOf('web', {}, { secrets }));
   const first = await stored(context, 'web');
   const revision = revisionOf(first) ?? '';
-  const recorded = { service: 'web', revision, number: 1, created_at: '2026-01-01T00:00:00Z', spec: specOf(first) };
+  const recorded = { service: 'web', revision, number: 1, created_at: '2026-01-01T00:00:00Z', spec: revisionSpecOf(first) };
   await putAs(context, keyOf('demo', 'revision', 'web', revision), recorded);
   await set(context, 'two');
   const second = await stored(context, 'web');

@@ -12,7 +12,7 @@ import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
 import { lineAt, MemoryAgents } from '#ops/testing/agents.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
-import { specOf } from '#plan/apps/rollouts/spec.ts';
+import { revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
 import { deployerOf } from '#cli/testing/people.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'photoncloud-verbs-'));
@@ -41,7 +41,7 @@ async function deploy(context: TestContext, { db = 1, web = 1, stack = 'shop' } 
   assert.equal(await ctl(context, 'stack', 'deploy', stack, '-c', file), 0, context.printed.err);
   for (const service of await services(context)) {
     const revision = revisionOf(service) ?? '';
-    const record = { service: service.name, revision, created_at: since, spec: specOf(service) };
+    const record = { service: service.name, revision, created_at: since, spec: revisionSpecOf(service) };
     await putAs(context, keyOf('demo', 'revision', service.name, revision), record);
   }
   context.printed.out = '';

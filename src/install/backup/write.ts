@@ -21,7 +21,7 @@ import type { InstallContext } from '#install/context.ts';
 import { type BackupHead, writeBackupFile } from './backup-file.ts';
 import { networkInterfaces } from 'node:os';
 import { isInRange, wireguardRangeOf } from '#model/network/wireguard.ts';
-import { recordsOf } from '#plan/core/entries.ts';
+import { validRecordsOf } from '#plan/core/entries.ts';
 import { firstAddressOf } from '#plan/network/wireguard/addresses.ts';
 import type { ClusterSection } from '#platform/config.ts';
 import { systemClock } from '#platform/time/clock.ts';
@@ -91,11 +91,11 @@ export async function writeBackup(admin: Admin, ca: CaSource, file: string): Pro
 
 /** Returns where this machine and the nodes are in the WireGuard mesh; undefined without one. */
 async function placeOfWriter(admin: Admin): Promise<BackupHead['wireguard']> {
-  const [meta] = recordsOf(await listKind(admin, 'cluster'), 'cluster');
+  const [meta] = validRecordsOf(await listKind(admin, 'cluster'), 'cluster');
   const range = wireguardRangeOf(meta);
   if (range === undefined) return undefined;
   const own = Object.values(networkInterfaces()).flatMap((all) => all ?? []);
-  const nodes = recordsOf(await listKind(admin, 'node'), 'node').flatMap(({ ip, machine_id: id }) => (id ? [[id, ip] as const] : []));
+  const nodes = validRecordsOf(await listKind(admin, 'node'), 'node').flatMap(({ ip, machine_id: id }) => (id ? [[id, ip] as const] : []));
   const address = own.find((one) => isInRange(range, one.address))?.address ?? firstAddressOf(range);
   return { range, address, nodes: Object.fromEntries(nodes) };
 }

@@ -5,7 +5,7 @@ import type { Clock } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { formatIn, formatVersion, oldestFormat, formatError, unsupportedFormatIn } from '#model/store/format.ts';
 import { clusterIn } from '#model/core/keys.ts';
-import { isChainAhead, kindOf, withRaisedEpoch } from '#plan/store/migration.ts';
+import { isChainAhead, kindOfKey, withRaisedEpoch } from '#plan/store/migration.ts';
 import type { SavedUsers } from '#plan/access/user-changes.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { compareSums, type Item, type Sum, Transfer } from '#store/etcd/copy.ts';
@@ -68,7 +68,7 @@ export async function exportStore(connection: StoreOptions, path: string): Promi
 /** Until an upgrade is finished, the previous release can import an export too. */
 async function formatOfExport(items: AsyncIterable<Item>): Promise<number> {
   for await (const { key, value } of items)
-    if (kindOf(key.toString()) === 'cluster' && (formatIn(value.toString()) ?? oldestFormat) >= formatVersion) return formatVersion;
+    if (kindOfKey(key.toString()) === 'cluster' && (formatIn(value.toString()) ?? oldestFormat) >= formatVersion) return formatVersion;
   return oldestFormat;
 }
 
@@ -109,7 +109,7 @@ export async function copyBetween(from: StoreOptions, to: StoreOptions, options:
 /** Throws `store_unsupported` if a cluster among the items has an unsupported format, there or in the target. */
 async function checkClusterFormats(items: AsyncIterable<Item>, target: Transfer): Promise<void> {
   for await (const { key, value } of items) {
-    if (kindOf(key.toString()) !== 'cluster') continue;
+    if (kindOfKey(key.toString()) !== 'cluster') continue;
     const format = unsupportedFormatIn(value.toString()) ?? unsupportedFormatIn((await target.get(key))?.toString() ?? '');
     if (format !== undefined) throw formatError('store_unsupported', 'the cluster', format, key.toString());
   }
@@ -143,7 +143,7 @@ async function fill(
   async function* prepared(): AsyncGenerator<Item> {
     for await (const item of items) {
       const key = item.key.toString();
-      const kind = kindOf(key);
+      const kind = kindOfKey(key);
       if (kind === 'cluster') {
         clusters.push(clusterIn(key) ?? '');
         yield { ...item, value: Buffer.from(withRaisedEpoch(item.value.toString(), clock.now())) };

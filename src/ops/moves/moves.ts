@@ -15,7 +15,7 @@ import {
   hasEnded,
   isBeforeSwitch,
   type MoveView,
-  moveOf,
+  activeMoveOf,
   movesOf,
   newMove,
   slotName,
@@ -80,7 +80,7 @@ export async function moveVolume(context: OpContext, input: MoveVolumeInput): Pr
   const { node_id: from, service, slot: digits } = recordNamed(tables, input.name);
   const slot = { service, slot: Number(digits) };
   const group = groupOf(tables, slot, from);
-  const [running] = (group?.slots ?? []).flatMap((one) => moveOf(tables, one) ?? []);
+  const [running] = (group?.slots ?? []).flatMap((one) => activeMoveOf(tables, one) ?? []);
   if (running?.to === to && running.desired !== 'cancelled') return startedOf(running, false, snapshot.revision);
   const refuse = (problem: string, next: string): never => {
     throw new PhotonError('unsupported', `can't move to ${to}: ${problem}`, { where: `volume ${input.name}`, next });

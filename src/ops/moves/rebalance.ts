@@ -17,7 +17,7 @@ import { planRebalance, type RebalancePlan } from '#plan/moves/rebalance/plan.ts
 import { describeStep, isOpen, type RebalanceStep } from '#plan/volumes/rebalance-step.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { massLossRefusal } from '#plan/nodes/mass-loss.ts';
-import { explainMove, moveOf } from '#plan/volumes/move-record.ts';
+import { explainMove, activeMoveOf } from '#plan/volumes/move-record.ts';
 
 /** What may move. */
 export interface RebalanceInput extends MoveInput {
@@ -101,7 +101,7 @@ function progressOf(tables: ClusterTables): Progress {
   const [open, undone] = [steps.filter(isOpen), steps.filter(({ state }) => state !== 'done')];
   const counts = `${steps.length - undone.length} of ${count(steps.length, 'step')} done`;
   const describe = (step: RebalanceStep): string => {
-    const move = step.state === 'moving' && step.data_of ? moveOf(tables, step) : undefined;
+    const move = step.state === 'moving' && step.data_of ? activeMoveOf(tables, step) : undefined;
     return move ? explainMove(tables, move).message : describeStep(step);
   };
   const textOf = (some: readonly RebalanceStep[]): string => [counts, ...some.slice(0, shown).map(describe)].join('; ');

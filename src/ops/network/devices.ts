@@ -7,7 +7,7 @@ import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readValid, validated } from '#ops/store/change.ts';
 import { listKind } from '#ops/store/read.ts';
-import { recordsOf } from '#plan/core/entries.ts';
+import { validRecordsOf } from '#plan/core/entries.ts';
 import { assignAddress, hostsOf, peersIn } from '#plan/network/wireguard/addresses.ts';
 
 /** What a device needs for its configuration. */
@@ -35,9 +35,11 @@ export async function addDevice(context: OpContext, { name, publicKey }: { name:
     throw new PhotonError('unsupported', 'this cluster has no WireGuard mesh', {
       next: 'A cluster gets one from: photoncloud-ctl install --network wireguard. To reach one service: photoncloud-ctl port-forward',
     });
-  const apis = recordsOf(await listKind(context, 'controller'), 'controller').flatMap(({ api }) => api);
+  const apis = validRecordsOf(await listKind(context, 'controller'), 'controller').flatMap(({ api }) => api);
   const dashboards = apis.filter((api) => isInRange(range, hostsOf([api]).join()));
-  const ingress = recordsOf(await listKind(context, 'node'), 'node').flatMap(({ ip, roles }) => (roles?.includes('ingress') ? [ip] : []));
+  const ingress = validRecordsOf(await listKind(context, 'node'), 'node').flatMap(({ ip, roles }) =>
+    roles?.includes('ingress') ? [ip] : [],
+  );
   return retryOnConflict(async () => {
     const peers = peersIn(await listKind(context, 'peer'));
     if (peers.valid.some(({ record }) => record.type === 'device' && record.name === name))

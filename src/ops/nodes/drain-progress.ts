@@ -2,7 +2,7 @@
 // Guarantees: reports done only if a controller has reported the node empty and no instance record is left, draining and invalid ones
 // included.
 import { intentOf, nodeStateOf } from '#model/nodes/defaults.ts';
-import { emptyText, holderOf, type LeftOver, leftOnNodes } from '#plan/placement/drain.ts';
+import { emptyText, whyStillOnNode, type LeftOver, leftOnNodes } from '#plan/placement/drain.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { hasEnded, movesOf, viewMove } from '#plan/volumes/move-record.ts';
 import { shareOf } from '#ops/moves/moves.ts';
@@ -33,7 +33,7 @@ export function drainProgress(tables: ClusterTables, nodeId: string, nodeKey: st
 
 function leftText(tables: ClusterTables, left: readonly LeftOver[]): string {
   if (left.length === 0) return 'no instance left';
-  const held = left.map((one) => ({ name: `${one.service}/${one.instance}`, ...holderOf(tables, one) }));
+  const held = left.map((one) => ({ name: `${one.service}/${one.instance}`, ...whyStillOnNode(tables, one) }));
   // Instances that end by themselves come last: the operator has nothing to do about them.
   held.sort((a, b) => Number(a.reason === 'ending') - Number(b.reason === 'ending'));
   const texts = held.slice(0, shown).map(({ message, name, reason }) => (reason === 'moving' ? message : `${name}: ${message}`));

@@ -10,7 +10,7 @@ import { clusterPrefix, keyOf } from '#model/core/keys.ts';
 import { secretKey } from '#model/secrets/secrets.ts';
 import { timestamp } from '#model/core/time.ts';
 import { hasRole } from '#plan/access/person.ts';
-import { type ClusterAction, specsOf } from '#plan/core/cluster/actions.ts';
+import { type ClusterAction, runSpecWritesOf } from '#plan/core/cluster/actions.ts';
 import { planCluster } from '#plan/loops/cluster/cluster.ts';
 import type { Blocked } from '#plan/core/plan.ts';
 import { type ClusterTables, emptyMemory, emptyTables, putParsed, removeKey } from '#plan/core/cluster/snapshot.ts';
@@ -171,7 +171,7 @@ async function passes(context: OpContext, draft: Draft, revision: number): Promi
     );
     blocked = plan.blocked;
     actions.push(...plan.actions);
-    const writes = [...specsOf(plan.actions), ...plan.actions.flatMap((action) => action.writes)];
+    const writes = [...runSpecWritesOf(plan.actions), ...plan.actions.flatMap((action) => action.writes)];
     if (writes.length === 0) break;
     for (const { key, record } of writes) {
       await context.giveWay?.();

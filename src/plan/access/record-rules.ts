@@ -4,7 +4,7 @@ import type * as t from '#model/core/generated.ts';
 import { isObject } from '#model/core/json.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { reservedService } from '#model/network/rules.ts';
-import { servicesOf } from '#plan/volumes/rebalance-step.ts';
+import { servicesOfStep } from '#plan/volumes/rebalance-step.ts';
 import { loginIn } from '#plan/secrets/logins.ts';
 import type { PersonRole } from './person.ts';
 import type { StackScope } from './stack-scope.ts';
@@ -94,7 +94,7 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
     ...ofAll,
     redact: (scope, record) => ({
       ...record,
-      steps: record.steps.filter((step) => servicesOf(step).every((name) => scope.hasService(name))),
+      steps: record.steps.filter((step) => servicesOfStep(step).every((name) => scope.hasService(name))),
     }),
   },
   backup: { isSeen: (scope, shown) => (shown.fields() ? scope.hasStack(shown.fields()?.['stack']) : ofService.isSeen(scope, shown)) },

@@ -4,7 +4,7 @@ import { dataVolumes, isMachineFile, slotSuffix } from '#model/volumes/mounts.ts
 import type { ParsedEntry } from '#model/store/entry.ts';
 import type { BackupSettings, BackupTarget, ClusterMeta, Service } from '#model/core/generated.ts';
 import type { Schedule } from '#plan/core/cluster/snapshot.ts';
-import { recordsOf } from '#plan/core/entries.ts';
+import { validRecordsOf } from '#plan/core/entries.ts';
 import { kindOfImage } from '#plan/volumes/databases.ts';
 import { isRemote } from './repository.ts';
 
@@ -62,10 +62,10 @@ export function backupSettingsOf(service: Pick<Service, 'backup'>, tables: Setti
 
 /** Returns the tables that these records of a cluster give. */
 export function settingsTablesOf(all: readonly ParsedEntry[]): SettingsTables {
-  const [meta] = recordsOf(all, 'cluster');
+  const [meta] = validRecordsOf(all, 'cluster');
   return {
     meta: meta && { record: meta },
-    backupTargets: new Map(recordsOf(all, 'backup-target').map((record) => [record.name, { record }])),
+    backupTargets: new Map(validRecordsOf(all, 'backup-target').map((record) => [record.name, { record }])),
   };
 }
 

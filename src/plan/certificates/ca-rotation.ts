@@ -13,7 +13,7 @@ import { refusedFrom } from './revocation.ts';
 import { confirmedNowMs } from '#plan/nodes/clock-skew.ts';
 import { type CoreContext, replace } from '#plan/core/cluster/context.ts';
 import { invalidReason } from '#plan/core/cluster/status.ts';
-import { nodesOf } from './revoke-orphaned.ts';
+import { assignedNodesOf } from './revoke-orphaned.ts';
 
 /** The node, controller, store or service that blocks a step, and why. */
 export interface Waiting extends Explained {
@@ -102,7 +102,9 @@ function evaluateTrust(context: CoreContext, record: CertificateAuthorities, nex
     since: next.since,
     waits: [
       ...withoutKey(context, next.ca_id),
-      ...byStore(context, ({ takes }) => (takes.includes(next.ca_id) ? undefined : explain('ca_store_distrusts', { ca: next.ca_id }))),
+      ...storeTlsProblems(context, ({ takes }) =>
+        takes.includes(next.ca_id) ? undefined : explain('ca_store_distrusts', { ca: next.ca_id }),
+      ),
       ...withoutTrust(context, next.root_id ?? '', finish === true),
     ],
     next: withState(record, states.set(next.ca_id, 'signing'), context.snapshot.nowMs),
@@ -121,7 +123,10 @@ function withoutKey({ snapshot }: CoreContext, caId: string): Waiting[] {
 }
 
 /** Returns the first problem with the store's TLS that any controller reports. */
-function byStore({ snapshot }: CoreContext, problem: (store: NonNullable<Controller['store']>) => Explained | undefined): Waiting[] {
+function storeTlsProblems(
+  { snapshot }: CoreContext,
+  problem: (store: NonNullable<Controller['store']>) => Explained | undefined,
+): Waiting[] {
   for (const { record } of snapshot.tables.controllers.values()) {
     const found = record.store && problem(record.store);
     if (found) return [{ who: 'store', ...found }];
@@ -170,18 +175,18 @@ function evaluateRenewal(context: CoreContext, record: CertificateAuthorities, o
     to: signing.ca_id,
     since: signing.since,
     waits: [
-      ...byStore(context, ({ shows }) => {
+      ...storeTlsProblems(context, ({ shows }) => {
         const root = shows.find((id) => roots.has(id));
         return root === undefined ? undefined : explain('ca_store_outdated', { root });
       }),
-      ...inUse(context, existing, options.finish === true),
+      ...holdersOfOldCertificates(context, existing, options.finish === true),
     ],
     next: withState(record, new Map([...roots].map((id) => [id, 'retired'])), context.snapshot.nowMs),
   };
 }
 
 /** Lists the nodes and services that have valid certificates of CAs other than `existing`. */
-function inUse(context: CoreContext, existing: ReadonlySet<string>, finish: boolean): Waiting[] {
+function holdersOfOldCertificates(context: CoreContext, existing: ReadonlySet<string>, finish: boolean): Waiting[] {
   const { tables } = context.snapshot;
   const nowMs = confirmedNowMs(context.snapshot);
   const isOld = ({ ca_id }: NamedCertificate): boolean => !existing.has(ca_id);
@@ -216,7 +221,7 @@ function holdings({ snapshot }: CoreContext): Holding[] {
   }
   for (const [service, row] of issued) {
     const isJob = snapshot.tables.services.get(service)?.record.kind === 'job';
-    const nodes = nodesOf(snapshot.tables, service);
+    const nodes = assignedNodesOf(snapshot.tables, service);
     for (const [nodeId, { record }] of row) {
       const issuedMs = (parseTimestamp(record.not_before) ?? 0) + backdateMs;
       found.push({

@@ -25,13 +25,13 @@ export function identityProblem(nodeId: string, { certificate, joinLine }: Ident
   const barred = certificate?.revoked?.reissue === false ? certificate.revoked : undefined;
   const distrusted = certificate?.superseded?.isTrusted === false;
   if (certificate && certificate.state !== 'expired' && !barred && !distrusted) return undefined;
-  const message = `${troubleOf(certificate)}${certificate ? '; running apps continue' : ''}`;
+  const message = `${describeCertificateProblem(certificate)}${certificate ? '; running apps continue' : ''}`;
   const otherwise = barred?.reason === nodeDeleted ? 'Stop photoncloud-agent on this machine, or join it again: run' : 'Run';
   const next = `${otherwise} photoncloud-ctl node token create --node ${nodeId} --replace, then on this machine, with the printed token: ${joinLine}`;
   return { message, next };
 }
 
-function troubleOf(certificate: CertificateView | undefined): string {
+function describeCertificateProblem(certificate: CertificateView | undefined): string {
   if (!certificate) return 'this node has no certificate: it has not joined the cluster';
   const { revoked } = certificate;
   if (revoked?.reissue === false)

@@ -48,7 +48,7 @@ export function planCertificates(snapshot: ClusterSnapshot, before: OwnerlessSin
   for (const [nodeId, entry] of tables.nodeBindings)
     evaluate(look, entry, isThere('node', nodeId) ? undefined : { reason: nodeDeleted, afterMs: deletedMs });
   for (const [service, row] of tables.issued) {
-    const nodes = nodesOf(tables, service);
+    const nodes = assignedNodesOf(tables, service);
     for (const [nodeId, entry] of row) {
       if (!isThere('node', nodeId)) evaluate(look, entry, { reason: nodeDeleted, afterMs: deletedMs });
       else if (nodes.has(nodeId)) evaluate(look, entry, undefined);
@@ -67,7 +67,7 @@ export function planCertificates(snapshot: ClusterSnapshot, before: OwnerlessSin
 }
 
 /** Returns the nodes that a service is assigned to, including those of unreadable assignments. */
-export function nodesOf({ assignments, invalid }: ClusterTables, service: string): ReadonlySet<string> {
+export function assignedNodesOf({ assignments, invalid }: ClusterTables, service: string): ReadonlySet<string> {
   const nodes = new Set([...(assignments.get(service)?.values() ?? [])].map(({ record }) => record.node_id));
   for (const { kind, ids } of invalid.values()) if (kind === 'assignment' && ids['service'] === service) nodes.add(ids['node_id'] ?? '');
   return nodes;

@@ -51,7 +51,7 @@ export function conditionEvents(
   after: readonly ReportedProblem[],
   isReported: (type: string) => boolean,
 ): EventNote[] {
-  const [was, now] = [firstOf(before), firstOf(after)];
+  const [was, now] = [firstOfEachType(before), firstOfEachType(after)];
   const begun = [...now].filter(([type]) => !was.has(type) && isReported(type));
   const ended = [...was].filter(([type]) => !now.has(type) && isReported(type));
   return [
@@ -65,7 +65,7 @@ export function conditionEvents(
 }
 
 /** Returns the first condition of each type. */
-function firstOf(said: readonly ReportedProblem[]): Map<string, ReportedProblem> {
+function firstOfEachType(said: readonly ReportedProblem[]): Map<string, ReportedProblem> {
   const first = new Map<string, ReportedProblem>();
   for (const one of said) if (!first.has(one.type)) first.set(one.type, one);
   return first;

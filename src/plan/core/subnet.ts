@@ -9,7 +9,7 @@ export interface Subnet {
 }
 
 /** Returns the number of addresses in a subnet with this prefix. */
-export const sizeOf = (prefix: number): number => 2 ** (32 - prefix);
+export const addressCountOf = (prefix: number): number => 2 ** (32 - prefix);
 
 /** Parses an IPv4 subnet in CIDR notation and clears its host bits; undefined if it is invalid. */
 export function parseSubnet(cidr: string): Subnet | undefined {
@@ -17,12 +17,12 @@ export function parseSubnet(cidr: string): Subnet | undefined {
   const number = numberOfAddress(address ?? '');
   const prefix = Number(length);
   if (Number.isNaN(number) || !Number.isInteger(prefix) || prefix < 0 || prefix > 32) return undefined;
-  return { base: number - (number % sizeOf(prefix)), prefix };
+  return { base: number - (number % addressCountOf(prefix)), prefix };
 }
 
 /** Checks whether two subnets share an address. */
 export function overlaps(a: Subnet, b: Subnet): boolean {
-  return a.base < b.base + sizeOf(b.prefix) && b.base < a.base + sizeOf(a.prefix);
+  return a.base < b.base + addressCountOf(b.prefix) && b.base < a.base + addressCountOf(a.prefix);
 }
 
 /** Returns a subnet in CIDR notation. */

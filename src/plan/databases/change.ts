@@ -6,7 +6,7 @@ import { type Explained, explain } from '#model/explain/reasons.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { findCrashLoop } from '#plan/apps/rollouts/crash-loops.ts';
 import { findFailedStarts } from '#plan/apps/rollouts/failed-starts.ts';
-import { failureOf, type Progress, progressOf } from '#plan/apps/rollouts/progress.ts';
+import { failedProgressOf, type Progress, progressOf } from '#plan/apps/rollouts/progress.ts';
 import { requestedReplicas } from '#plan/apps/rollouts/request.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
@@ -71,7 +71,7 @@ export function progressOfService({ invalid, snapshot: { tables } }: PlanContext
   const none = new Map(instances.map(({ instance_id: id }) => [id, 0]));
   const { looping } = findCrashLoop({ service: record, status, instances }, [], { past: none, starting: '', atChange: none });
   const unstarted = findFailedStarts(instances, new Set()).failed.find(({ revision }) => revision === status.revision);
-  return looping ? failureOf(looping, 'crash loop') : unstarted ? failureOf(unstarted, 'not started') : progress;
+  return looping ? failedProgressOf(looping, 'crash loop') : unstarted ? failedProgressOf(unstarted, 'not started') : progress;
 }
 
 /** Returns what a change does now, as a reason. */

@@ -47,7 +47,7 @@ export function servicesWithoutUser(assignments: readonly Assignment[]): string[
 }
 
 /** Returns the user of a new process; undefined if it is the agent's, or if the assignment is no process. */
-export function userOf(processUsers: NodeSnapshot['processUsers'], assignment: Assignment): string | undefined {
+export function processUserOf(processUsers: NodeSnapshot['processUsers'], assignment: Assignment): string | undefined {
   if (needsUser(assignment)) return processUsers?.get(assignment.service);
   return appAbilitiesOf(assignment)?.usesMachineUsers ? assignment.run?.user : undefined;
 }

@@ -24,7 +24,7 @@ export function hostNameOf({ hostname }: URL): string {
 }
 
 /** Splits a registry, `HOST` or `HOST:PORT`. It parses a URL, which has one spelling for `127.1`, `0x7f000001` and the like. */
-function partsOf(registry: string): { name: string; port: number | undefined } {
+function splitRegistry(registry: string): { name: string; port: number | undefined } {
   const url = URL.parse(`registry://${registry}`);
   const named = url && URL.parse(`http://${url.hostname}`);
   return { name: named ? hostNameOf(named).replace(/\.$/, '') : '', port: Number(url?.port) || undefined };
@@ -32,13 +32,13 @@ function partsOf(registry: string): { name: string; port: number | undefined } {
 
 /** Checks whether a registry, `HOST` or `HOST:PORT`, is loopback in any spelling. No name is resolved. */
 export function isLoopbackRegistry(registry: string): boolean {
-  const { name } = partsOf(registry);
+  const { name } = splitRegistry(registry);
   return name === 'localhost' || name.endsWith('.localhost') || isOwn(name);
 }
 
 /** Returns the loopback port that a registry names; undefined if it is elsewhere, or names no port. */
 export function loopbackPortOf(registry: string): number | undefined {
-  return registry.includes(':') && isLoopbackRegistry(registry) ? partsOf(registry).port : undefined;
+  return registry.includes(':') && isLoopbackRegistry(registry) ? splitRegistry(registry).port : undefined;
 }
 
 /** Returns the local ports that a request for an image may reach because the registry's name has them. */

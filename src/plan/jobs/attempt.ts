@@ -6,13 +6,13 @@ import type { Entry } from '#model/store/entry.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { type ReasonFields, reasonFields, reasonFieldsOf, reasonOf, reasonTextOf } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
-import { absent, remove } from '#plan/core/cluster/context.ts';
+import { agentAbsentGuard, remove } from '#plan/core/cluster/context.ts';
 import { neverHadAgent } from '#plan/nodes/node-health.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { hashText } from '#plan/placement/node-usage.ts';
 import { deletionOf, endInstance } from '#plan/apps/services/ending.ts';
 import { hasReason, type InstanceView, isInstanceIdOf } from '#plan/apps/instances/instance-views.ts';
-import { fateOf, restoreOrphan } from '#plan/apps/services/orphans.ts';
+import { decideOrphan, restoreOrphan } from '#plan/apps/services/orphans.ts';
 import { passVersions, replaceTakenControl } from '#plan/apps/services/sync-assignments.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 import { type BackoffRule, pauseMs } from '#plan/core/backoff.ts';
@@ -73,13 +73,13 @@ function classifyAttempt({ pass, run }: Step, { instance_id: id, node_id: nodeId
   }
   const lost = (on: NodeView, writes: RecordWrite[]): Attempt => {
     const reason = reasonFields(reasonOf('node_lost', { node: on.id }));
-    return { state: 'ended', end: { reason, writes, guards: absent(context, on) } };
+    return { state: 'ended', end: { reason, writes, guards: agentAbsentGuard(context, on) } };
   };
   if (view && runsNothing(view.node)) return lost(view.node, deletionOf(view));
   if (view?.assignment) return { state: 'present', view };
   const orphan = view ? undefined : parts.orphans.find(({ record }) => record.instance_id === id);
   if (orphan) {
-    const fate = fateOf(context, orphan);
+    const fate = decideOrphan(context, orphan);
     if (fate === 'delete') return lost(node, [remove(orphan)]);
     return fate === 'restore' ? { state: 'orphaned', orphan } : { state: 'unknown' };
   }

@@ -10,7 +10,7 @@ import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { deleteEnded, endInstance } from '#plan/apps/services/ending.ts';
 import { admitRequest } from '#plan/apps/services/grants.ts';
-import { type InstanceView, partsOf } from '#plan/apps/instances/instance-views.ts';
+import { type InstanceView, servicePartsOf } from '#plan/apps/instances/instance-views.ts';
 import { endOrphan } from '#plan/apps/services/orphans.ts';
 import { loginWait } from '#plan/apps/rollouts/revision-image.ts';
 import { deleteOldRevisions } from '#plan/apps/rollouts/revisions.ts';
@@ -22,7 +22,7 @@ import type { ServiceReport } from '#plan/core/cluster/status.ts';
 /** Plans the runs of a job, and returns its status. */
 export function planJob(context: PlanContext, entry: Entry<Service>): ServiceReport {
   const service = entry.record;
-  const parts = partsOf(context, service.name, 0);
+  const parts = servicePartsOf(context, service.name, 0);
   const runs = runsOf(context, service.name);
   const active = runs.filter(({ record }) => !hasEnded(record));
   const report = emptyReport(revisionOfStored(service));
@@ -114,7 +114,7 @@ export function hasRuns(context: PlanContext, name: string): boolean {
 /** Plans a service that was a job: its runs end before its instances start. */
 export function planPreviousJob(context: PlanContext, entry: Entry<Service>): ServiceReport {
   const service = entry.record;
-  const parts = partsOf(context, service.name, 0);
+  const parts = servicePartsOf(context, service.name, 0);
   const tasks = parts.instances.filter((view) => view.record.job !== undefined);
   for (const view of tasks) endInstance(context, view, 'its service is no longer a job');
   const orphans = parts.orphans.filter(({ record }) => record.job !== undefined);

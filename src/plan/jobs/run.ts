@@ -8,7 +8,7 @@ import type { JobRun } from '#model/core/generated.ts';
 import { type Explained, explain, reasonTextOf } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { planAction, replace } from '#plan/core/cluster/context.ts';
-import { specOf } from '#plan/apps/rollouts/spec.ts';
+import { revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
 import { dependencyWait } from '#plan/apps/services/dependencies.ts';
 import { imageOfRevision, loginWait } from '#plan/apps/rollouts/revision-image.ts';
 import { endInstance } from '#plan/apps/services/ending.ts';
@@ -58,7 +58,7 @@ function begin(step: Step): void {
   const wait = pass.ungranted ?? secretWait(context, service) ?? waitsForRun(step) ?? dependencyWait(context, service);
   if (wait) step.waits.push(wait);
   const revision = revisionOfStored(service);
-  const spec = specOf(service);
+  const spec = revisionSpecOf(service);
   if (wait || revision === undefined || !spec) return;
   const image = imageOfRevision(context, service, revision);
   if (!image) {

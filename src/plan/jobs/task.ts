@@ -8,13 +8,13 @@ import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { replace } from '#plan/core/cluster/context.ts';
 import { isUnfit } from '#plan/nodes/faults.ts';
 import type { NodeUse } from '#plan/placement/node-usage.ts';
-import { requestOf } from '#plan/placement/request.ts';
+import { placementRequestOf } from '#plan/placement/request.ts';
 import { type Placement, Placer } from '#plan/placement/placer.ts';
 import { type Home, joinedHomeOf } from '#plan/placement/joins.ts';
 import { holdOn } from '#plan/volumes/holds.ts';
 import { sharedHomeOf, whyNoNodeForData } from '#plan/volumes/placement.ts';
 import { managedAssignment, type OwnPorts, takePorts, withLocalPorts } from '#plan/apps/services/assignments.ts';
-import { type InstanceSpec, specOf } from '#plan/apps/rollouts/spec.ts';
+import { type InstanceSpec, revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
 import { dependencyWait } from '#plan/apps/services/dependencies.ts';
 import { startWait } from '#plan/apps/services/grants.ts';
 import { type InstanceView, newInstanceId } from '#plan/apps/instances/instance-views.ts';
@@ -123,7 +123,7 @@ function place(
   home: Home | undefined,
 ): Placement {
   const architectures = imageOfRevision(context, service, revision, parts.instances)?.image_architectures;
-  const request = requestOf(service, spec, {
+  const request = placementRequestOf(service, spec, {
     slot: index,
     claims: context.disks,
     affinities: context.affinitiesOf(service),
@@ -144,13 +144,13 @@ function specOfRun({ pass, run }: Step): InstanceSpec | undefined {
   const { context, parts, service } = pass;
   const { revision = '' } = run;
   const recorded = context.snapshot.tables.revisions.get(service.name)?.get(revision)?.record;
-  const spec = recorded?.spec ?? (revisionOfStored(service) === revision ? specOf(service) : undefined);
+  const spec = recorded?.spec ?? (revisionOfStored(service) === revision ? revisionSpecOf(service) : undefined);
   const image = imageOfRevision(context, service, revision, parts.instances);
   return spec && { service, revision, spec, imageDigest: image?.image_digest };
 }
 
 function specNow(service: Service): InstanceSpec | undefined {
-  const [revision, spec] = [revisionOfStored(service), specOf(service)];
+  const [revision, spec] = [revisionOfStored(service), revisionSpecOf(service)];
   return revision !== undefined && spec ? { service, revision, spec, imageDigest: undefined } : undefined;
 }
 

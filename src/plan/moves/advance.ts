@@ -12,13 +12,22 @@ import { planAction, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { isAbsent, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
-import { partsOf } from '#plan/apps/instances/instance-views.ts';
+import { servicePartsOf } from '#plan/apps/instances/instance-views.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 import { holdOn, runningUsers } from '#plan/volumes/holds.ts';
 import { desiredDisks } from '#plan/volumes/pools.ts';
 import { withNewCopies } from '#plan/volumes/copies.ts';
 import { type Group, groupOf, obstacleOf } from './group.ts';
-import { concerns, explainMove, hasEnded, isBeforeSwitch, ordersOf, problemOf, slotName, viewMove } from '#plan/volumes/move-record.ts';
+import {
+  concerns,
+  explainMove,
+  hasEnded,
+  isBeforeSwitch,
+  ordersOf,
+  orderProblemOf,
+  slotName,
+  viewMove,
+} from '#plan/volumes/move-record.ts';
 import { reserve, targetCheck } from './target.ts';
 import { transferOrders } from './transfer.ts';
 
@@ -97,7 +106,7 @@ function whyCancelled({ context, move }: Step): string | undefined {
 function whyFailed({ context, move, others }: Step, group: Group, orders: readonly VolumeOrder[], isDue: boolean): string | undefined {
   const { nowMs, tables } = context.snapshot;
   const failed = orders.find((order) => statusOfStep(order)?.state === 'failed');
-  if (failed) return problemOf(failed);
+  if (failed) return orderProblemOf(failed);
   const rival = others.find((other) => group.slots.some((slot) => concerns(other, slot)));
   if (rival) return `the move ${rival.move_id} of the same data is under way`;
   const [source, target] = [context.nodes.get(group.node), context.nodes.get(move.to)];
@@ -111,7 +120,7 @@ function whyFailed({ context, move, others }: Step, group: Group, orders: readon
   if (isDue && target.health === 'alive')
     return obstacleOf(tables, group, move.options?.with_paths)?.problem ?? targetCheck(context, group, others)(move.to);
   const [troubledMs = Infinity, anyMs = Infinity] = limitsOf(move);
-  const trouble = orders.map(problemOf).find((text) => text !== undefined);
+  const trouble = orders.map(orderProblemOf).find((text) => text !== undefined);
   if (trouble !== undefined && nowMs >= troubledMs) return trouble;
   const [user] = nowMs >= anyMs ? runningUsers(tables, group) : [];
   return nowMs >= anyMs ? (user === undefined ? 'its last pass timed out' : `${user} did not stop`) : undefined;
@@ -141,7 +150,7 @@ function whyNotStopped({ context, move, others }: Step, group: Group): string | 
     const service = tables.services.get(name)?.record;
     if (!service) continue;
     const { max_unavailable: most, min_ready_s: readyS } = updateOf(service);
-    const running = partsOf(context, name, 1000 * readyS).instances.filter(({ isEnding }) => !isEnding);
+    const running = servicePartsOf(context, name, 1000 * readyS).instances.filter(({ isEnding }) => !isEnding);
     const own = group.slots.filter((one) => one.service === name).map(({ slot }) => slot);
     if (!running.some(({ mayServe, record }) => mayServe && own.includes(record.slot ?? -1))) continue;
     if (tables.statuses.get(name)?.record.rollout?.state === 'progressing') return `it waits for the rollout of ${name}`;
@@ -189,7 +198,7 @@ export function awaitStart(step: Step): Move {
   const { context, move } = step;
   const { nowMs, tables } = context.snapshot;
   const instances = (move.slots ?? []).flatMap(({ service, slot }) =>
-    partsOf(context, service, 0).instances.filter(({ record }) => record.slot === slot),
+    servicePartsOf(context, service, 0).instances.filter(({ record }) => record.slot === slot),
   );
   const isReady = instances.every(({ node, ready, record }) => ready || (node.id !== move.to && !record.held));
   const isCommitted = ordersOf(tables, move).every(({ record }) => record.node_id !== move.to || statusOfStep(record)?.state === 'done');

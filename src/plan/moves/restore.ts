@@ -12,7 +12,7 @@ import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { appOf } from '#plan/backups/dumps.ts';
 import { isRemote, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
 import { whyNotLoaded } from '#plan/backups/subject.ts';
-import { absent, replace } from '#plan/core/cluster/context.ts';
+import { agentAbsentGuard, replace } from '#plan/core/cluster/context.ts';
 import { isAbsent, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import { startWait } from '#plan/apps/services/grants.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
@@ -23,7 +23,7 @@ import { desiredDisks } from '#plan/volumes/pools.ts';
 import { expectedOn, withNewCopies, withoutCopies } from '#plan/volumes/copies.ts';
 import { awaitStart, end, orderWrite, type Step, write } from './advance.ts';
 import type { Group } from './group.ts';
-import { concerns, orderIdOf, ordersOf, ownerOf, problemOf, slotName } from '#plan/volumes/move-record.ts';
+import { concerns, orderIdOf, ordersOf, ownerOf, orderProblemOf, slotName } from '#plan/volumes/move-record.ts';
 import { machineStateOf } from './recover.ts';
 import { backupOf, groupOfRestore, mayStartEmpty, newNameOf, type Restore, type RestorePart } from './restore-request.ts';
 import { nextRevisionOf, reserve } from './target.ts';
@@ -65,7 +65,7 @@ function whyCancelled({ context, move: { desired, from = '', trigger } }: Step, 
 function whyFailed({ context, move, others }: Step, restore: Restore, group: Group, orders: Entry<VolumeOrder>[]): string | undefined {
   const { nowMs, tables } = context.snapshot;
   const failed = orders.find(({ record }) => statusOfStep(record)?.state === 'failed');
-  if (failed) return problemOf(failed.record);
+  if (failed) return orderProblemOf(failed.record);
   if ((move.phase ?? 'pending') !== 'pending' && orders.length < restore.parts.length) return 'one of its orders is deleted or invalid';
   const target = context.nodes.get(move.to);
   if (move.stopped_at === undefined ? target.health === 'failed' : isAbsent(target)) return `node ${target.id} ${whyNotPlaceable(target)}`;
@@ -257,7 +257,7 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
       ...(restore.needs_all && { parts: restore.parts.map((part, at) => withWarning(part, orders[at]?.record)) }),
     },
   };
-  return write(step, next, writes, restore.is_source_off ? absent(context, context.nodes.get(from ?? '')) : []);
+  return write(step, next, writes, restore.is_source_off ? agentAbsentGuard(context, context.nodes.get(from ?? '')) : []);
 }
 
 /** Ends the hold. Until the commit is done, an app would start on the data that the restore replaces. */

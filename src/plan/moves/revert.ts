@@ -3,7 +3,7 @@
 // of the data (`choose`). The same transaction orders the source to mark its own copy, however long it is lost.
 import type { Move, VolumeOrder } from '#model/core/generated.ts';
 import { statusOfStep } from '#model/volumes/orders.ts';
-import { absent } from '#plan/core/cluster/context.ts';
+import { agentAbsentGuard } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { runningUsers, type SlotId } from '#plan/volumes/holds.ts';
 import { expectedOn } from '#plan/volumes/copies.ts';
@@ -11,7 +11,7 @@ import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { isAbsent } from '#plan/nodes/node-health.ts';
 import { awaitStart, end, lastSteps, orderWrite, type Step, stopLimitsMs, switchOver, write } from './advance.ts';
 import { type Group, groupOf, obstacleOf } from './group.ts';
-import { concerns, ordersOf, ownerOf, problemOf, slotName } from '#plan/volumes/move-record.ts';
+import { concerns, ordersOf, ownerOf, orderProblemOf, slotName } from '#plan/volumes/move-record.ts';
 import { reserve, targetCheck } from './target.ts';
 import { volumesOf } from './transfer.ts';
 
@@ -29,7 +29,7 @@ export function advanceRevert(step: Step): Move {
   if (!isChosen && source.livenessRevision !== 0) return end(step, 'cancelled', `node ${source.id} has returned, with newer data`);
   const order = ordersOf(tables, move)[0]?.record;
   const state = order && statusOfStep(order)?.state;
-  const problem = order && state === 'failed' ? problemOf(order) : whyNotReverted(context, group, move.to, others);
+  const problem = order && state === 'failed' ? orderProblemOf(order) : whyNotReverted(context, group, move.to, others);
   if (problem !== undefined) return end(step, 'failed', problem);
   reserve(context, group, move.to);
   const volumes = volumesOf(tables, group);
@@ -47,7 +47,7 @@ export function advanceRevert(step: Step): Move {
     step,
     group,
     orderWrite(context, { ...outdate, volumes: expectedOn(tables, source.id, volumes) }),
-    absent(context, source),
+    agentAbsentGuard(context, source),
   );
 }
 

@@ -7,8 +7,8 @@ import { lackText } from '#plan/placement/explain.ts';
 import { refusedBy } from '#plan/placement/filters.ts';
 import { markArriving, type NodeUse } from '#plan/placement/node-usage.ts';
 import { Placer } from '#plan/placement/placer.ts';
-import { type PlacementRequest, requestOf } from '#plan/placement/request.ts';
-import { specOf } from '#plan/apps/rollouts/spec.ts';
+import { type PlacementRequest, placementRequestOf } from '#plan/placement/request.ts';
+import { revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { overlaps } from '#plan/volumes/holds.ts';
 import { type Disks, desiredDisks } from '#plan/volumes/pools.ts';
@@ -23,7 +23,7 @@ export function nextRevisionOf(
   const stays = tables.revisions.get(service.name)?.get(revision ?? '')?.record.followed?.has_data;
   const isStopped = rollout && rollout.state !== 'progressing' && rollout.state !== 'complete' && !stays;
   const recorded = tables.revisions.get(service.name)?.get((isStopped ? rollout.from_revision : revision) ?? '')?.record;
-  const spec = specOf(service);
+  const spec = revisionSpecOf(service);
   return spec && (recorded ?? { spec });
 }
 
@@ -39,7 +39,7 @@ function needsOf(context: PlanContext, group: Group) {
     if (!next) return [];
     // The others of the group arrive with it.
     const affinities = context.affinitiesOf(service).filter((other) => !group.slots.some((one) => one.service === other.service));
-    return [requestOf(service, next.spec, { slot, claims, affinities, architectures: next.image_architectures })];
+    return [placementRequestOf(service, next.spec, { slot, claims, affinities, architectures: next.image_architectures })];
   };
   const all = [
     ...group.slots.flatMap(({ service, slot }) => requestFor(service, slot)),
@@ -52,7 +52,7 @@ function needsOf(context: PlanContext, group: Group) {
   };
   const disks: Disks = Object.assign({}, ...group.records.map(({ record }) => desiredDisks(tables, record)));
   // Data of deleted services needs a node too.
-  const bare = requestOf({ name: all[0]?.service ?? '' } as Service, { run: {}, ports: {}, protocol: 'tcp' }, { slot: 0, claims });
+  const bare = placementRequestOf({ name: all[0]?.service ?? '' } as Service, { run: {}, ports: {}, protocol: 'tcp' }, { slot: 0, claims });
   return { all, running, together: { ...bare, resources: { ...sum('cpu_millicores'), ...sum('memory_bytes') }, disks } };
 }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type ReasonFields, reasonFields, reasonOf, sentenceOf } from '#model/explain/reasons.ts';
-import { holderOf, leftOnNodes } from './drain.ts';
+import { whyStillOnNode, leftOnNodes } from './drain.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 function cluster(): ModelCluster {
@@ -19,7 +19,7 @@ function drain(of: ModelCluster, id: string): void {
 
 const conditionOf = (of: ModelCluster, id: string) => of.node(id)?.conditions?.find(({ type }) => type === 'draining');
 const left = (of: ModelCluster, id: string): string[] =>
-  (leftOnNodes(of.tables, new Set([id])).get(id) ?? []).map((one) => `${one.service}: ${holderOf(of.tables, one).message}`);
+  (leftOnNodes(of.tables, new Set([id])).get(id) ?? []).map((one) => `${one.service}: ${whyStillOnNode(of.tables, one).message}`);
 
 test('a node is not drained while the record of an instance on it is broken, even if partly readable', () => {
   for (const text of ['not JSON {"node_id": "a"', '[]']) {
@@ -102,7 +102,8 @@ test('the reason of a draining instance is shown without its code', () => {
   assert.ok(instance);
   const [service, id] = ['web', instance.instance_id];
   const messageOf = (reason: ReasonFields): string =>
-    holderOf(of.tables, { service, instance: id, record: { ...instance, desired: 'draining', state: 'draining', ...reason } }).message;
+    whyStillOnNode(of.tables, { service, instance: id, record: { ...instance, desired: 'draining', state: 'draining', ...reason } })
+      .message;
   const open = reasonOf('draining');
   assert.equal(messageOf(reasonFields(open)), `it is draining: ${sentenceOf(open)}`);
   assert.equal(messageOf({ reason: 'invented_later: odd', reason_code: 'invented_later' }), 'it is draining: odd');

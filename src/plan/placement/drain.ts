@@ -6,7 +6,7 @@ import type { Condition, ServiceInstance } from '#model/core/generated.ts';
 import { explain, reasonOf, reasonTextOf, sentenceOf } from '#model/explain/reasons.ts';
 import { reservedService } from '#model/network/rules.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { explainMove, moveOf } from '#plan/volumes/move-record.ts';
+import { explainMove, activeMoveOf } from '#plan/volumes/move-record.ts';
 import { dataOn } from '#plan/volumes/placement.ts';
 
 /** An instance that keeps a draining node from being empty. */
@@ -44,7 +44,7 @@ export function leftOnNodes(tables: ClusterTables, concerns: ReadonlySet<string>
   }
   for (const broken of unplaced) {
     const { service = '', instance_id: instance = '' } = broken.ids;
-    const nodes = placesOf(tables, broken);
+    const nodes = possibleNodesOf(tables, broken);
     const where = nodes.length > 0 ? nodes : [...concerns];
     const what = nodes.length > 0 ? 'its record is invalid' : 'its record is invalid, so its node is unknown';
     for (const node of where) add(node, { service, instance, record: undefined, broken: what });
@@ -53,7 +53,7 @@ export function leftOnNodes(tables: ClusterTables, concerns: ReadonlySet<string>
 }
 
 /** Returns the nodes that may have a broken instance: those of its assignments, or else the node that its text still names. */
-function placesOf(tables: ClusterTables, { ids, text }: InvalidRecord): string[] {
+function possibleNodesOf(tables: ClusterTables, { ids, text }: InvalidRecord): string[] {
   const { service = '', instance_id: instance = '' } = ids;
   const nodes = new Set<string>();
   for (const { record } of tables.assignments.get(service)?.values() ?? []) if (record.instance_id === instance) nodes.add(record.node_id);
@@ -76,10 +76,13 @@ export function emptyText(tables: Pick<ClusterTables, 'volumes'>, nodeId: string
 }
 
 /** Explains why an instance is still on its draining node. */
-export function holderOf(tables: ClusterTables, { service, record, broken }: LeftOver): Pick<Condition, 'details' | 'message' | 'reason'> {
+export function whyStillOnNode(
+  tables: ClusterTables,
+  { service, record, broken }: LeftOver,
+): Pick<Condition, 'details' | 'message' | 'reason'> {
   if (broken !== undefined) return { reason: 'invalid_record', message: broken };
   if (!record) return explain('no_instance_record');
-  const move = record.job ? undefined : moveOf(tables, { service, slot: record.slot ?? -1 });
+  const move = record.job ? undefined : activeMoveOf(tables, { service, slot: record.slot ?? -1 });
   if (move) return explainMove(tables, move);
   if ((record.desired ?? 'running') !== 'running') return explain('ending', { state: record.state, problem: reasonTextOf(record) });
   if (record.job) return explain('task_running', { job: service });

@@ -71,13 +71,15 @@ export const filters = {
   },
   policy: {
     scope: 'service',
-    fits: ({ node }, request) => refusalBy(node, request) === undefined,
+    fits: ({ node }, request) => nodePolicyRefusal(node, request) === undefined,
     lack: (request, refused) => {
-      const values = refused.map(({ node }) => refusalBy(node, request)).map((refusal) => `${refusal?.value} (policy.${refusal?.rule})`);
+      const values = refused
+        .map(({ node }) => nodePolicyRefusal(node, request))
+        .map((refusal) => `${refusal?.value} (policy.${refusal?.rule})`);
       return `allow ${[...new Set(values)].sort().join(' or ')}`;
     },
     explain: ({ node, view }, request) => {
-      const { rule = '', value = '' } = refusalBy(node, request) ?? {};
+      const { rule = '', value = '' } = nodePolicyRefusal(node, request) ?? {};
       return reasonOf('policy_excludes', { node: view.id, rule, value });
     },
     relax: (search) => changeNodes(search, ({ node: { policy: _policy, ...node } }) => ({ node })),
@@ -267,7 +269,7 @@ export function markedCopyOn(node: Node, { claims, run, slot }: Pick<PlacementRe
 }
 
 /** Returns why the node's own policy refuses an instance. Without a reported policy, the node passes. */
-export function refusalBy({ policy }: Pick<Node, 'policy'>, request: PolicyRequest): PolicyRefusal | undefined {
+export function nodePolicyRefusal({ policy }: Pick<Node, 'policy'>, request: PolicyRequest): PolicyRefusal | undefined {
   if (!policy || Object.keys(policy).length === 0) return undefined;
   const { image_digest: _digest, ...byName } = request;
   return policyRefusal(policy, byName);

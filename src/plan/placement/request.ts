@@ -41,7 +41,7 @@ export interface PlacementRequest extends Pick<ServiceRevision['spec'], 'ports' 
 }
 
 /** Returns what an instance of this revision in this slot needs from a node. */
-export function requestOf(
+export function placementRequestOf(
   service: Service,
   spec: ServiceRevision['spec'],
   {

@@ -8,7 +8,7 @@ import { needsSidecars } from '#plan/network/policies/local-calls.ts';
 import { holdShared, localAddressOf, mayShare, type NodeUse, type SharedPorts, sharedPorts } from './node-usage.ts';
 
 /** Returns the sidecar part of an assignment. Allocates the control port and the upstream binds that the service lacks on the node. */
-export function meshOf(
+export function allocateSidecar(
   use: NodeUse,
   service: Pick<Service, 'name' | 'kind' | 'mesh_mode' | 'mtls_required' | 'run' | 'stack' | 'traffic' | 'upstreams'>,
   meshPort: number | undefined,

@@ -2,7 +2,7 @@
 import { desiredOf } from '#model/apps/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Node, ServiceInstance } from '#model/core/generated.ts';
-import { holderOf, type LeftOver } from '#plan/placement/drain.ts';
+import { whyStillOnNode, type LeftOver } from '#plan/placement/drain.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { forbidsReboot } from './record.ts';
 import type { RollingReboot } from '#model/core/generated.ts';
@@ -41,7 +41,7 @@ export function downWithout(tables: ClusterTables, stopped: readonly LeftOver[])
 
 /** Those of the instances on a draining node that the controller does not move. A global one leaves only after all others. */
 export function stayingOf(tables: ClusterTables, left: readonly LeftOver[]): LeftOver[] {
-  const having = (...codes: string[]): LeftOver[] => left.filter((one) => codes.includes(holderOf(tables, one).reason));
+  const having = (...codes: string[]): LeftOver[] => left.filter((one) => codes.includes(whyStillOnNode(tables, one).reason));
   const held = having('bound', 'no_node', 'unmanaged');
   return held.length === 0 ? [] : [...held, ...having('leaves_last')];
 }

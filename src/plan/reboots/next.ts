@@ -6,7 +6,7 @@ import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
 import type { Node } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { adviceOn } from '#model/explain/advice.ts';
-import { holderOf, leftOnNodes } from '#plan/placement/drain.ts';
+import { whyStillOnNode, leftOnNodes } from '#plan/placement/drain.ts';
 import { faultsOf } from '#plan/nodes/faults.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { downWithout, readyOf, rebootRefusal, type RebootStep, stayingOf } from './impact.ts';
@@ -69,7 +69,8 @@ function whileDraining(tables: ClusterTables, node: Node, { down: accepted, node
   const staying = stayingOf(tables, left);
   const leaving = left.filter((one) => !staying.includes(one));
   const [first] = leaving;
-  if (first) return waiting(`draining, ${count(leaving.length, 'instance')} left: ${first.instance}: ${holderOf(tables, first).message}`);
+  if (first)
+    return waiting(`draining, ${count(leaving.length, 'instance')} left: ${first.instance}: ${whyStillOnNode(tables, first).message}`);
   const down = downWithout(tables, staying).filter((service) => !accepted.includes(service));
   if (down.length === 0) return { ...waiting('rebooting'), act: { order: true } };
   const advice = 'make room on another node, or run the command again and accept that';

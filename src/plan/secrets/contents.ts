@@ -14,7 +14,7 @@ const shown = 'files';
 export const variablesFile = 'variables.json';
 
 /** Returns the directory for an instance's secrets. It is unique, because names of services and instances have no `_`. */
-export function directoryOf(root: string, instanceName: string): string {
+export function secretsDirectoryOf(root: string, instanceName: string): string {
   return `${root}/${instanceName.replace('/', '_')}`;
 }
 

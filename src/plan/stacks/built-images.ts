@@ -2,7 +2,7 @@
 import { driverOfRun } from '#model/core/drivers.ts';
 import type { Grant, Node, Service } from '#model/core/generated.ts';
 import { isGrantedAsItIs } from '#plan/grants/grants.ts';
-import { lacksDriver, refusalBy } from '#plan/placement/filters.ts';
+import { lacksDriver, nodePolicyRefusal } from '#plan/placement/filters.ts';
 import { allows } from '#plan/placement/rules.ts';
 import { fullReference, isImageId } from '#plan/images/reference.ts';
 
@@ -51,5 +51,5 @@ export function grantsUnseenImage({ after, before: { grant, service: stored } }:
 /** Whether a node may run a service at some time, if it has the image: also if it is cordoned or full now. */
 export function mayRun(node: Node, service: Service): boolean {
   const { placement = {}, run } = service;
-  return run !== undefined && allows(placement, node) && !lacksDriver(node, driverOfRun(run)) && !refusalBy(node, service);
+  return run !== undefined && allows(placement, node) && !lacksDriver(node, driverOfRun(run)) && !nodePolicyRefusal(node, service);
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clusterIn } from '#model/core/keys.ts';
-import { compareLateRecords, isChainAhead, isWrittenLast, kindOf, withRaisedEpoch } from './migration.ts';
+import { compareLateRecords, isChainAhead, isWrittenLast, kindOfKey, withRaisedEpoch } from './migration.ts';
 import { trustStore } from './store-trust.ts';
 
 const epochOf = (text: string): number => (JSON.parse(text) as { epoch: number }).epoch;
@@ -24,7 +24,7 @@ test('an epoch is raised whatever the clock shows, and a value that is not a rec
 
 test('services and job runs are written by age, a service before its runs if the age is unknown, a cluster last', () => {
   const at = (path: string, created?: number) => {
-    const kind = kindOf(`photoncloud/clusters/demo/${path}`);
+    const kind = kindOfKey(`photoncloud/clusters/demo/${path}`);
     return { path, kind, ...(created !== undefined && { created }) };
   };
   const late = [at('meta', 1), at('jobs/b/new'), at('services/b'), at('jobs/a/1', 9), at('services/a', 5), at('jobs/a/old', 4)];
@@ -34,7 +34,7 @@ test('services and job runs are written by age, a service before its runs if the
     ['jobs/a/old', 'services/a', 'jobs/a/1', 'services/b', 'jobs/b/new', 'meta'],
   );
   for (const key of ['photoncloud/clusters/demo/nodes/a', 'photoncloud/clusters/demo', 'other/meta', ''])
-    assert.equal(isWrittenLast(kindOf(key)), false, key);
+    assert.equal(isWrittenLast(kindOfKey(key)), false, key);
 });
 
 test('the cluster of a key', () => {

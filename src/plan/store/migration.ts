@@ -8,7 +8,7 @@ import { isObject } from '#model/core/json.ts';
 const aged: Partial<Record<Kind, number>> = { service: 1, 'job-run': 2 };
 
 /** Returns the kind of the record under a key of any cluster. */
-export function kindOf(key: string): Kind | undefined {
+export function kindOfKey(key: string): Kind | undefined {
   const clusterId = clusterIn(key);
   return clusterId === undefined ? undefined : parseKey(clusterId, key)?.kind;
 }

@@ -45,7 +45,7 @@ export function movesOf({ moves }: Pick<ClusterTables, 'moves'>): Entry<Move>[] 
 }
 
 /** Returns the move of a slot that is in progress, if any. */
-export function moveOf(tables: Pick<ClusterTables, 'moves'>, slot: SlotId): Move | undefined {
+export function activeMoveOf(tables: Pick<ClusterTables, 'moves'>, slot: SlotId): Move | undefined {
   return movesOf(tables).find(({ record }) => !hasEnded(record) && concerns(record, slot))?.record;
 }
 
@@ -95,7 +95,7 @@ function figuresOf(tables: Tables, move: Move): Partial<MoveView> {
   if (hasEnded(move)) return {};
   const orders = ordersOf(tables, move).map(({ record }) => record);
   const { bytes, bytes_per_s: rate, expected_stop_s: stopS, pass, total_bytes: total } = (orders[0] && statusOfStep(orders[0])) ?? {};
-  const problem = move.problem ?? orders.map(problemOf).find((text) => text !== undefined);
+  const problem = move.problem ?? orders.map(orderProblemOf).find((text) => text !== undefined);
   const isCopying = move.phase === 'copying' || move.phase === 'preparing';
   return {
     ...(total !== undefined && isCopying && { bytes: total }),
@@ -108,7 +108,7 @@ function figuresOf(tables: Tables, move: Move): Partial<MoveView> {
 }
 
 /** Returns why the agent has failed at an order, waits or retries; undefined without a problem. */
-export function problemOf(order: VolumeOrder): string | undefined {
+export function orderProblemOf(order: VolumeOrder): string | undefined {
   const { problem, state } = statusOfStep(order) ?? {};
   return state === 'failed' || (state === 'running' && problem) ? `node ${order.node_id}: ${problem ?? 'its order failed'}` : undefined;
 }

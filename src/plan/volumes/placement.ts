@@ -12,7 +12,7 @@ import { isImageVolume, mostSources } from '#model/volumes/slot-volumes.ts';
 import { timestamp } from '#model/core/time.ts';
 import { sameJson } from '#model/core/json.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
-import { absent, planAction, type CoreContext, remove, replace } from '#plan/core/cluster/context.ts';
+import { agentAbsentGuard, planAction, type CoreContext, remove, replace } from '#plan/core/cluster/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { recordedDisks } from './pools.ts';
 import type { Previous, SharedHome, Subject } from './shared.ts';
@@ -235,7 +235,7 @@ export function forgetVolumes(context: VolumeContext): void {
   const written = new Set(context.actions.flatMap(({ writes }) => writes.map(({ key }) => key)));
   for (const entry of lost.sort((a, b) => (a.key < b.key ? -1 : 1))) {
     const node = context.nodes.get(entry.record.node_id);
-    const guards = [...absent(context, node), { key: context.key('node', node.id), modRevision: 0 }];
+    const guards = [...agentAbsentGuard(context, node), { key: context.key('node', node.id), modRevision: 0 }];
     if (!written.has(entry.key)) planAction(context, 'volume_delete', entry.key, `node ${node.id} is deleted`, [remove(entry)], guards);
   }
 }

@@ -9,21 +9,21 @@ export function isOpen({ state }: RebalanceStep): boolean {
 }
 
 /** Returns the slots that a step moves, as `SERVICE/SLOT`. */
-export function slotsOf({ data_of: slots, service, slot }: RebalanceStep): string[] {
+export function slotsOfStep({ data_of: slots, service, slot }: RebalanceStep): string[] {
   return slots ?? [`${service}/${slot}`];
 }
 
-export function servicesOf(step: RebalanceStep): string[] {
-  return slotsOf(step).map((name) => name.replace(/\/.*/, ''));
+export function servicesOfStep(step: RebalanceStep): string[] {
+  return slotsOfStep(step).map((name) => name.replace(/\/.*/, ''));
 }
 
 /** Explains an open step as a reason. */
 export function explainStep(step: RebalanceStep): Explained {
-  return explain('rebalancing', { slots: slotsOf(step), from: step.from, to: step.to, problem: step.problem });
+  return explain('rebalancing', { slots: slotsOfStep(step), from: step.from, to: step.to, problem: step.problem });
 }
 
 /** Describes a step that is open, was skipped or has failed. */
 export function describeStep(step: RebalanceStep): string {
   if (isOpen(step)) return explainStep(step).message;
-  return `the rebalance did not move ${slotsOf(step).join(', ')} to ${step.to}: ${step.problem}`;
+  return `the rebalance did not move ${slotsOfStep(step).join(', ')} to ${step.to}: ${step.problem}`;
 }

@@ -4,7 +4,7 @@
 // Callers must: prevent other writes to the target.
 import { createHash, type Hash } from 'node:crypto';
 import { PhotonError } from '#model/core/errors.ts';
-import { compareLateRecords, isWrittenLast, kindOf, type LateRecord } from '#plan/store/migration.ts';
+import { compareLateRecords, isWrittenLast, kindOfKey, type LateRecord } from '#plan/store/migration.ts';
 import { EtcdConnection } from './connection.ts';
 import { revisionNumber } from './convert.ts';
 import type { StoreOptions } from '#store/options.ts';
@@ -73,7 +73,7 @@ export class Transfer {
       const items = page.kvs
         .filter(({ lease }) => lease === '0')
         .map(({ key, value, create_revision }) =>
-          isWrittenLast(kindOf(key.toString())) ? { key, value, created: revisionNumber(create_revision) } : { key, value },
+          isWrittenLast(kindOfKey(key.toString())) ? { key, value, created: revisionNumber(create_revision) } : { key, value },
         );
       yield { items, leased: page.kvs.length - items.length, revision: page.revision };
     }
@@ -110,7 +110,7 @@ export class Transfer {
     let bytes = 0;
     for await (const item of items) {
       summing.add(item);
-      const kind = kindOf(item.key.toString());
+      const kind = kindOfKey(item.key.toString());
       if (isWrittenLast(kind)) {
         late.push({ ...item, kind });
         continue;

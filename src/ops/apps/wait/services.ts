@@ -11,7 +11,7 @@ import type { Mirror } from '#store/mirror.ts';
 import { missingGrant } from './grants.ts';
 import { loginPrefix, missingLogin } from './logins.ts';
 import { validIn } from '#ops/store/mirrored-records.ts';
-import { failureOf, type Observed, type Progress, progressOf, type Target } from '#plan/apps/rollouts/progress.ts';
+import { failedProgressOf, type Observed, type Progress, progressOf, type Target } from '#plan/apps/rollouts/progress.ts';
 import { routeChecker, routePrefixes } from './routes-served.ts';
 import { type Rows, type Wait, waitRows } from '#ops/store/wait-rows.ts';
 import { startChecker } from './starts.ts';
@@ -65,7 +65,7 @@ function crashLoopChecker(clusterId: string, name: string, changed: ReadonlySet<
       .filter(({ record }) => mayNeed(own.service, record, changed.has(record.name)));
     const found = findCrashLoop(own, needed.map(recordsOf), memory);
     ({ memory } = found);
-    return found.looping && failureOf(found.looping, `crash loop after ${found.looping.restarts} restarts`);
+    return found.looping && failedProgressOf(found.looping, `crash loop after ${found.looping.restarts} restarts`);
   };
 }
 

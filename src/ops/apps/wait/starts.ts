@@ -1,7 +1,7 @@
 // Ends a wait if an instance keeps failing to start.
 import type { ServiceInstance } from '#model/core/generated.ts';
 import { findFailedStarts } from '#plan/apps/rollouts/failed-starts.ts';
-import { failureOf, type Progress } from '#plan/apps/rollouts/progress.ts';
+import { failedProgressOf, type Progress } from '#plan/apps/rollouts/progress.ts';
 
 /** Returns the check for one row of a wait. It gets all instances of the service each time; `isAwaited` selects those of the change. */
 export function startChecker(): (
@@ -13,6 +13,6 @@ export function startChecker(): (
     const starts = findFailedStarts(instances, earlier);
     ({ earlier } = starts);
     const found = starts.failed.find(isAwaited);
-    return found && failureOf(found, `not started after ${Number(found.reason_details?.['attempts'])} attempts`);
+    return found && failedProgressOf(found, `not started after ${Number(found.reason_details?.['attempts'])} attempts`);
   };
 }

@@ -4,7 +4,7 @@ import type { Health } from '#model/core/generated.ts';
 import type { ProbeState } from '#plan/core/node/snapshot.ts';
 import { assignment, unit } from '#plan/loops/node/testing/fixtures.ts';
 import type { UnitHealth } from '#plan/core/unit.ts';
-import { checkOf, probeStateOf } from './container-check.ts';
+import { containerCheckOf, probeStateOf } from './container-check.ts';
 import { firstProbeState } from './health.ts';
 
 const command: Health = { type: 'command', command: ['/check'], unhealthy_after: 4 };
@@ -81,9 +81,9 @@ test("a container's own check counts only if the service asks for it", () => {
   assert.equal(stateBy('http', sick), probed);
   assert.equal(stateBy('image', plain), probed);
   assert.equal(stateBy('image', sick)?.ready, false);
-  assert.equal(checkOf(assignment('a')), undefined);
-  assert.equal(checkOf(assignment('a', { health: { type: 'image' } }))?.command, undefined);
-  assert.deepEqual(checkOf(assignment('a', { health: command })), {
+  assert.equal(containerCheckOf(assignment('a')), undefined);
+  assert.equal(containerCheckOf(assignment('a', { health: { type: 'image' } }))?.command, undefined);
+  assert.deepEqual(containerCheckOf(assignment('a', { health: command })), {
     command: ['/check'],
     intervalMs: 5000,
     timeoutMs: 30_000,

@@ -10,7 +10,7 @@ import { firstProbeState, runKey } from './health.ts';
 import { lastOutputLine } from './last-output.ts';
 
 /** Returns the check that Docker runs in a new container; undefined if the agent probes the app from outside. */
-export function checkOf({ health, protocol = 'tcp' }: Pick<Assignment, 'health' | 'protocol'>): UnitCheck | undefined {
+export function containerCheckOf({ health, protocol = 'tcp' }: Pick<Assignment, 'health' | 'protocol'>): UnitCheck | undefined {
   const { type, command, interval_s, timeout_s, unhealthy_after, start_period_s } = healthOf({ health, protocol });
   if (type !== 'command' && type !== 'image') return undefined;
   const times = { intervalMs: 1000 * interval_s, timeoutMs: 1000 * timeout_s, startPeriodMs: 1000 * start_period_s };
@@ -23,7 +23,7 @@ export function probeStateOf(
   probed: ProbeState | undefined,
   nowMs: number,
 ): ProbeState | undefined {
-  const check = checkOf(assignment);
+  const check = containerCheckOf(assignment);
   if (!check) return probed;
   if (!observed.known) return probed ?? memory.probe;
   const unit = observed.value;

@@ -55,7 +55,7 @@ export interface ServiceParts {
 }
 
 /** Returns the instances and assignments of a service. `minReadyMs`: how long an instance must be ready to count as available. */
-export function partsOf(context: PlanContext, name: string, minReadyMs: number): ServiceParts {
+export function servicePartsOf(context: PlanContext, name: string, minReadyMs: number): ServiceParts {
   const { tables } = context.snapshot;
   const invalid = context.invalid.partsOf.get(name) ?? [];
   const row = tables.instances.get(name);

@@ -18,12 +18,12 @@ import { runOfSlot } from '#model/volumes/mounts.ts';
 import { abilitiesOf, driverOf } from '#model/core/drivers.ts';
 import type { Assignment, DriverName } from '#model/core/generated.ts';
 import { explainReason, type Reason, reasonOf, sentenceOf } from '#model/explain/reasons.ts';
-import { directoryOf, unitSecretsOf } from '#plan/secrets/contents.ts';
+import { secretsDirectoryOf, unitSecretsOf } from '#plan/secrets/contents.ts';
 import type { PublishedPort, Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
 import { isPublished, needsOtherAddress } from '#plan/network/addresses/container-addresses.ts';
 import { hostnameOf } from '#model/apps/unit-names.ts';
 import { dnsOf, isResolvConfLost, isResolvConfPending, joinedResolvConfOf } from '#plan/network/names/resolv-conf.ts';
-import { checkOf } from '#plan/apps/health/container-check.ts';
+import { containerCheckOf } from '#plan/apps/health/container-check.ts';
 import { hookStep } from '#plan/apps/health/pre-stop.ts';
 import { isOver, outputIsDue, taskEnvironment, taskGate } from './task.ts';
 import {
@@ -39,10 +39,10 @@ import {
 } from '#plan/core/node/local-instance.ts';
 import { livenessDueMs } from '#plan/apps/health/restart-unready.ts';
 import { takenAddresses } from '#plan/network/ports/port-table.ts';
-import { frozen, shutdownCause } from './outage.ts';
+import { frozenReason, shutdownCause } from './outage.ts';
 import { containerNetworkOf, controlAddress, needsMesh, portOf } from '#plan/network/addresses/service-addresses.ts';
 import { instanceKey, type NodeAction, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
-import { needsUser, userOf } from '#plan/grants/process-users.ts';
+import { needsUser, processUserOf } from '#plan/grants/process-users.ts';
 import { driverOff } from './local-instances.ts';
 
 /** Failed starts before a broken unit is replaced. A new unit could fail for the same reason, so this must not happen too often. */
@@ -91,7 +91,7 @@ export function planInstance(snapshot: NodeSnapshot, work: LocalInstance): Steps
       return snapshot.isShuttingDown ? blocked(halt) : stepsTowardsRunning(at);
     case 'stopping':
       if (snapshot.trustLevel === 'trusted') return stepsTowardsGone(at);
-      return work.outage === 'stop' ? stepsTowardsStop(at, whyHalted) : blocked(frozen(snapshot));
+      return work.outage === 'stop' ? stepsTowardsStop(at, whyHalted) : blocked(frozenReason(snapshot));
     case 'draining':
       return blocked(reasonOf('draining'), dueInMs(work, snapshot.monotonicMs));
     case 'halting':
@@ -131,7 +131,7 @@ function stepsTowardsRunning(at: Position): Steps {
   const { snapshot, work, unit, blocked } = at;
   if (snapshot.trustLevel === 'waiting') return blocked(reasonOf('waiting'));
   if (isOver(snapshot, work) || work.memory.endedWith !== undefined) return { actions: [], blocked: [] };
-  if (!unit && snapshot.trustLevel !== 'trusted') return blocked(frozen(snapshot));
+  if (!unit && snapshot.trustLevel !== 'trusted') return blocked(frozenReason(snapshot));
   if (work.refusal && unit?.state !== 'running') return blocked(work.refusal);
   const taken = takenControl(snapshot, work.assignment, unit);
   // The address is part of the unit's environment: remove the unit, and create a new one after the controller has chosen another port.
@@ -148,7 +148,9 @@ function stepsTowardsRunning(at: Position): Steps {
     return stepsTowardsGone(at, `its revision is ${unit.labels.revision}; the desired revision is ${revision}`);
   }
   if (unit.state !== 'running' && unit.joined !== work.joining?.target?.id)
-    return snapshot.trustLevel === 'trusted' ? stepsTowardsGone(at, 'the container that it joins was replaced') : blocked(frozen(snapshot));
+    return snapshot.trustLevel === 'trusted'
+      ? stepsTowardsGone(at, 'the container that it joins was replaced')
+      : blocked(frozenReason(snapshot));
   if (unit.state !== 'running' && isBroken(at)) return stepsTowardsGone(at, 'it is damaged and cannot start again');
   switch (unit.state) {
     case 'running': {
@@ -296,7 +298,7 @@ function stopUnit(at: Position, unit: Unit, reason: string): NodeAction {
 
 /** Returns the run spec with its defaults, and with the user that a new process gets on this node. */
 function runHere(snapshot: NodeSnapshot, assignment: Assignment): ResolvedRun {
-  const user = userOf(snapshot.processUsers, assignment);
+  const user = processUserOf(snapshot.processUsers, assignment);
   return resolveRun({ ...assignment.run, ...(user !== undefined && { user }) });
 }
 
@@ -315,7 +317,7 @@ function environmentOf(snapshot: NodeSnapshot, assignment: Assignment): Record<s
     // A process listens only on this address, so that it is not reachable from elsewhere. `HOST` of the service overrides it.
     ...(app && !isContainer && listens(assignment) ? { HOST: app.addr } : {}),
     // Many programs fail without a home directory, and a user that the agent chose has no entry in /etc/passwd.
-    ...(run?.user === undefined && /^\d/.test(userOf(snapshot.processUsers, assignment) ?? '') ? { HOME: '/' } : {}),
+    ...(run?.user === undefined && /^\d/.test(processUserOf(snapshot.processUsers, assignment) ?? '') ? { HOME: '/' } : {}),
     ...run?.env,
     ...(port === undefined || !listens(assignment) ? {} : { PORT: ownPort ?? String(port) }),
     // A container listens where its image decides.
@@ -364,7 +366,7 @@ function unitSpecOf(
   const { app, resources, service, instance_id } = assignment;
   const image = assignment.image_digest ?? run.image;
   const { hasImage, hasOwnNetwork, isContainer, schedulesChecks } = abilitiesOf(run);
-  const check = schedulesChecks ? checkOf(assignment) : undefined;
+  const check = schedulesChecks ? containerCheckOf(assignment) : undefined;
   const extra = publishedExtra(snapshot, assignment, network);
   const isOnHost = run.network === 'host';
   const table = tableOf(snapshot.clusterId, snapshot.nodeId);
@@ -377,7 +379,7 @@ function unitSpecOf(
     ...(run.unit !== undefined && { unit: run.unit }),
     env: environmentOf(snapshot, assignment),
     ...(run.env_file !== undefined && { envFile: run.env_file }),
-    ...(run.secrets && { secrets: unitSecretsOf(run, directoryOf(snapshot.secrets.root, name)) }),
+    ...(run.secrets && { secrets: unitSecretsOf(run, secretsDirectoryOf(snapshot.secrets.root, name)) }),
     ...(run.user !== undefined && { user: run.user }),
     volumes: volumesOf(run, assignment),
     ...(run.image_volumes !== undefined && {

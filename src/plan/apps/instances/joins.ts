@@ -23,7 +23,7 @@ export function withJoins<One extends Local>(work: One[], nowMs: number, isGrant
   return work.map((one) => {
     const join = one.assignment.run?.join;
     if (!join || !one.unit.known) return one;
-    const found = (isGranted(one) && intruderBeside(one, work, nowMs)) || targetOf(one, join.service, work);
+    const found = (isGranted(one) && intruderBeside(one, work, nowMs)) || joinTargetOf(one, join.service, work);
     const isLost = hasLost(one, work, nowMs);
     if (typeof found !== 'string') return { ...one, joining: { target: found, isLost } };
     // As `Local`: the compiler cannot intersect all reasons with all reasons.
@@ -34,7 +34,7 @@ export function withJoins<One extends Local>(work: One[], nowMs: number, isGrant
 }
 
 /** Returns the container that an instance joins, or a text that says why there is none. */
-function targetOf(joiner: Local, service: string, work: readonly Local[]): Unit | string {
+function joinTargetOf(joiner: Local, service: string, work: readonly Local[]): Unit | string {
   const { run = {}, stack } = joiner.assignment;
   const isJoined = (one: Local): number => Number(unitOf(one)?.id === unitOf(joiner)?.joined);
   const [found] = work

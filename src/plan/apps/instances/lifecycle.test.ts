@@ -8,7 +8,7 @@ import type { Assignment } from '#model/core/generated.ts';
 import { crashBackoff } from '#plan/core/backoff.ts';
 import { firstProbeState, runKey } from '#plan/apps/health/health.ts';
 import { remember } from './memory.ts';
-import { verdictOf } from './report.ts';
+import { instanceVerdictOf } from './report.ts';
 import type { InstanceMemory, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { applied, assignment, later, running as runningOn, unit } from '#plan/loops/node/testing/fixtures.ts';
 import { planAgainInMs, planNode } from '#plan/loops/node/node.ts';
@@ -61,7 +61,7 @@ test('a restart for liveness is reported as such, waits like a crash, and counts
   const verdict = (snapshot: NodeSnapshot) => {
     const [work] = localInstancesOf(snapshot);
     assert.ok(work);
-    return verdictOf(snapshot, planNode(snapshot), work, record('a'));
+    return instanceVerdictOf(snapshot, planNode(snapshot), work, record('a'));
   };
   const why = reasonOf('restarting', { after_s: 60, problem: 'GET / answered 503' });
   const reported = { state: 'unhealthy', ...reasonFields(why) };
@@ -133,7 +133,7 @@ test('after stop_after_s without the store an instance is drained and stopped; i
   assert.equal(now.memory.get('web/a')?.crash, undefined, 'it is no crash');
   const [work] = localInstancesOf(now);
   assert.ok(work);
-  assert.equal(verdictOf(now, planNode(now), work, record('a')).reason_code, 'store_outage');
+  assert.equal(instanceVerdictOf(now, planNode(now), work, record('a')).reason_code, 'store_outage');
   assert.ok(start);
   now = later(applied(now, start), 1000);
   assert.equal(now.memory.get('web/a')?.drainingSinceMs, undefined);
@@ -214,7 +214,7 @@ test('an app gets one pre_stop call per run; after any result of the call the ag
   assert.deepEqual(kinds(failed), ['stop_unit', 'remove_unit']);
   const [work] = localInstancesOf(failed);
   assert.ok(work);
-  assert.deepEqual(verdictOf(failed, planNode(failed), work, record('a')), {
+  assert.deepEqual(instanceVerdictOf(failed, planNode(failed), work, record('a')), {
     state: 'draining',
     ...reasonFields(reasonOf('pre_stop_failed', { problem: 'POST /bye: it answered 500' })),
   });

@@ -16,7 +16,7 @@ export function outageOf(
   { isFromLastBoot, storeOutage, trustLevel }: Pick<NodeSnapshot, 'isFromLastBoot' | 'storeOutage' | 'trustLevel'>,
   assignment: Assignment,
 ): Outage {
-  const limitMs = limitOf(assignment);
+  const limitMs = stopAfterMsOf(assignment);
   if (limitMs === undefined || trustLevel !== 'frozen') return 'none';
   // The machine may have been off for any time.
   if (isFromLastBoot) return 'stop';
@@ -29,7 +29,7 @@ export function outageDueInMs(
   { storeOutage, trustLevel }: Pick<NodeSnapshot, 'storeOutage' | 'trustLevel'>,
   assignment: Assignment,
 ): number | undefined {
-  const limitMs = limitOf(assignment);
+  const limitMs = stopAfterMsOf(assignment);
   if (limitMs === undefined || trustLevel !== 'frozen') return undefined;
   const leftMs = Math.max(limitMs - storeOutage.forMs, Math.min(patienceMs, limitMs) - storeOutage.triedForMs);
   return leftMs > 0 ? leftMs : undefined;
@@ -44,11 +44,11 @@ export function hasFailedToStop({ waits }: Pick<NodeSnapshot, 'waits'>, key: str
 }
 
 /** Returns the reason `frozen`: why the agent creates, stops and removes nothing. */
-export function frozen({ distrustReason }: Pick<NodeSnapshot, 'distrustReason'>): Reason {
+export function frozenReason({ distrustReason }: Pick<NodeSnapshot, 'distrustReason'>): Reason {
   return reasonOf('frozen', { problem: distrustReason ?? 'it has not read the store yet' });
 }
 
-function limitOf(assignment: Assignment): number | undefined {
+function stopAfterMsOf(assignment: Assignment): number | undefined {
   // This includes leaving instances: their replacements already run elsewhere.
   const { stop_after_s: limitS } = assignment;
   return limitS !== undefined && driverOf(assignment) !== undefined ? 1000 * limitS : undefined;

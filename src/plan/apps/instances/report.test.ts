@@ -7,7 +7,7 @@ import type { InstanceReport, Publication, ServiceInstance } from '#model/core/g
 import { timestamp } from '#model/core/time.ts';
 import { firstProbeState } from '#plan/apps/health/health.ts';
 import { planAgainInMs, planNode } from '#plan/loops/node/node.ts';
-import { conditionsOf, instanceAfter, instanceReport, nodeReport, verdictOf } from './report.ts';
+import { nodeConditionsOf, instanceAfter, instanceReport, nodeReport, instanceVerdictOf } from './report.ts';
 import { assignment, network, nodeState, shortestDay, unit } from '#plan/loops/node/testing/fixtures.ts';
 import { isSlow } from '#plan/core/observed-instance.ts';
 import type { NodeSnapshot, ProbeState, ServedView } from '#plan/core/node/snapshot.ts';
@@ -27,10 +27,10 @@ function record(state: State, change: Partial<ServiceInstance> = {}): ServiceIns
   };
 }
 
-function wholeVerdict(snapshot: NodeSnapshot, before: ServiceInstance): ReturnType<typeof verdictOf> {
+function wholeVerdict(snapshot: NodeSnapshot, before: ServiceInstance): ReturnType<typeof instanceVerdictOf> {
   const [work] = localInstancesOf(snapshot);
   assert.ok(work);
-  return verdictOf(snapshot, planNode(snapshot), work, before);
+  return instanceVerdictOf(snapshot, planNode(snapshot), work, before);
 }
 
 function verdict(snapshot: NodeSnapshot, before: ServiceInstance): [State, string | undefined] {
@@ -341,7 +341,7 @@ test('a reason that another version of the agent wrote is kept until another rea
     const after = (now: NodeSnapshot): ServiceInstance => {
       const [work] = localInstancesOf(now);
       assert.ok(work);
-      return instanceAfter(before, verdictOf(now, planNode(now), work, before), undefined, { restarts: 0 });
+      return instanceAfter(before, instanceVerdictOf(now, planNode(now), work, before), undefined, { restarts: 0 });
     };
     assert.deepEqual(after(snapshot), before);
     assert.deepEqual(after(probed), record('ready'));
@@ -414,7 +414,7 @@ test('the conditions of a node follow from its snapshot', () => {
     },
     caddy: { ...base.caddy, mode: 'off', table: { revision: 1, listen: [], routes: [] } },
   });
-  const found = conditionsOf(snapshot, planNode(snapshot));
+  const found = nodeConditionsOf(snapshot, planNode(snapshot));
   const types = found.map((condition) => condition.type);
   assert.deepEqual(types.sort(), [
     'caddy_off',
@@ -434,7 +434,7 @@ test('the conditions of a node follow from its snapshot', () => {
 test('a node reports a required driver that is disabled, and a missing token', () => {
   const off = { docker: undefined, process: undefined };
   const typesOf = (snapshot: NodeSnapshot): string[] =>
-    conditionsOf(snapshot, planNode(snapshot)).map(({ type, reason }) => `${type} ${reason}`);
+    nodeConditionsOf(snapshot, planNode(snapshot)).map(({ type, reason }) => `${type} ${reason}`);
   assert.deepEqual(typesOf(nodeState({ assignments: [plain], engines: off })), ['driver_off driver_off']);
   assert.deepEqual(typesOf(nodeState({ leaving: [plain], engines: off })), ['driver_off driver_off']);
   assert.deepEqual(typesOf(nodeState({ leaving: [plain], untouched: new Set(['web/a']), engines: off })), []);
@@ -445,7 +445,7 @@ test('a node reports a required driver that is disabled, and a missing token', (
 
 test('a refused certificate is reported only while its service is assigned to the node', () => {
   const refused = new Map([['mesh/web', wait('api_denied')]]);
-  const typesOf = (snapshot: NodeSnapshot): string[] => conditionsOf(snapshot, planNode(snapshot)).map(({ type }) => type);
+  const typesOf = (snapshot: NodeSnapshot): string[] => nodeConditionsOf(snapshot, planNode(snapshot)).map(({ type }) => type);
   assert.deepEqual(typesOf(nodeState({ assignments: [plain], waits: refused })), ['certificate_failed']);
   assert.deepEqual(typesOf(nodeState({ waits: refused })), []);
 });

@@ -62,7 +62,7 @@ import { caddyAddressesOf } from '#model/ingress/routes.ts';
 const sidecarPatienceMs = 10_000;
 
 /** Returns the current state and reason of an instance. */
-export function verdictOf(snapshot: NodeSnapshot, plan: NodePlan, work: LocalInstance, record: ServiceInstance): Verdict {
+export function instanceVerdictOf(snapshot: NodeSnapshot, plan: NodePlan, work: LocalInstance, record: ServiceInstance): Verdict {
   const kept: Verdict = { state: record.state, ...reasonFieldsOf(record) };
   if (record.state === 'gone') return kept;
   const task = isLeaving(work) ? undefined : taskVerdict(snapshot, work, record);
@@ -318,7 +318,7 @@ export const agentConditions = [
 type AgentCondition = (typeof agentConditions)[number];
 
 /** Returns the node's current problems. */
-export function conditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionView[] {
+export function nodeConditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionView[] {
   const found: ConditionView[] = [];
   const add = (type: AgentCondition, reason: Reason): void => {
     const condition = { type, ...explainReason(reason) };

@@ -11,7 +11,7 @@ import { secretFilesOf } from '#plan/secrets/contents.ts';
 import type { Unit } from '#plan/core/unit.ts';
 import { runKey } from '#plan/apps/health/health.ts';
 import { type LocalInstance, phaseOf, type Steps } from '#plan/core/node/local-instance.ts';
-import { userOf } from '#plan/grants/process-users.ts';
+import { processUserOf } from '#plan/grants/process-users.ts';
 import { isReadyHere } from './report.ts';
 import { instanceKey, type NodeAction, type NodeSnapshot, type WrittenSecrets } from '#plan/core/node/snapshot.ts';
 import { usedRouteSecrets } from '#plan/ingress/node/route-secrets.ts';
@@ -110,7 +110,7 @@ function writeOf(at: Position, versions: string[]) {
   const signals = [...new Set([...dueSignals(at), ...files.flatMap((file) => signalOf(uses[file.at]))])].sort();
   const due = unit?.state === 'running' && signals.length > 0 && { due: { run: runKey(unit), signals } };
   const { isContainer, usesMachineUsers } = abilitiesOf(run);
-  const user = unit?.uid?.toString() ?? userOf(snapshot.processUsers, work.assignment);
+  const user = unit?.uid?.toString() ?? processUserOf(snapshot.processUsers, work.assignment);
   return {
     scope: scopeOf(stack),
     uses,

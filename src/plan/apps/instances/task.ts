@@ -7,7 +7,7 @@ import { type Reason, reasonFields, type ReasonFields, reasonFieldsOf, reasonOf 
 import { timestamp } from '#model/core/time.ts';
 import { needsOtherAddress } from '#plan/network/addresses/container-addresses.ts';
 import { exitReason } from '#plan/apps/health/health.ts';
-import { frozen } from './outage.ts';
+import { frozenReason } from './outage.ts';
 import { needsMesh } from '#plan/network/addresses/service-addresses.ts';
 import type { NodeSnapshot, TaskEnd } from '#plan/core/node/snapshot.ts';
 import type { Unit } from '#plan/core/unit.ts';
@@ -79,7 +79,7 @@ export function begunAfter(before: readonly string[], work: readonly LocalInstan
 /** Returns why a task can't start yet. It starts only once, so everything that it needs must be ready. */
 export function taskGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
   if (!assignment.job) return undefined;
-  if (snapshot.trustLevel !== 'trusted') return frozen(snapshot);
+  if (snapshot.trustLevel !== 'trusted') return frozenReason(snapshot);
   if (!needsMesh(snapshot, assignment) || snapshot.mesh.served.has(assignment.service)) return undefined;
   return reasonOf('sidecar_pending');
 }

@@ -2,17 +2,17 @@
 // Guarantees: a canary never fills the place of a replica, so replicas that are missing or move keep the previous revision. Together the
 // groups have the budget of the service, plus one instance for each canary. No canary starts on the data of another instance.
 import { type Explained, explain } from '#model/explain/reasons.ts';
-import { specOf } from '#plan/apps/rollouts/spec.ts';
+import { revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
 import { exists, type InstanceView, type ServiceParts } from '#plan/apps/instances/instance-views.ts';
 import { type Budget, isKnownToWork } from './budget.ts';
 import { type ManagedService, startsOf } from './managed-service.ts';
 import { sharesData } from './start.ts';
 
 /** Splits a service into its replicas and its canaries. Without `canaries`, `replicas` is the whole service. */
-export function groupsOf(managed: ManagedService): { replicas: ManagedService; canaries?: ManagedService } {
+export function splitOffCanaries(managed: ManagedService): { replicas: ManagedService; canaries?: ManagedService } {
   const { context, decision, image, login, parts, service, update } = managed;
   const { revision, rollout } = decision;
-  const spec = rollout.canary && specOf(service);
+  const spec = rollout.canary && revisionSpecOf(service);
   if (!rollout.canary || !spec) return { replicas: managed };
   const [old, own] = [membersOf(managed, (of) => of !== revision), membersOf(managed, (of) => of === revision)];
   const { instances } = rollout.canary;

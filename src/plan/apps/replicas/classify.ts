@@ -7,7 +7,7 @@ import type { Assignment, DriverName, Node, Service, ServiceInstance, ServiceRev
 import { explain } from '#model/explain/reasons.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { isInDoubt } from '#plan/nodes/node-health.ts';
-import { lacksDriver, lacksImage, markedCopyOn, refusalBy } from '#plan/placement/filters.ts';
+import { lacksDriver, lacksImage, markedCopyOn, nodePolicyRefusal } from '#plan/placement/filters.ts';
 import { whyApart } from '#plan/placement/joins.ts';
 import { excludes, lacksArchitecture } from '#plan/placement/rules.ts';
 import { portPairsOf } from '#plan/placement/ports.ts';
@@ -16,7 +16,7 @@ import { tiesOf } from '#plan/volumes/placement.ts';
 import type { BlockedSlot } from '#plan/core/cluster/status.ts';
 import type { PolicyRefusal } from '#plan/grants/node-policy.ts';
 import { appAddressOf } from '#plan/apps/services/assignments.ts';
-import { specOf } from '#plan/apps/rollouts/spec.ts';
+import { revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
 import { hasReason, type InstanceView } from '#plan/apps/instances/instance-views.ts';
 import { awaitsAbandonedCopy } from '#plan/volumes/copies.ts';
 import { architecturesOf, isBound, type ManagedService, rebalanceOf } from './managed-service.ts';
@@ -101,7 +101,7 @@ function fitsNode(assignment: Assignment, instance: ServiceInstance, service: Se
 }
 
 function specFor({ context, decision, service }: ManagedService, revision: string | undefined): ServiceRevision['spec'] | undefined {
-  if (revision === decision.revision) return specOf(service);
+  if (revision === decision.revision) return revisionSpecOf(service);
   return revision === undefined ? undefined : context.snapshot.tables.revisions.get(service.name)?.get(revision)?.record.spec;
 }
 
@@ -148,7 +148,7 @@ function classifyPlace(managed: ManagedService, view: InstanceView, node: Node):
 /** Returns why the node's policy refuses an instance. It applies at each start: a unit stays until its agent refuses to start it again. */
 function refusedRun({ assignment, ready, record }: InstanceView, node: Node): PolicyRefusal | undefined {
   const mayRun = ready || (record.container_id !== undefined && record.reason_code !== 'policy_refused');
-  return mayRun || !assignment ? undefined : refusalBy(node, assignment.record);
+  return mayRun || !assignment ? undefined : nodePolicyRefusal(node, assignment.record);
 }
 
 function leaves(managed: ManagedService, view: InstanceView, state: InstanceState, cause: string): Classified {

@@ -8,7 +8,7 @@ import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import { planAction } from '#plan/core/cluster/context.ts';
 import { isAbandoned, nextNumber, recordedRevisions, revisionsOfSpec } from '#plan/apps/rollouts/requested-revision.ts';
-import { architecturesIn, questionOf } from '#plan/apps/rollouts/revision-image.ts';
+import { architecturesIn, imageQuestionOf } from '#plan/apps/rollouts/revision-image.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ReportedCondition, ServiceReport } from '#plan/core/cluster/status.ts';
 import type { ManagedService } from './managed-service.ts';
@@ -54,7 +54,7 @@ function conditionOf(explained: Explained): ReportedCondition {
 }
 
 /** Returns the revision with the image that the tag named last. */
-function newestOf({ base, context, service }: ManagedService): ServiceRevision | undefined {
+function newestRevisionOf({ base, context, service }: ManagedService): ServiceRevision | undefined {
   const revisions = revisionsOfSpec(recordedRevisions(context.snapshot.tables, service.name), base);
   return revisions.sort((a, b) => (a.created_at < b.created_at ? 1 : -1))[0];
 }
@@ -64,7 +64,7 @@ function failuresOf(managed: ManagedService): ReportedCondition[] {
   const { followed, image_digest: image = '' } = context.snapshot.tables.revisions.get(service.name)?.get(decision.revision)?.record ?? {};
   if (decision.rollout.state === 'failed' && followed?.from !== undefined && followed.backup_at !== undefined)
     return [conditionOf(explain('update_failed', { service: service.name, image, at: followed.backup_at, previous: followed.from }))];
-  const newest = service.update?.follow && newestOf(managed);
+  const newest = service.update?.follow && newestRevisionOf(managed);
   return newest && isAbandoned(newest) ? [conditionOf(explain('update_returned', { image: newest.image_digest ?? '' }))] : [];
 }
 
@@ -72,7 +72,7 @@ function check(managed: ManagedService, due: string): Outcome {
   const { context, decision, image, replicas, service, update } = managed;
   if (decision.rollout.state !== 'complete' || replicas === 0 || update.paused) return 'waits';
   const { memory, tables } = context.snapshot;
-  const asked = questionOf(context, service, decision.revision);
+  const asked = imageQuestionOf(context, service, decision.revision);
   const key = `${asked.key} ${due}`;
   context.images.set(key, asked.question);
   const answer = memory.images?.get(key);
@@ -81,7 +81,7 @@ function check(managed: ManagedService, due: string): Outcome {
   if ('problem' in answer) return skip(answer.problem, 'check the registry and run.image; the controller asks again on schedule');
   const { digest } = answer;
   const failed = recordedRevisions(tables, service.name).filter((one) => one.followed && one.failed);
-  if ([image, newestOf(managed), ...failed].some((one) => one?.image_digest === digest)) return 'done';
+  if ([image, newestRevisionOf(managed), ...failed].some((one) => one?.image_digest === digest)) return 'done';
   if (workloadOfService(service, context.reserved).access.length > 0 && !tables.grants.get(service.name)?.record.later_revisions)
     return skip(
       `the tag names ${digest}, but the grant holds only for the running image`,

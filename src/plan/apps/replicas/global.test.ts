@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Node, Service } from '#model/core/generated.ts';
 import fc from '#model/testing/fast-check.ts';
-import { holderOf, leftOnNodes } from '#plan/placement/drain.ts';
+import { whyStillOnNode, leftOnNodes } from '#plan/placement/drain.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 const withData = (image: string): NonNullable<Service['run']> => ({ image, volumes: [{ source: 'data', target: '/data' }] });
@@ -64,7 +64,7 @@ test('in a drain it leaves after the other instances, also if it is not ready on
   const own = leftOnNodes(cluster.tables, new Set(['a']))
     .get('a')
     ?.find(({ service }) => service === 'logs');
-  assert.equal(own && holderOf(cluster.tables, own).reason, 'leaves_last');
+  assert.equal(own && whyStillOnNode(cluster.tables, own).reason, 'leaves_last');
   cluster.delete(cluster.key('service', 'web'));
   cluster.settle(200, ({ key, kind }) =>
     assert.ok(kind !== 'instance_drain' || !key.includes('/logs/') || cluster.instances('web').length === 0),

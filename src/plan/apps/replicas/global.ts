@@ -25,7 +25,7 @@ export function globalSlots(
   const { ended, failed, living } = claimsOf(context, parts);
   const volumes = [...(context.snapshot.tables.volumes.get(service.name)?.values() ?? [])];
   const data = volumes.map(({ record }) => ({ slot: Number(record.slot), node: record.node_id })).sort(bySlot);
-  const open = nodesOf(context, service, new Set(living.map(({ node }) => node)));
+  const open = eligibleNodesOf(context, service, new Set(living.map(({ node }) => node)));
   // An instance that works, or that has another image, keeps its node.
   const working = new Set(
     parts.instances.flatMap(({ node, ready, record }) => (ready || record.revision !== requested.revision ? node.id : [])),
@@ -70,7 +70,7 @@ function claimsOf({ snapshot }: PlanContext, { instances, name }: ServiceParts):
 }
 
 /** Returns the nodes that a global service runs on. `occupied`: nodes with an instance, which stays while their state is in doubt. */
-function nodesOf(context: PlanContext, service: Service, occupied: ReadonlySet<string>): Set<string> {
+function eligibleNodesOf(context: PlanContext, service: Service, occupied: ReadonlySet<string>): Set<string> {
   const { nodes, snapshot } = context;
   const draining = new Set(nodes.known.flatMap(({ id, intent }) => (intent === 'draining' ? id : [])));
   const left = draining.size > 0 ? leftOnNodes(snapshot.tables, draining) : undefined;

@@ -7,7 +7,7 @@ import type { Service } from '#model/core/generated.ts';
 import type { Explained } from '#model/explain/reasons.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
-import { type PlacementRequest, requestOf } from '#plan/placement/request.ts';
+import { type PlacementRequest, placementRequestOf } from '#plan/placement/request.ts';
 import { Placer } from '#plan/placement/placer.ts';
 import type { RebalanceStep } from '#plan/volumes/rebalance-step.ts';
 import { hasWritableVolumes, mayWrite, tiesOf } from '#plan/volumes/placement.ts';
@@ -16,7 +16,7 @@ import { globalSlots } from './global.ts';
 import type { InstanceSpec } from '#plan/apps/rollouts/spec.ts';
 import { dependencyWait } from '#plan/apps/services/dependencies.ts';
 import { startWait } from '#plan/apps/services/grants.ts';
-import { exists, type InstanceView, partsOf, type ServiceParts } from '#plan/apps/instances/instance-views.ts';
+import { exists, type InstanceView, servicePartsOf, type ServiceParts } from '#plan/apps/instances/instance-views.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
 import { imageOfRevision, loginWait, type RevisionImage } from '#plan/apps/rollouts/revision-image.ts';
 import { decideRollout, type RolloutDecision } from '#plan/apps/rollouts/rollout.ts';
@@ -66,7 +66,7 @@ export interface ManagedService {
 /** Collects what the three steps of `planManaged` read. */
 export function observeService(context: PlanContext, entry: Entry<Service>, backUp: BackUpBeforeUpdate): ManagedService {
   const service = entry.record;
-  const found = partsOf(context, service.name, 1000 * updateOf(service).min_ready_s);
+  const found = servicePartsOf(context, service.name, 1000 * updateOf(service).min_ready_s);
   const hasVolumes = ({ assignment, record }: InstanceView): boolean => {
     const run = assignment?.record.run;
     // After an automatic rollback, the service runs another revision than its record has.
@@ -129,7 +129,7 @@ export function observeService(context: PlanContext, entry: Entry<Service>, back
 export function startsOf(context: PlanContext, target: InstanceSpec, parts: ServiceParts): Pick<ManagedService, 'dependency' | 'placer'> {
   const { service, spec } = target;
   return {
-    placer: once(() => new Placer(context.fleet(), requestOf(service, spec, { slot: 0 }), stayingNodes(parts))),
+    placer: once(() => new Placer(context.fleet(), placementRequestOf(service, spec, { slot: 0 }), stayingNodes(parts))),
     dependency: once(() => startWait(context, target) ?? dependencyWait(context, service)),
   };
 }
@@ -182,7 +182,7 @@ export function requestFor(
   const replaced = (beside.length > 0 ? [...parts.instances, ...beside] : parts.instances).filter(
     (view) => view.record.slot === slot && exists(view) && !view.isEnding,
   );
-  return requestOf(service, decision.target.spec, {
+  return placementRequestOf(service, decision.target.spec, {
     slot,
     claims: context.disks,
     affinities: context.affinitiesOf(service),

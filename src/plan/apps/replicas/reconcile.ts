@@ -9,10 +9,10 @@ import type { ServiceReport } from '#plan/core/cluster/status.ts';
 import { actOnSlots } from './act.ts';
 import { writeAdoptions } from './adopt.ts';
 import { type Budget, budgetOf } from './budget.ts';
-import { canaryBudget, groupsOf } from './canary.ts';
+import { canaryBudget, splitOffCanaries } from './canary.ts';
 import { deleteEnded } from '#plan/apps/services/ending.ts';
-import { deleteOrphan, fateOf, restoreOrphan } from '#plan/apps/services/orphans.ts';
-import { reportOf } from './report.ts';
+import { deleteOrphan, decideOrphan, restoreOrphan } from '#plan/apps/services/orphans.ts';
+import { serviceReportOf } from './report.ts';
 import { recordRevisions } from '#plan/apps/rollouts/revisions.ts';
 import { type BackUpBeforeUpdate, type ManagedService, observeService } from './managed-service.ts';
 import { classifySlots } from './slots.ts';
@@ -25,8 +25,8 @@ export function planManaged(context: PlanContext, entry: Entry<Service>, backUp:
   const { decision, image, login } = managed;
   if (!image && !login) context.blocked.push({ key: entry.key, ...explain('image_pending', { image: entry.record.run?.image ?? '' }) });
   // A login may take days, in which the previous revision needs its instances.
-  if (!image && (!login || decision.target.revision === decision.revision)) return reportOf(managed, []);
-  const orphans = Map.groupBy(managed.parts.orphans, (orphan) => fateOf(context, orphan));
+  if (!image && (!login || decision.target.revision === decision.revision)) return serviceReportOf(managed, []);
+  const orphans = Map.groupBy(managed.parts.orphans, (orphan) => decideOrphan(context, orphan));
 
   const staying = [...(orphans.get('restore') ?? []), ...(orphans.get('stay') ?? [])];
   const deletedBySuccessor: Pass['deletedBySuccessor'] = new Set();
@@ -41,12 +41,12 @@ export function planManaged(context: PlanContext, entry: Entry<Service>, backUp:
     return pass;
   };
 
-  const { canaries, replicas } = groupsOf(managed);
+  const { canaries, replicas } = splitOffCanaries(managed);
   const { blocked, budget } = planGroup(replicas, budgetOf(replicas));
   if (canaries) blocked.push(...planGroup(canaries, canaryBudget(canaries, budget)).blocked);
 
   maintainRecords({ managed, deletedBySuccessor }, orphans);
-  return reportOf(managed, blocked);
+  return serviceReportOf(managed, blocked);
 }
 
 /** Updates the records that depend on the instances, whatever happens to the slots. */

@@ -7,7 +7,7 @@ import { planFollow } from './follow.ts';
 import type { ManagedService } from './managed-service.ts';
 
 /** Returns the status of the service. Also adds what blocks it, and its timers, to the plan. */
-export function reportOf(managed: ManagedService, blocked: BlockedSlot[]): ServiceReport {
+export function serviceReportOf(managed: ManagedService, blocked: BlockedSlot[]): ServiceReport {
   const { adoptions, context, decision, entry, replicas, running } = managed;
   const { revision, rollout } = decision;
   const ready = running.filter((view) => view.ready);

@@ -281,7 +281,7 @@ function chooseNode(pass: Pass, slot: number, tie?: Tie): NodeUse | undefined {
 /** Returns why an instance can't start on the one node that it must run on; undefined if it may run on several. */
 function whyNotThere(managed: ManagedService, request: PlacementRequest, tie: Tie | undefined): Explained | undefined {
   const node = managed.slotNodes?.get(request.slot);
-  if (node !== undefined) return explain('node_unfit', { node, problem: lackOf(managed, node, request) });
+  if (node !== undefined) return explain('node_unfit', { node, problem: describeLack(managed, node, request) });
   const isFailed = tie !== undefined && managed.context.nodes.get(tie.node).health === 'failed';
   const lost = isFailed ? managed.context.moves.waits.get(tie.volume ?? '') : undefined;
   if (lost) return lost;
@@ -291,11 +291,11 @@ function whyNotThere(managed: ManagedService, request: PlacementRequest, tie: Ti
   }
   if (!tie) return undefined;
   const faulty = isFaulty(managed.context.nodes.get(tie.node), request.driver) ? tie.node : undefined;
-  return explain('no_node', { ...tie, lacks: [lackOf(managed, tie.node, request)], faulty });
+  return explain('no_node', { ...tie, lacks: [describeLack(managed, tie.node, request)], faulty });
 }
 
 /** Describes what an instance lacks on its only possible node. */
-function lackOf(managed: ManagedService, node: string, request: PlacementRequest): string {
+function describeLack(managed: ManagedService, node: string, request: PlacementRequest): string {
   const { context } = managed;
   const use = context.fleet().use(node);
   const filter = managed.placer().refusals(request).get(node);

@@ -92,7 +92,7 @@ export function progressOf(target: Target, observed: Observed): Progress {
     };
   }
   const ended = instances.find((one) => one.reason_code === 'not_restarted' && !isOther(one, status));
-  if (ended) return failureOf(ended, counts);
+  if (ended) return failedProgressOf(ended, counts);
   if (rollout?.canary && observed.replicas !== 0) {
     const { instances: canaries, ready_at: readyAt } = rollout.canary;
     const old = status.ready + completed - status.updated;
@@ -127,7 +127,7 @@ export function replaced(service: string, by: string): Progress {
 }
 
 /** Returns the failure of a wait because of an instance. `text` precedes the reason of that one. */
-export function failureOf(instance: ServiceInstance, text: string): Progress {
+export function failedProgressOf(instance: ServiceInstance, text: string): Progress {
   const { details, message, reason } = reasonIn(instance, instance.state);
   const about = { service: instance.service, ...aboutOf(instance) };
   return { state: 'failed', text: `${text}: ${reason}: ${message}`, advice: adviceOn(reason, about, details) };

@@ -46,7 +46,7 @@ export function imageOfRevision(
   const known = chosen === undefined ? {} : { image_digest: chosen };
   // The question is itself an access, if the registry is on loopback.
   if (requestGap(grant, service, workload)) return needsRegistry ? undefined : known;
-  const asked = questionOf(context, service, revision);
+  const asked = imageQuestionOf(context, service, revision);
   const askedKey = granted === undefined ? asked.key : `${asked.key} ${granted}`;
   context.images.set(askedKey, { ...asked.question, image: chosen ?? run.image });
   const answer = memory.images.get(askedKey);
@@ -78,14 +78,14 @@ export function architecturesIn({ architectures }: { architectures?: string[] })
 /** Returns why a revision without an image waits for a user's login; undefined if it only waits for the registry. */
 export function loginWait(context: PlanContext, service: Service, revision: string | undefined): Explained | undefined {
   if (revision === undefined) return undefined;
-  const { key, question } = questionOf(context, service, revision);
+  const { key, question } = imageQuestionOf(context, service, revision);
   const answer = context.snapshot.memory.images?.get(key);
   if (!answer || !('refusal' in answer)) return undefined;
   return explain('login_needed', { problem: answer.refusal, advice: answer.advice, version: question.secret?.version });
 }
 
 /** Returns the registry lookup for a revision, and its key. Another login gives another key, so the controller asks again. */
-export function questionOf(
+export function imageQuestionOf(
   context: PlanContext,
   { name, run, stack }: Service,
   revision: string,

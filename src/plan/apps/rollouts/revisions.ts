@@ -4,7 +4,7 @@ import type { Entry } from '#model/store/entry.ts';
 import type { Service, ServiceRevision } from '#model/core/generated.ts';
 import { withVersionsOf } from '#model/secrets/secrets.ts';
 import { timestamp } from '#model/core/time.ts';
-import { specOf } from './spec.ts';
+import { revisionSpecOf } from './spec.ts';
 import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { ServiceParts } from '#plan/apps/instances/instance-views.ts';
@@ -53,7 +53,7 @@ export function recordRevisions(recording: Recording): void {
   const key = context.key('revision', service.name, revision);
   const recorded = known?.get(revision);
   const failed = rollout.state === 'failed' || rollout.state === 'rolled_back';
-  const spec = specOf(entry.record);
+  const spec = revisionSpecOf(entry.record);
   const others = [...(known?.values() ?? [])].filter((other) => other !== recorded);
   const next = nextNumber(
     service,

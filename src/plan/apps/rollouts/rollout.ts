@@ -10,7 +10,7 @@ import type { Entry } from '#model/store/entry.ts';
 import type { Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { describeVersions } from '#plan/secrets/versions.ts';
-import { type InstanceSpec, specOf } from './spec.ts';
+import { type InstanceSpec, revisionSpecOf } from './spec.ts';
 import { isPromoted } from './requested-revision.ts';
 
 export type RolloutState = NonNullable<ServiceStatus['rollout']>;
@@ -202,7 +202,7 @@ function targetOf(
     const target = { service, revision: recorded.revision, spec: recorded.spec, imageDigest: recorded.image_digest };
     return { target, unreadable: undefined };
   }
-  const spec = specOf(service);
+  const spec = revisionSpecOf(service);
   if (!spec) throw new TypeError(`service ${service.name} has no run`);
   return {
     target: { service, revision, spec, imageDigest },

@@ -10,7 +10,7 @@ export interface InstanceSpec {
 }
 
 /** Returns the part of a service that determines its revision; undefined if it is unmanaged. */
-export function specOf(service: Service): RevisionSpec | undefined {
+export function revisionSpecOf(service: Service): RevisionSpec | undefined {
   if (!service.run) return undefined;
   const { run, ports, protocol, extra_ports, resources, restart, health } = service;
   return {

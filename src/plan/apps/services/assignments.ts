@@ -18,7 +18,7 @@ import type { InstanceSpec, RevisionSpec } from '#plan/apps/rollouts/spec.ts';
 import { portKeyOf } from '#plan/placement/ports.ts';
 import { heldAddressOf, type NodeUse } from '#plan/placement/node-usage.ts';
 import { oncePer } from '#model/core/once-per.ts';
-import { meshOf } from '#plan/placement/sidecar-ports.ts';
+import { allocateSidecar } from '#plan/placement/sidecar-ports.ts';
 
 /** Returns the health check of an instance. `revision`: the health check of its revision; `protocol`: undefined if it has no port. */
 function healthFor(service: Service, revision: Service['health'], protocol: Assignment['protocol']): Assignment['health'] {
@@ -113,7 +113,7 @@ export function managedAssignment(use: NodeUse, from: InstanceSpec, instance: Se
     ...(protocol !== undefined && { protocol }),
     app: { addr: appAddressOf(use, meshModeOf(service)), port: instance.port, container_port: containerPort ?? instance.port },
     ...(instance.extra_ports && { extra_ports: instance.extra_ports }),
-    mesh: meshOf(use, service, instance.mesh_port, run),
+    mesh: allocateSidecar(use, service, instance.mesh_port, run),
     ...endingOf(service),
   };
 }
@@ -144,7 +144,7 @@ export function unmanagedAssignment(use: NodeUse, service: Service, instance: Se
     protocol: service.protocol,
     app: { addr: appAddressOf(use, meshModeOf(service)), port: instance.port, container_port: instance.port },
     ...(instance.extra_ports && { extra_ports: instance.extra_ports }),
-    mesh: meshOf(use, service, instance.mesh_port, undefined),
+    mesh: allocateSidecar(use, service, instance.mesh_port, undefined),
   };
 }
 
@@ -179,7 +179,7 @@ export function withRequestedVersions(service: Service, assignment: Assignment):
 }
 
 /** Returns the assignment with its service's secret versions, hooks and probe: what changes in place, as far as a grant covers it. */
-export function inPlace(service: Service, assignment: Assignment): Assignment {
+export function withInPlaceChanges(service: Service, assignment: Assignment): Assignment {
   const next = withRequestedVersions(service, assignment);
   if (!assignment.managed || assignment.job || service.kind === 'job') return next;
   const { backup: _commands, pre_stop: _hook, ...rest } = next;
@@ -187,14 +187,14 @@ export function inPlace(service: Service, assignment: Assignment): Assignment {
 }
 
 /** Returns the updated assignment; its identity and its run spec stay. */
-export function refreshed(use: NodeUse, service: Service, assignment: Assignment, imageDigest: string | undefined): Assignment {
+export function refreshedAssignment(use: NodeUse, service: Service, assignment: Assignment, imageDigest: string | undefined): Assignment {
   const { after: _after, after_started: _started, backup: _commands, pre_stop: _hook, stop_after_s: _limit, ...rest } = assignment;
   const next: Assignment = {
     ...rest,
     ...(assignment.managed && endingOf(service)),
     drain_s: drainOf(service),
     health: healthNow(service, assignment),
-    mesh: meshOf(use, service, assignment.mesh.bind?.port, assignment.run),
+    mesh: allocateSidecar(use, service, assignment.mesh.bind?.port, assignment.run),
   };
   if (next.image_digest === undefined && imageDigest !== undefined) next.image_digest = imageDigest;
   return next;

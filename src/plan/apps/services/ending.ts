@@ -5,7 +5,7 @@ import { drainOf } from '#model/network/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
-import { absent, planAction, remove, replace } from '#plan/core/cluster/context.ts';
+import { agentAbsentGuard, planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { isInDoubt, neverHadAgent } from '#plan/nodes/node-health.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
@@ -51,7 +51,7 @@ export function deleteEnded(context: PlanContext, { instances }: ServiceParts, i
 }
 
 function deleteInstance(context: PlanContext, view: InstanceView, reason: string): void {
-  planAction(context, 'instance_delete', view.entry.key, reason, deletionOf(view), view.gone ? [] : absent(context, view.node));
+  planAction(context, 'instance_delete', view.entry.key, reason, deletionOf(view), view.gone ? [] : agentAbsentGuard(context, view.node));
 }
 
 /** Returns the writes that delete an instance with its assignment. */

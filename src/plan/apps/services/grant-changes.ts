@@ -5,7 +5,7 @@ import { canonicalJson } from '#model/core/digest.ts';
 import type { Assignment, Grant, JobRun, Service, ServiceRevision } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import type { OthersSecret } from '#plan/grants/describe-access.ts';
-import { inPlace } from './assignments.ts';
+import { withInPlaceChanges } from './assignments.ts';
 import { requestedRevision } from '#plan/apps/rollouts/requested-revision.ts';
 import {
   accessForLater,
@@ -207,7 +207,7 @@ function coveredWorkloads(change: ServiceChange, { assignments, fromRevision, ru
   const running = assignments.flatMap((assignment) => {
     const workload = workloadOfAssignment(assignment, reserved);
     if (!isCovered(workload)) return [];
-    const updatedFrom = (service: Service): Workload => workloadOfAssignment(inPlace(service, assignment), reserved);
+    const updatedFrom = (service: Service): Workload => workloadOfAssignment(withInPlaceChanges(service, assignment), reserved);
     // Unless the operator confirms them, the hooks of the stored record must have been covered for this instance too.
     const follows = isConfirmed || (before !== undefined && isCovered(updatedFrom(before)));
     return follows ? [workload, updatedFrom(after)] : [workload];

@@ -23,7 +23,7 @@ import { invalidReason } from '#plan/core/cluster/status.ts';
 import { isTagged } from '#plan/images/reference.ts';
 import type { InstanceSpec } from '#plan/apps/rollouts/spec.ts';
 import { drainAssignment, endInstance, mayEnd } from './ending.ts';
-import { partsOf } from '#plan/apps/instances/instance-views.ts';
+import { servicePartsOf } from '#plan/apps/instances/instance-views.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
 import { imageOfRevision } from '#plan/apps/rollouts/revision-image.ts';
 import { secretWait } from './secrets.ts';
@@ -57,7 +57,7 @@ export function admitRequest(context: PlanContext, { record: service }: Entry<Se
   if (isOther) return grantWait(context, service.name, requested, () => ({ lacks: 'image', access: requested.access }));
   const found = grant.record.later_revisions
     ? undefined
-    : imageOfRevision(context, service, revision, partsOf(context, service.name, 0).instances);
+    : imageOfRevision(context, service, revision, servicePartsOf(context, service.name, 0).instances);
   if (!found) return undefined;
   const image = found.image_digest ?? tag;
   if (grant.record.image === undefined && isTagged(tag) && context.snapshot.memory.images)
@@ -112,7 +112,7 @@ export function endUngranted(context: PlanContext, name: string): boolean {
   if (![...(assignments.get(name)?.values() ?? [])].some(isLost)) return false;
   const before = context.actions.length;
   const isDeleted = !services.has(name) && !context.invalid.services.has(name);
-  for (const view of partsOf(context, name, 0).instances) {
+  for (const view of servicePartsOf(context, name, 0).instances) {
     const { assignment } = view;
     if (!assignment || !isLost(assignment)) continue;
     const drainS = assignment.record.drain_s ?? longestDrainS;

@@ -5,7 +5,7 @@ import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, ServiceInstance } from '#model/core/generated.ts';
 import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import { timestamp } from '#model/core/time.ts';
-import { absent, planAction, remove, replace } from '#plan/core/cluster/context.ts';
+import { agentAbsentGuard, planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { isInDoubt } from '#plan/nodes/node-health.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
@@ -13,7 +13,7 @@ import { withLocalPorts } from './assignments.ts';
 import { drainAssignment } from './ending.ts';
 
 /** Decides on an orphaned assignment. delete: nothing runs for it. restore: an agent has its instance. stay: its node is in doubt. */
-export function fateOf(context: PlanContext, { record }: Entry<Assignment>): 'delete' | 'restore' | 'stay' {
+export function decideOrphan(context: PlanContext, { record }: Entry<Assignment>): 'delete' | 'restore' | 'stay' {
   const node = context.nodes.get(record.node_id);
   if (isInDoubt(node)) return 'stay';
   const { health } = node;
@@ -23,7 +23,7 @@ export function fateOf(context: PlanContext, { record }: Entry<Assignment>): 'de
 
 /** Ends what runs for an assignment that its service does not need. */
 export function endOrphan(context: PlanContext, orphan: Entry<Assignment>, drainS?: number): void {
-  const fate = fateOf(context, orphan);
+  const fate = decideOrphan(context, orphan);
   if (fate === 'delete') deleteOrphan(context, orphan);
   else if (fate === 'restore') restoreDraining(context, orphan, drainS);
 }
@@ -39,7 +39,7 @@ export function deleteOrphan(context: PlanContext, orphan: Entry<Assignment>): v
   const node = context.nodes.get(orphan.record.node_id);
   const isAbsent = node.health === 'failed' || node.health === 'new';
   const reason = isAbsent ? `its instance is deleted, and node ${node.id} has no agent` : 'its instance is deleted';
-  planAction(context, 'assignment_delete', orphan.key, reason, [remove(orphan)], isAbsent ? absent(context, node) : []);
+  planAction(context, 'assignment_delete', orphan.key, reason, [remove(orphan)], isAbsent ? agentAbsentGuard(context, node) : []);
 }
 
 /** Returns the deleted record as this controller last saw it, or else rebuilt from the assignment. */

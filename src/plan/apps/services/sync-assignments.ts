@@ -5,9 +5,17 @@ import { hasEveryPort } from '#model/network/ports.ts';
 import { meshModeOf } from '#model/network/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, Service } from '#model/core/generated.ts';
-import { endingOf, healthNow, inPlace, managedAssignment, refreshed, withLocalPorts, withRequestedVersions } from './assignments.ts';
-import { type InstanceSpec, specOf } from '#plan/apps/rollouts/spec.ts';
-import { meshOf } from '#plan/placement/sidecar-ports.ts';
+import {
+  endingOf,
+  healthNow,
+  withInPlaceChanges,
+  managedAssignment,
+  refreshedAssignment,
+  withLocalPorts,
+  withRequestedVersions,
+} from './assignments.ts';
+import { type InstanceSpec, revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
+import { allocateSidecar } from '#plan/placement/sidecar-ports.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { volumeWrites } from '#plan/volumes/placement.ts';
 import { planAction, replace } from '#plan/core/cluster/context.ts';
@@ -85,7 +93,7 @@ export function passVersions(context: PlanContext, service: Service, assignment:
   const next = withRequestedVersions(service, assignment.record);
   if (next === assignment.record || secretWait(context, next)) return false;
   // A grant covers the versions together with the hooks and the probe that were applied with them.
-  const candidates = [next, inPlace(service, assignment.record)];
+  const candidates = [next, withInPlaceChanges(service, assignment.record)];
   const granted = candidates.find((one) => !grantWait(context, service.name, workloadOfAssignment(one, context.reserved)));
   if (granted) planAction(context, 'assignment_write', assignment.key, 'a secret has another version', [replace(assignment, granted)]);
   return granted !== undefined;
@@ -98,7 +106,7 @@ export function replaceTakenControl(context: PlanContext, view: InstanceView): b
   const use = taken !== undefined && portsTaken(instance).includes(taken) ? context.fleet().use(node.id) : undefined;
   if (!assignment || !use) return false;
   const { mesh, run, service } = assignment.record;
-  const { control = taken } = meshOf(use, { name: service }, undefined, run);
+  const { control = taken } = allocateSidecar(use, { name: service }, undefined, run);
   if (control === undefined || control === taken) return false;
   const next = { ...assignment.record, mesh: { ...mesh, control } };
   planAction(context, 'assignment_write', assignment.key, `port ${taken} is in use`, [
@@ -161,7 +169,7 @@ function desiredAssignment(
   const use = context.fleet().use(view.node.id);
   if (!use) return undefined;
   const { drain_deadline: _over, ...rest } = record;
-  return refreshed(use, service, { ...rest, desired: 'running' }, digest);
+  return refreshedAssignment(use, service, { ...rest, desired: 'running' }, digest);
 }
 
 function changed(before: Assignment, after: Assignment): string {
@@ -179,7 +187,7 @@ function assignAgain(context: PlanContext, view: InstanceView, decision: Rollout
   if (!decision || record.revision === undefined || view.node.health !== 'alive') return;
   const { service } = decision.target;
   const known = context.snapshot.tables.revisions.get(service.name)?.get(record.revision)?.record;
-  const spec = known?.spec ?? (record.revision === decision.revision ? specOf(service) : undefined);
+  const spec = known?.spec ?? (record.revision === decision.revision ? revisionSpecOf(service) : undefined);
   const use = context.fleet().use(view.node.id);
   if (!spec || !use) return;
   const from: InstanceSpec = { service, revision: record.revision, spec, imageDigest: known?.image_digest };

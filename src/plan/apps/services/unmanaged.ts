@@ -17,15 +17,15 @@ import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { sameJson } from '#model/core/json.ts';
 import { deleteEnded, endInstance } from './ending.ts';
-import { hasReason, type InstanceView, partsOf, type ServiceParts } from '#plan/apps/instances/instance-views.ts';
-import { endOrphan, fateOf, restoreOrphan } from './orphans.ts';
+import { hasReason, type InstanceView, servicePartsOf, type ServiceParts } from '#plan/apps/instances/instance-views.ts';
+import { endOrphan, decideOrphan, restoreOrphan } from './orphans.ts';
 import { keepUpToDate } from './sync-assignments.ts';
 import { invalidCondition, invalidReason, type ServiceReport } from '#plan/core/cluster/status.ts';
 
 /** Plans a service without `run`: registers its instances with their agents, and ends those that PhotonCloud had started. */
 export function planUnmanaged(context: PlanContext, entry: Entry<Service>): ServiceReport {
   const service = entry.record;
-  const parts = partsOf(context, service.name, 0);
+  const parts = servicePartsOf(context, service.name, 0);
   const waits = new Map<InstanceView, Explained>();
   const refreshable: InstanceView[] = [];
   for (const view of parts.instances) {
@@ -71,7 +71,7 @@ export function withdrawUngranted(context: PlanContext, name: string): boolean {
   const instances = context.snapshot.tables.instances.get(name)?.values() ?? [];
   if ([...instances].every(({ record }) => record.revision !== undefined)) return false;
   const before = context.actions.length;
-  for (const view of partsOf(context, name, 0).instances) {
+  for (const view of servicePartsOf(context, name, 0).instances) {
     if (view.isEnding || view.gone || view.staysAsIs) continue;
     const { assignment, entry, record } = view;
     if (assignment ? assignment.record.managed : record.state !== 'ready' || record.revision !== undefined) continue;
@@ -179,8 +179,8 @@ export function planUngranted(context: PlanContext, { key, record }: Entry<Servi
 
 /** Plans a service whose instances stay as they are. `isKept`: ending instances whose records stay too. */
 function planFrozen(context: PlanContext, name: string, isKept: (view: InstanceView) => boolean): ServiceReport {
-  const parts = partsOf(context, name, 0);
-  for (const orphan of parts.orphans) if (fateOf(context, orphan) === 'restore') restoreOrphan(context, orphan);
+  const parts = servicePartsOf(context, name, 0);
+  for (const orphan of parts.orphans) if (decideOrphan(context, orphan) === 'restore') restoreOrphan(context, orphan);
   deleteEnded(context, parts, isKept);
   const before = context.snapshot.tables.statuses.get(name)?.record;
   const counts = countReady(parts);

@@ -74,7 +74,7 @@ export interface ClusterAction extends Action<ClusterActionKind> {
 }
 
 /** Returns the run specs that must be written before these actions, each once. */
-export function specsOf(actions: readonly ClusterAction[]): RecordWrite[] {
+export function runSpecWritesOf(actions: readonly ClusterAction[]): RecordWrite[] {
   return [...new Map(actions.flatMap(({ specs = [] }) => specs).map((write) => [write.key, write])).values()];
 }
 

@@ -48,6 +48,6 @@ export function remove(entry: Entry<AnyRecord>): RecordWrite {
 }
 
 /** Returns the guard that fails an action if the node's agent has a liveness key again. */
-export function absent(context: CoreContext, node: NodeView): ClusterAction['guards'] {
+export function agentAbsentGuard(context: CoreContext, node: NodeView): ClusterAction['guards'] {
   return [{ key: context.key('liveness', node.id), modRevision: 0 }];
 }

@@ -8,7 +8,7 @@ import { spaceTroubles } from '#plan/explain/doctor/store.ts';
 import { backupProblems } from '#plan/install/recovery/backups.ts';
 import { keyProblems } from '#plan/secrets/master-keys.ts';
 import { parseStoreMemory, trustStore } from '#plan/store/store-trust.ts';
-import { byId, recordsOf } from '#plan/core/entries.ts';
+import { byId, validRecordsOf } from '#plan/core/entries.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 import { hostCertificates } from '#plan/explain/why/https.ts';
 import { type ClusterProblem, type ProblemFacts, problemOf } from './problem.ts';
@@ -21,8 +21,8 @@ function ofTroubles(subject: string, troubles: readonly Trouble[]): ClusterProbl
 
 /** Its space, and why programs do not trust it, according to controllers and to the previous meta record. */
 export function storeProblems({ access, all, previousMeta }: ProblemFacts): ClusterProblem[] {
-  const [meta] = recordsOf(all, 'cluster');
-  const reported: ExplainedReason[] = recordsOf(all, 'controller').flatMap(({ distrust }) => distrust ?? []);
+  const [meta] = validRecordsOf(all, 'cluster');
+  const reported: ExplainedReason[] = validRecordsOf(all, 'controller').flatMap(({ distrust }) => distrust ?? []);
   const view = { revision: 0, meta: meta ?? ('invalid' as const), history: 'invalid' as const };
   const trust = trustStore(parseStoreMemory({ epoch: 0, revision: 0, ...previousMeta }), view);
   if (!trust.trusted) reported.push(explainReason(trust.refusal));
@@ -34,11 +34,11 @@ export function storeProblems({ access, all, previousMeta }: ProblemFacts): Clus
 /** Missing controllers, their master keys and backups, and machines that wait for them. */
 export function controllerProblems(facts: ProblemFacts): ClusterProblem[] {
   const { all, leader, nowMs, waiting } = facts;
-  const controllers = recordsOf(all, 'controller');
+  const controllers = validRecordsOf(all, 'controller');
   return [
     ...(leader === undefined ? [reasonOf('no_leader')] : []),
     ...withoutController(facts).map((node) => reasonOf('controller_missing', { node })),
-    ...keyProblems(recordsOf(all, 'master-keys')[0], controllers),
+    ...keyProblems(validRecordsOf(all, 'master-keys')[0], controllers),
     ...backupProblems(controllers, nowMs),
     ...(waiting > 0 ? [reasonOf('machine_waiting', { machines: waiting })] : []),
   ].map((reason) => problemOf('cluster', explainReason(reason)));
@@ -47,21 +47,21 @@ export function controllerProblems(facts: ProblemFacts): ClusterProblem[] {
 /** Nodes with a member of the store but no controller. A store without any controller beside it is the operator's own. */
 function withoutController({ access, all }: ProblemFacts): string[] {
   const hostOf = (url: string): string | undefined => /^https?:\/\/\[?([^/]*?)\]?(?::\d+)?$/.exec(url)?.[1];
-  const served = new Set(recordsOf(all, 'controller').flatMap(({ api }) => api.map(hostOf)));
+  const served = new Set(validRecordsOf(all, 'controller').flatMap(({ api }) => api.map(hostOf)));
   const members = new Set(access?.peerUrls.map(hostOf));
   if (members.isDisjointFrom(served)) return [];
-  return recordsOf(all, 'node').flatMap(({ ip, node_id: id }) => (members.has(ip) && !served.has(ip) ? id : []));
+  return validRecordsOf(all, 'node').flatMap(({ ip, node_id: id }) => (members.has(ip) && !served.has(ip) ? id : []));
 }
 
 /** The CA, and the certificates of living nodes and their services. */
 export function certificateProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   const records = {
     alive: { value: new Set(byId(all, 'liveness').keys()) },
-    assigned: { value: new Set(recordsOf(all, 'assignment').map(({ node_id: node, service }) => `${node}/${service}`)) },
-    issued: { value: recordsOf(all, 'issued-certificate') },
-    nodeCertificates: { value: recordsOf(all, 'node-certificate') },
+    assigned: { value: new Set(validRecordsOf(all, 'assignment').map(({ node_id: node, service }) => `${node}/${service}`)) },
+    issued: { value: validRecordsOf(all, 'issued-certificate') },
+    nodeCertificates: { value: validRecordsOf(all, 'node-certificate') },
   };
-  return ofTroubles('cluster', [...expiryTroubles(recordsOf(all, 'ca')[0], nowMs), ...renewalTroubles(records, nowMs)]);
+  return ofTroubles('cluster', [...expiryTroubles(validRecordsOf(all, 'ca')[0], nowMs), ...renewalTroubles(records, nowMs)]);
 }
 
 /** The operator needs this long to get a certificate that nothing renews. */
@@ -69,7 +69,9 @@ const replaceBeforeMs = 14 * 86_400_000;
 
 /** The certificates of host names. */
 export function hostProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
-  const stacks = new Map(recordsOf(all, 'service-status').flatMap(({ hosts }) => hosts?.names.map((name) => [name, hosts.stack]) ?? []));
+  const stacks = new Map(
+    validRecordsOf(all, 'service-status').flatMap(({ hosts }) => hosts?.names.map((name) => [name, hosts.stack]) ?? []),
+  );
   return hostCertificates(all, nowMs).flatMap(({ expires_at: at = '', host, node_id: node, problems, state, tls }) => {
     const isDue = tls === 'secret' && state === 'valid' && (parseTimestamp(at) ?? 0) - nowMs < replaceBeforeMs;
     const stack = stacks.get(host);
@@ -83,7 +85,7 @@ export function hostProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
 /** Channels that do not get their alerts. */
 export function channelProblems({ all }: ProblemFacts): ClusterProblem[] {
   const channels = byId(all, 'alert-channel');
-  return recordsOf(all, 'alert-state').flatMap(({ failure, name: channel }) =>
+  return validRecordsOf(all, 'alert-state').flatMap(({ failure, name: channel }) =>
     failure && channels.has(channel)
       ? problemOf(`alert-channel/${channel}`, { ...explain('alert_failed', { channel, problem: failure.problem }), since: failure.since })
       : [],

@@ -4,7 +4,7 @@ import { explain, explainReason } from '#model/explain/reasons.ts';
 import { editCommand } from '#model/core/commands.ts';
 import { describeProblem } from '#model/core/problem.ts';
 import { formatOf, formatRefusal } from '#plan/store/store-trust.ts';
-import { byId, idsOf, kindOf } from '#plan/core/entries.ts';
+import { byId, keyIdsOf, entryKindOf } from '#plan/core/entries.ts';
 import { certificateProblems, channelProblems, controllerProblems, dashboardProblems, hostProblems, storeProblems } from './cluster.ts';
 import { bySeverity, type ClusterProblem, type ProblemFacts, problemOf, recordOfSubject } from './problem.ts';
 import {
@@ -45,7 +45,7 @@ const checks: readonly ((facts: ProblemFacts) => ClusterProblem[])[] = [
 export function findProblems(facts: ProblemFacts): ClusterProblem[] {
   const { all, stacks } = facts;
   // Records of another format may look invalid here, and must not be repaired.
-  const misfit = formatRefusal(formatOf(all.find((one) => kindOf(one) === 'cluster')));
+  const misfit = formatRefusal(formatOf(all.find((one) => entryKindOf(one) === 'cluster')));
   if (misfit) return [problemOf('store', explainReason(misfit))];
   const [services, statuses] = [byId(all, 'service'), byId(all, 'service-status')];
   const found = new Map<string, ClusterProblem>();
@@ -69,8 +69,8 @@ export function findProblems(facts: ProblemFacts): ClusterProblem[] {
 function recordProblems({ all, strays }: ProblemFacts): ClusterProblem[] {
   const ofRecords = all.flatMap((found) => {
     if (found.ok && found.entry.unknown.length === 0) return [];
-    const ids = idsOf(found);
-    const kind = found.ok && found.kind === 'service-status' ? 'service' : kindOf(found);
+    const ids = keyIdsOf(found);
+    const kind = found.ok && found.kind === 'service-status' ? 'service' : entryKindOf(found);
     const reasons = found.ok
       ? found.entry.unknown.map(({ path, nearest }) => ({
           reason: 'unknown_field',

@@ -15,7 +15,7 @@ import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
 import { explainMove, failedMoves } from '#plan/volumes/move-record.ts';
 import { deniedCalls } from '#plan/explain/why/denied-calls.ts';
-import { byId, recordsOf } from '#plan/core/entries.ts';
+import { byId, validRecordsOf } from '#plan/core/entries.ts';
 import { reasonIn } from '#plan/core/explained-reason.ts';
 import { localNameStates } from '#plan/explain/why/local-names.ts';
 import { runFailure } from '#plan/explain/why/run.ts';
@@ -33,7 +33,7 @@ function conditionReader({ all, stacks }: ProblemFacts): (subject: string, one: 
 /** Lost nodes, and the conditions of all nodes. */
 export function nodeProblems(facts: ProblemFacts): ClusterProblem[] {
   const [liveness, ofCondition] = [byId(facts.all, 'liveness'), conditionReader(facts)];
-  return recordsOf(facts.all, 'node').flatMap((record) => {
+  return validRecordsOf(facts.all, 'node').flatMap((record) => {
     const { conditions = [], node_id: node } = record;
     const [subject, about, state] = [`node/${node}`, { node, edit: editCommand('node', node) }, nodeStateOf(record)];
     const lost = conditions.find(({ type }) => type === 'node_lost');
@@ -52,7 +52,7 @@ export function nodeProblems(facts: ProblemFacts): ClusterProblem[] {
 
 /** Returns the failure of the last rolling reboot. */
 export function rebootProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
-  return recordsOf(all, 'reboot').flatMap((run) => {
+  return validRecordsOf(all, 'reboot').flatMap((run) => {
     const failure = rebootFailure(run, nowMs);
     return failure ? problemOf(`node/${failure.details?.['node']}`, { ...failure, since: run.since }) : [];
   });
@@ -97,13 +97,13 @@ function startsNormally(record: ServiceInstance, service: Service | undefined, n
 /** Why instances are not ready, once for each service and reason. A lost node has a problem of its own. */
 export function instanceProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   const services = byId(all, 'service');
-  const stuck = recordsOf(all, 'instance').filter(
+  const stuck = validRecordsOf(all, 'instance').filter(
     (one) =>
       ['starting', 'unhealthy'].includes(one.state) &&
       one.reason_code !== 'node_lost' &&
       !startsNormally(one, services.get(one.service), nowMs),
   );
-  const events = Map.groupBy(stuck.length === 0 ? [] : recordsOf(all, 'event'), ({ kind, id }) => `${kind}/${id}`);
+  const events = Map.groupBy(stuck.length === 0 ? [] : validRecordsOf(all, 'event'), ({ kind, id }) => `${kind}/${id}`);
   const groups = Map.groupBy(stuck, ({ reason_code: code, service, state }) => `${service} ${code ?? state}`);
   return [...groups.values()].flatMap(([first, ...others]) => {
     if (!first) return [];
@@ -121,7 +121,7 @@ export function instanceProblems({ all, nowMs }: ProblemFacts): ClusterProblem[]
 /** Jobs whose last completed run has failed. The operator of a one-off run sees its end. */
 export function jobProblems({ all }: ProblemFacts): ClusterProblem[] {
   const services = byId(all, 'service');
-  return [...lastFailedRuns(recordsOf(all, 'job-run'))].flatMap(([service, run]) => {
+  return [...lastFailedRuns(validRecordsOf(all, 'job-run'))].flatMap(([service, run]) => {
     const job = services.get(service);
     if (job?.kind !== 'job' || isOneOff(job)) return [];
     const failure = runFailure(run);
@@ -132,7 +132,7 @@ export function jobProblems({ all }: ProblemFacts): ClusterProblem[] {
 
 /** Returns the upgrades and rotations of database servers that have failed. */
 export function databaseProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
-  return recordsOf(all, 'database-change').flatMap((change) => {
+  return validRecordsOf(all, 'database-change').flatMap((change) => {
     const failure = changeFailure(change, nowMs);
     return failure ? problemOf(`service/${change.service}`, { ...failure, since: change.since }) : [];
   });
@@ -140,14 +140,14 @@ export function databaseProblems({ all, nowMs }: ProblemFacts): ClusterProblem[]
 
 /** Moves of data that have failed. */
 export function moveProblems({ all }: ProblemFacts): ClusterProblem[] {
-  return failedMoves(recordsOf(all, 'move')).map((move) =>
+  return failedMoves(validRecordsOf(all, 'move')).map((move) =>
     problemOf(`service/${move.service} slot ${move.slot}`, { ...explainMove({ orders: new Map() }, move), since: move.ended_at }),
   );
 }
 
 /** Backups that have failed or are overdue. They have their own subject, so that their alerts hide none about the service. */
 export function dataProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
-  return recordsOf(all, 'backup').flatMap((backup) =>
+  return validRecordsOf(all, 'backup').flatMap((backup) =>
     backupFindings(backup, nowMs).map((one) => ({
       ...problemOf(`backup/${backup.service}/${backup.slot}`, one),
       ...(backup.stack !== undefined && { stack: backup.stack }),
@@ -161,7 +161,7 @@ const mostNamed = 5;
 export function unsavedProblems({ all, stacks }: ProblemFacts): ClusterProblem[] {
   if (all.some((one) => !one.ok && ['cluster', 'backup-target'].includes(one.invalid.kind))) return [];
   const services = byId(all, 'service');
-  const found = [...unsavedData(recordsOf(all, 'service'), recordsOf(all, 'volume'), settingsTablesOf(all))];
+  const found = [...unsavedData(validRecordsOf(all, 'service'), validRecordsOf(all, 'volume'), settingsTablesOf(all))];
   const { ofCluster = [], own = [] } = Object.groupBy(found, ([, [first]]) =>
     !stacks && first?.reason === 'no_backup_target' ? 'ofCluster' : 'own',
   );
@@ -179,7 +179,7 @@ export function unsavedProblems({ all, stacks }: ProblemFacts): ClusterProblem[]
 /** The `.local` names of routes that are not announced. */
 export function localNameProblems({ all }: ProblemFacts): ClusterProblem[] {
   const liveness = byId(all, 'liveness');
-  const nodes = recordsOf(all, 'node');
+  const nodes = validRecordsOf(all, 'node');
   if (!nodes.some(({ local_names: names, node_id: id }) => names && liveness.has(id))) return [];
   return [...byId(all, 'service-status')].flatMap(([service, status]) =>
     localNameStates(status?.hosts?.names ?? [], nodes, liveness).problems.map((one) => problemOf(`service/${service}`, one, { service })),

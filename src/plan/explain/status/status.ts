@@ -4,7 +4,7 @@ import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/proble
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { formatOf, formatRefusal } from '#plan/store/store-trust.ts';
 import { type VersionInUse, versionsIn } from '#plan/install/upgrade/versions.ts';
-import { byId, kindOf, recordsOf } from '#plan/core/entries.ts';
+import { byId, entryKindOf, validRecordsOf } from '#plan/core/entries.ts';
 import { oldestFormat } from '#model/store/format.ts';
 
 /** An overview of the cluster. A value is null if its record is missing or invalid; the counts include invalid records. */
@@ -30,11 +30,11 @@ export interface ClusterStatus {
 /** The overview that follows from the facts. */
 export function summarizeCluster(facts: ProblemFacts & { revision: number }): ClusterStatus {
   const { all, leader, revision } = facts;
-  const [meta] = recordsOf(all, 'cluster');
+  const [meta] = validRecordsOf(all, 'cluster');
   const [nodes, services, statuses] = [byId(all, 'node'), byId(all, 'service'), byId(all, 'service-status')];
   const liveness = byId(all, 'liveness');
-  const ready = recordsOf(all, 'instance').filter(({ state, desired }) => state === 'ready' && (desired ?? 'running') === 'running');
-  const misfit = formatRefusal(formatOf(all.find((one) => kindOf(one) === 'cluster')));
+  const ready = validRecordsOf(all, 'instance').filter(({ state, desired }) => state === 'ready' && (desired ?? 'running') === 'running');
+  const misfit = formatRefusal(formatOf(all.find((one) => entryKindOf(one) === 'cluster')));
   return {
     meta: misfit ? 'unsupported' : meta ? 'valid' : byId(all, 'cluster').size > 0 ? 'invalid' : 'missing',
     cluster_id: meta?.cluster_id ?? null,
@@ -46,7 +46,7 @@ export function summarizeCluster(facts: ProblemFacts & { revision: number }): Cl
     revision,
     counts: {
       nodes: nodes.size,
-      nodes_active: recordsOf(all, 'node').filter(({ state }) => state === 'active').length,
+      nodes_active: validRecordsOf(all, 'node').filter(({ state }) => state === 'active').length,
       agents_alive: liveness.size,
       services: services.size,
       instances: byId(all, 'instance').size,

@@ -4,7 +4,7 @@ import type { ParsedEntry } from '#model/store/entry.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { accessOf, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import { silentMs } from '#plan/network/policies/seen-calls.ts';
-import { byId, recordsOf } from '#plan/core/entries.ts';
+import { byId, validRecordsOf } from '#plan/core/entries.ts';
 
 /** Calls between two services. `node`: one that has refused them. */
 export interface DeniedCall {
@@ -15,13 +15,13 @@ export interface DeniedCall {
 
 /** One for each pair of existing services. */
 export function deniedCalls(all: readonly ParsedEntry[], nowMs: number): DeniedCall[] {
-  const [meta] = recordsOf(all, 'cluster');
+  const [meta] = validRecordsOf(all, 'cluster');
   if (!meta) return [];
-  const query = { environment: meta.environment, meshAccess: meshAccessOf(meta), policies: recordsOf(all, 'policy') };
+  const query = { environment: meta.environment, meshAccess: meshAccessOf(meta), policies: validRecordsOf(all, 'policy') };
   const services = byId(all, 'service');
-  const places = new Set(recordsOf(all, 'instance').map(({ node_id: node, service }) => `${node}/${service}`));
+  const places = new Set(validRecordsOf(all, 'instance').map(({ node_id: node, service }) => `${node}/${service}`));
   const found = new Map<string, DeniedCall>();
-  for (const { node_id: node, calls } of recordsOf(all, 'calls')) {
+  for (const { node_id: node, calls } of validRecordsOf(all, 'calls')) {
     for (const { denied, last_seen: last, source, target } of calls) {
       // While the calls continue, the node renews their time within `silentMs`.
       if (!denied || nowMs - (parseTimestamp(last) ?? 0) > silentMs || !services.has(source) || !places.has(`${node}/${target}`)) continue;

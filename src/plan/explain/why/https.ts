@@ -4,7 +4,7 @@ import type { ParsedEntry } from '#model/store/entry.ts';
 import type { IngressTable, TlsReport } from '#model/core/generated.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import { byId, recordsOf } from '#plan/core/entries.ts';
+import { byId, validRecordsOf } from '#plan/core/entries.ts';
 
 export interface HostCertificate extends Pick<NonNullable<IngressTable['https']>['hosts'][number], 'host' | 'tls'> {
   node_id: string;
@@ -19,8 +19,8 @@ type Seen = TlsReport['hosts'][number];
 /** By host, then by node. */
 export function hostCertificates(all: readonly ParsedEntry[], nowMs: number): HostCertificate[] {
   const [reports, liveness, tables] = [byId(all, 'tls-report'), byId(all, 'liveness'), byId(all, 'ingress')];
-  const own = new Set(recordsOf(all, 'node').flatMap(({ ip, node_id: id }) => (tables.has(id) ? [ip] : [])));
-  for (const { address, endpoint } of recordsOf(all, 'peer')) if (endpoint !== undefined && own.has(address)) own.add(endpoint);
+  const own = new Set(validRecordsOf(all, 'node').flatMap(({ ip, node_id: id }) => (tables.has(id) ? [ip] : [])));
+  for (const { address, endpoint } of validRecordsOf(all, 'peer')) if (endpoint !== undefined && own.has(address)) own.add(endpoint);
   const rows = [...tables].flatMap(([node, table]) => {
     const report = reports.get(node);
     const seen = new Map(report?.hosts.map((one) => [one.host, one]));

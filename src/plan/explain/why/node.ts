@@ -1,5 +1,5 @@
 // Explains a node.
-import { emptyText, holderOf, leftOnNodes } from '#plan/placement/drain.ts';
+import { emptyText, whyStillOnNode, leftOnNodes } from '#plan/placement/drain.ts';
 import { whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { hasEnded, movesOf } from '#plan/volumes/move-record.ts';
@@ -121,7 +121,7 @@ function blockDrain(why: Why, view: NodeView): void {
     return;
   }
   for (const one of left.slice(0, mostLeft)) {
-    const holder = holderOf(tables, one);
+    const holder = whyStillOnNode(tables, one);
     if (holder.reason === 'moving') continue;
     const service = tables.services.get(one.service)?.record;
     const { record } = one;

@@ -3,12 +3,12 @@ import type { Service, ServiceInstance, ServiceStatus } from '#model/core/genera
 import { age } from '#model/core/duration.ts';
 import { explain, readReason } from '#model/explain/reasons.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import { specOf } from '#plan/apps/rollouts/spec.ts';
+import { revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
 import { dependencyWait } from '#plan/apps/services/dependencies.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
 import { lackText } from '#plan/placement/explain.ts';
 import { isAbsent } from '#plan/nodes/node-health.ts';
-import { requestOf } from '#plan/placement/request.ts';
+import { placementRequestOf } from '#plan/placement/request.ts';
 import { joinedHomeOf } from '#plan/placement/joins.ts';
 import { dataHomeOf } from '#plan/volumes/placement.ts';
 import { nodesWithOldCopy } from '#plan/moves/revert.ts';
@@ -64,11 +64,11 @@ export function whyNoNode(
   service: Service,
   slot?: number,
 ): { text: string; advice: string | undefined; fits: boolean } | undefined {
-  const spec = specOf(service);
+  const spec = revisionSpecOf(service);
   if (!spec) return undefined;
   const fleet = why.context.fleet();
   const tie = slot === undefined ? undefined : tieOf(why, service, slot);
-  const request = requestOf(service, spec, {
+  const request = placementRequestOf(service, spec, {
     slot: slot ?? 0,
     boundTo: tie?.node,
     isTied: tie !== undefined,

@@ -4,7 +4,7 @@ import type { NodeUse } from '#plan/placement/node-usage.ts';
 import { portUser } from '#plan/placement/explain.ts';
 import { isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
-import { filters, missingPort, type PlacementFilter, refusalBy, type Search, unmetAffinity } from '#plan/placement/filters.ts';
+import { filters, missingPort, type PlacementFilter, nodePolicyRefusal, type Search, unmetAffinity } from '#plan/placement/filters.ts';
 import type { PlacementRequest } from '#plan/placement/request.ts';
 import { Placer } from '#plan/placement/placer.ts';
 import { hostPortsOf } from '#model/network/ports.ts';
@@ -76,7 +76,7 @@ function adviceOnFilter(why: Why, filter: PlacementFilter, nodes: readonly NodeU
     case 'driver':
       return adviceOn('driver_off');
     case 'policy':
-      return adviceOn('policy_refused', {}, { rule: refusalBy(nodes[0]?.node ?? {}, search.request)?.rule });
+      return adviceOn('policy_refused', {}, { rule: nodePolicyRefusal(nodes[0]?.node ?? {}, search.request)?.rule });
     case 'bound':
       return leave ?? adviceOn('bound');
     case 'image':

@@ -7,7 +7,7 @@ import { parseKey } from '#model/core/keys.ts';
 import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';
 import { isAbsent } from '#plan/nodes/node-health.ts';
 import { missingModuleDriver } from '#plan/placement/filters.ts';
-import { servicesOf } from '#plan/volumes/rebalance-step.ts';
+import { servicesOfStep } from '#plan/volumes/rebalance-step.ts';
 import { sitesOf } from '#plan/network/sidecars/sites.ts';
 import { ignoredLimits } from '#plan/apps/instances/engine-limits.ts';
 import { explain, readReason } from '#model/explain/reasons.ts';
@@ -81,7 +81,7 @@ export function explainService(why: Why, name: string): boolean {
     why.block(`service ${name}`, explain('not_seen', { written: entry.modRevision, seen: observed }));
   if (status) blockStatus(why, name, status);
   explainMoves(why, (move) => [move, ...(move.slots ?? [])].some(({ service }) => service === name));
-  explainRebalance(why, (step) => servicesOf(step).includes(name));
+  explainRebalance(why, (step) => servicesOfStep(step).includes(name));
   explainDatabaseChange(why, name);
   blockBarred(why, name, instances);
   blockCertificates(why, ({ host }) => entry?.record.routes?.some((route) => route.host === host) ?? false);

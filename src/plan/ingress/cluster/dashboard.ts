@@ -13,7 +13,7 @@ export function dashboardHostOf({ ingress, meta }: ClusterTables): string | unde
   return [...ingress.values()].find(({ record }) => record.dashboard)?.record.dashboard?.host;
 }
 
-function addressOf(url: string): { ip: string | undefined; port: number } {
+function ipAndPortOf(url: string): { ip: string | undefined; port: number } {
   const parsed = URL.parse(url);
   return { ip: normalizedIp(parsed?.hostname.replace(/^\[|\]$/g, '') ?? ''), port: Number(parsed?.port || 443) };
 }
@@ -23,8 +23,8 @@ export function settleDashboard(tables: ClusterTables, serving: readonly string[
   const host = dashboardHostOf(tables);
   if (host === undefined) return new Map();
   const controllers = [...tables.controllers.values()].map(({ record }) => record);
-  const apis = controllers.flatMap(({ api }) => api.map(addressOf));
-  const members = controllers.flatMap(({ endpoints = [] }) => endpoints.map((url) => addressOf(url).ip));
+  const apis = controllers.flatMap(({ api }) => api.map(ipAndPortOf));
+  const members = controllers.flatMap(({ endpoints = [] }) => endpoints.map((url) => ipAndPortOf(url).ip));
   const found = serving.flatMap((id) => {
     const node = tables.nodes.get(id)?.record;
     const ip = node && node.joined_from === undefined ? normalizedIp(node.ip) : undefined;

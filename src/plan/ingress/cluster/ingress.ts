@@ -12,7 +12,7 @@ import type { Assignment, IngressTable, Node, Service, ServiceStatus } from '#mo
 import { explain, type Explained } from '#model/explain/reasons.ts';
 import { reservedService } from '#model/network/rules.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
-import { meshOf } from '#plan/placement/sidecar-ports.ts';
+import { allocateSidecar } from '#plan/placement/sidecar-ports.ts';
 import { planAction, remove } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { dashboardHostOf, settleDashboard } from './dashboard.ts';
@@ -351,7 +351,7 @@ function meshOnly(
     managed: false,
     desired: 'running',
     health: { type: 'none' },
-    mesh: meshOf(use, from, undefined, undefined),
+    mesh: allocateSidecar(use, from, undefined, undefined),
   };
 }
 

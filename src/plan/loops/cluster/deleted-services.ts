@@ -1,6 +1,6 @@
 // Ends the instances and the runs of a deleted service, and then deletes its other records.
 import { explain } from '#model/explain/reasons.ts';
-import { partsOf } from '#plan/apps/instances/instance-views.ts';
+import { servicePartsOf } from '#plan/apps/instances/instance-views.ts';
 import { deleteEnded, endInstance } from '#plan/apps/services/ending.ts';
 import { endOrphan } from '#plan/apps/services/orphans.ts';
 import { planAction, remove } from '#plan/core/cluster/context.ts';
@@ -12,7 +12,7 @@ import { endRuns, forgetRuns, isHeldForRun } from '#plan/jobs/jobs.ts';
  * slot and assignment were registered by an operator, who must delete them.
  */
 export function planRemoved(context: PlanContext, name: string, isRouted: boolean): void {
-  const parts = partsOf(context, name, 0);
+  const parts = servicePartsOf(context, name, 0);
   const { tables } = context.snapshot;
   if (isRouted) {
     context.blocked.push({ key: context.key('service', name), ...explain('routed') });

@@ -9,7 +9,7 @@ import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { mergeConditions } from '#plan/core/conditions.ts';
 import { advanceReboot } from '#plan/reboots/record.ts';
 import { clockCondition } from '#plan/nodes/clock-skew.ts';
-import { absent, planAction, replace } from '#plan/core/cluster/context.ts';
+import { agentAbsentGuard, planAction, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { leftOnNodes } from '#plan/placement/drain.ts';
 import { controllerConditions } from '#plan/reports/copy.ts';
@@ -65,7 +65,7 @@ function planNodeRecord(context: PlanContext, node: NodeView, entry: Entry<Node>
   if (!sameJson(conditions, before)) next.conditions = conditions;
   next = advanceReboot(next, reportedBoot(context, node.id));
   if (sameJson(next, record)) return;
-  const lost = node.health === 'failed' ? absent(context, node) : [];
+  const lost = node.health === 'failed' ? agentAbsentGuard(context, node) : [];
   planAction(context, 'node_update', entry.key, whyUpdated(node, record, next), [replace(entry, next)], lost);
 }
 
@@ -135,7 +135,14 @@ function markLost(context: PlanContext): void {
     const assignment = assigned?.get(context.key('assignment', record.node_id, record.service, record.instance_id));
     if (!assignment || awaitsDecision(record, assignment.record)) continue;
     const next: ServiceInstance = { ...record, state: 'unhealthy', ...reasonFields(reasonOf('node_lost', { node: node.id })) };
-    planAction(context, 'instances_lost', entry.key, `node ${node.id} is ${node.health}`, [replace(entry, next)], absent(context, node));
+    planAction(
+      context,
+      'instances_lost',
+      entry.key,
+      `node ${node.id} is ${node.health}`,
+      [replace(entry, next)],
+      agentAbsentGuard(context, node),
+    );
   }
 }
 

@@ -9,12 +9,12 @@ import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { planAction, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
-import { type InstanceView, partsOf } from '#plan/apps/instances/instance-views.ts';
+import { type InstanceView, servicePartsOf } from '#plan/apps/instances/instance-views.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { groupOf } from '#plan/moves/group.ts';
 import { hasEnded, isBeforeSwitch, newMove } from '#plan/volumes/move-record.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
-import { explainStep, isOpen, type RebalanceStep, servicesOf } from '#plan/volumes/rebalance-step.ts';
+import { explainStep, isOpen, type RebalanceStep, servicesOfStep } from '#plan/volumes/rebalance-step.ts';
 import { dataUnitOf, hasReplicas, type Settled, settledService, targetsOf, type Unit, unitOf, whyStays } from './units.ts';
 
 /** One pass over the steps. */
@@ -40,9 +40,9 @@ export function advanceRebalance(context: PlanContext): void {
   const pass: Pass = { context, rebalance, writes: [], busy: new Set(), failed: new Set(), awaited: new Set() };
   const steps = rebalance.steps.map((before) => {
     const step = isOpen(before) ? advance(pass, before) : before;
-    if (step.state === 'failed') for (const name of servicesOf(step)) pass.failed.add(name);
+    if (step.state === 'failed') for (const name of servicesOfStep(step)) pass.failed.add(name);
     if (!isOpen(step)) return step;
-    for (const name of servicesOf(step)) pass.busy.add(name);
+    for (const name of servicesOfStep(step)) pass.busy.add(name);
     const instances = [...(context.snapshot.tables.instances.get(step.service)?.values() ?? [])];
     if (!instances.some(({ record }) => record.slot === step.slot && record.node_id === step.to)) pass.awaited.add(step.to);
     if (before.state === 'moving' && !step.data_of) context.rebalancing.set(step.service, step);
@@ -59,8 +59,9 @@ function advance(pass: Pass, step: RebalanceStep): RebalanceStep {
   if (step.state === 'moving') return step.move_id === undefined ? followInstance(pass, step) : followMove(pass, step, step.move_id);
   const { awaited, busy, failed, rebalance } = pass;
   if (rebalance.cancelled) return enter(pass, step, 'skipped', cancelled);
-  if (servicesOf(step).some((name) => failed.has(name))) return enter(pass, step, 'skipped', 'a previous step of its service has failed');
-  return servicesOf(step).some((name) => busy.has(name)) || awaited.has(step.to) ? step : begin(pass, step);
+  if (servicesOfStep(step).some((name) => failed.has(name)))
+    return enter(pass, step, 'skipped', 'a previous step of its service has failed');
+  return servicesOfStep(step).some((name) => busy.has(name)) || awaited.has(step.to) ? step : begin(pass, step);
 }
 
 function enter({ context }: Pass, step: RebalanceStep, state: NonNullable<RebalanceStep['state']>, problem?: string): RebalanceStep {
@@ -80,7 +81,7 @@ function deadlineOf({ snapshot }: PlanContext, { service, since = '' }: Rebalanc
 function begin(pass: Pass, step: RebalanceStep): RebalanceStep {
   const { context } = pass;
   const { nowMs, tables } = context.snapshot;
-  const names = new Set(servicesOf(step));
+  const names = new Set(servicesOfStep(step));
   const running = [...names].flatMap((name) => tables.services.get(name)?.record ?? []).filter(hasReplicas);
   const settled = new Map(running.map(({ name }) => [name, settledService(context, name)]));
   const wait = context.nodes.massLoss ? 'many nodes are lost' : [...settled.values()].find((one) => typeof one === 'string');
@@ -127,7 +128,7 @@ function followInstance(pass: Pass, step: RebalanceStep): RebalanceStep {
   const { context } = pass;
   const service = context.snapshot.tables.services.get(step.service)?.record;
   if (!service || !hasReplicas(service)) return enter(pass, step, 'skipped', `${step.service} has no replicas`);
-  const { instances } = partsOf(context, step.service, 1000 * updateOf(service).min_ready_s);
+  const { instances } = servicePartsOf(context, step.service, 1000 * updateOf(service).min_ready_s);
   const previous = instances.find(({ id }) => id === step.instance_id);
   const successor = instances.find((view) => view !== previous && view.record.slot === step.slot && !view.isEnding && view.available);
   if (successor && (!previous || previous.failedWithNode)) {

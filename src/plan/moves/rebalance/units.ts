@@ -8,11 +8,11 @@ import type { Move, Service, ServiceRevision } from '#model/core/generated.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { NodeUse } from '#plan/placement/node-usage.ts';
 import { Placer } from '#plan/placement/placer.ts';
-import { type PlacementRequest, requestOf } from '#plan/placement/request.ts';
+import { type PlacementRequest, placementRequestOf } from '#plan/placement/request.ts';
 import { isMet, ownAffinities, scoreOf } from '#plan/placement/rules.ts';
-import { type InstanceView, partsOf } from '#plan/apps/instances/instance-views.ts';
+import { type InstanceView, servicePartsOf } from '#plan/apps/instances/instance-views.ts';
 import { type Group, obstacleOf } from '#plan/moves/group.ts';
-import { moveOf } from '#plan/volumes/move-record.ts';
+import { activeMoveOf } from '#plan/volumes/move-record.ts';
 import { nextRevisionOf, targetCheck } from '#plan/moves/target.ts';
 import { dataHomeOf, hasWritableVolumes, mayWrite, tiesOf } from '#plan/volumes/placement.ts';
 
@@ -50,19 +50,19 @@ export function settledService(context: PlanContext, name: string): Settled | st
   if (!entry || !spec || !hasReplicas(entry.record)) return `${name} has no replicas`;
   const { observed_mod_revision: seen = 0, rollout } = tables.statuses.get(name)?.record ?? {};
   if (seen < entry.modRevision || rollout?.state !== 'complete') return `the rollout of ${name} is not complete`;
-  const { broken, instances, orphans } = partsOf(context, name, 0);
+  const { broken, instances, orphans } = servicePartsOf(context, name, 0);
   const serving = instances.filter((view) => view.ready && !view.isEnding && !view.staysAsIs && view.node.health === 'alive');
   const views = new Map(serving.flatMap((view) => (view.record.slot === undefined ? [] : [[view.record.slot, view]])));
   if (views.size !== replicasOf(entry.record) || views.size !== instances.length + broken.length + orphans.length)
     return `not all instances of ${name} are ready`;
-  if ([...views.keys()].some((slot) => moveOf(tables, { service: name, slot }))) return `data of ${name} is moving`;
+  if ([...views.keys()].some((slot) => activeMoveOf(tables, { service: name, slot }))) return `data of ${name} is moving`;
   return { service: entry.record, spec, views, nodes: new Map([...views].map(([slot, view]) => [slot, view.node.id])) };
 }
 
 /** One slot, without its data. */
 export function unitOf(context: PlanContext, of: Settled, slot: number): Unit {
   const architectures = nextRevisionOf(context.snapshot.tables, of.service)?.image_architectures;
-  const request = requestOf(of.service, of.spec, {
+  const request = placementRequestOf(of.service, of.spec, {
     slot,
     claims: context.disks,
     affinities: context.affinitiesOf(of.service),

@@ -9,7 +9,7 @@ import { sha256Hex } from '#model/core/digest.ts';
 import { isLeaving, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import { containerNetworkOf, needsMesh } from './service-addresses.ts';
 import { instanceKey, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
-import { parseSubnet, sizeOf } from '#plan/core/subnet.ts';
+import { parseSubnet, addressCountOf } from '#plan/core/subnet.ts';
 import type { Unit, UnitNetwork } from '#plan/core/unit.ts';
 import { instanceIn } from '#plan/core/node/sidecar-config.ts';
 
@@ -72,7 +72,7 @@ export function needsOtherAddress({ memory, unit }: Pick<LocalInstance, 'memory'
 /** Addresses of a bridge for containers; the first and the last address of a subnet are reserved. */
 function hostsOf({ subnet }: UnitNetwork): { first: number; count: number } {
   const { base, prefix } = parseSubnet(subnet) ?? { base: 0, prefix: 32 };
-  return { first: base + 1, count: Math.max(0, sizeOf(prefix) - 2) };
+  return { first: base + 1, count: Math.max(0, addressCountOf(prefix) - 2) };
 }
 
 function isHostOf(network: UnitNetwork, address: string): boolean {

@@ -4,7 +4,7 @@ import type { Run } from '#model/core/generated.ts';
 import type { FilterView, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import { namesOf, packetFilterKey } from '#plan/network/firewall/packet-filter.ts';
 import { planNode } from '#plan/loops/node/node.ts';
-import { conditionsOf } from '#plan/apps/instances/report.ts';
+import { nodeConditionsOf } from '#plan/apps/instances/report.ts';
 import type { KeyWait, NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { assignment, network, nodeState, unit } from '#plan/loops/node/testing/fixtures.ts';
 import type { Unit, UnitSpec } from '#plan/core/unit.ts';
@@ -115,7 +115,7 @@ test('services whose running containers were created while names were off are re
     const assignments = [assignment('a', { run: { image: 'app:1', ...run } })];
     const engines = { docker: { known: true, value: [unit('a', change)] }, process: undefined } as const;
     const snapshot = node({ ...given, change: { assignments, engines } });
-    return conditionsOf(snapshot, planNode(snapshot)).find(({ type }) => type === 'names_missing')?.details;
+    return nodeConditionsOf(snapshot, planNode(snapshot)).find(({ type }) => type === 'names_missing')?.details;
   };
   assert.deepEqual(reported({}), { services: ['web'] });
   assert.deepEqual(reported({ dns: ['10.99.0.1'] }), { services: ['web'] });

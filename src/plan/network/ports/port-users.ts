@@ -2,7 +2,7 @@
 import { appAbilitiesOf, driverOf } from '#model/core/drivers.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { knownUnits } from '#plan/core/node/engines.ts';
-import { userOf } from '#plan/grants/process-users.ts';
+import { processUserOf } from '#plan/grants/process-users.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import type { Unit } from '#plan/core/unit.ts';
 
@@ -18,7 +18,7 @@ export function startedUnitsOf(snapshot: NodeSnapshot, assignment: Assignment): 
 export function uidOf(snapshot: NodeSnapshot, assignment: Assignment): number | undefined {
   if (!appAbilitiesOf(assignment)?.usesMachineUsers) return undefined;
   const [unit] = assignment.run?.user === undefined ? startedUnitsOf(snapshot, assignment) : [];
-  const user = unit ? undefined : userOf(snapshot.processUsers, assignment);
+  const user = unit ? undefined : processUserOf(snapshot.processUsers, assignment);
   return user === undefined ? (unit?.uid ?? snapshot.packetFilter?.agentUid) : snapshot.packetFilter?.users.get(user);
 }
 

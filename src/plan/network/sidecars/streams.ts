@@ -37,14 +37,14 @@ function obstacleOf({ grants, ownPorts, policy }: NodeSnapshot, route: StreamRou
 }
 
 /** Returns the addresses where Caddy listens; empty for all addresses. A host name counts as loopback: the sidecar resolves none. */
-function addressesOf({ caddy }: NodeSnapshot): string[] {
+function listenAddressesOf({ caddy }: NodeSnapshot): string[] {
   const hosts = caddy.listen.map((one) => one.slice(0, one.lastIndexOf(':')).replace(/^([a-z0-9]+\/)?\[?|\]$/g, ''));
   if (hosts.some((host) => host === '' || (isIp(host) && isUnspecified(host)))) return [];
   return [...new Set(hosts.map((host) => (isIp(host) ? host : '127.0.0.1')))];
 }
 
 function tableOf(snapshot: NodeSnapshot, { listen, port, protocol, service }: StreamRoute): StreamTable {
-  return { listen, protocol, service, ...(port !== undefined && { port }), addresses: addressesOf(snapshot) };
+  return { listen, protocol, service, ...(port !== undefined && { port }), addresses: listenAddressesOf(snapshot) };
 }
 
 /** Returns the routes that this node may open. */

@@ -141,7 +141,10 @@ test('a service is refused by another one until a policy allows the call', async
     run: { driver: 'process', command: [process.execPath, '-e', app], stop_timeout_s: 1 },
     health: { type: 'http', path: '/', ...probing },
   });
-  await done(['apply', '-f', '-', '--wait=300s'], ['front', 'back'].map((name) => JSON.stringify(serviceOf(name))).join('\n---\n'));
+  await done(
+    ['apply', '-f', '-', '--allow-host-access', '--wait=300s'],
+    ['front', 'back'].map((name) => JSON.stringify(serviceOf(name))).join('\n---\n'),
+  );
   for (const name of ['front', 'back']) await readyInstances(cluster, name, 1);
   const { records } = await readStore(cluster, 'assignments/node-1/front/');
   const [assignment] = [...records.values()].map((text) => JSON.parse(text) as { app: { addr: string }; mesh: { control: number } });

@@ -102,7 +102,7 @@ export function viewOfStore(clusterId: string, revision: number, read: (key: str
   };
 }
 
-/** Of an invalid meta record, only an unsupported format counts. */
+/** Reads the cluster's meta record. Of an invalid one, only an unsupported format counts. */
 function viewOfMeta(meta: ParsedEntry | undefined): StoreView['meta'] {
   if (!meta) return 'absent';
   if (meta.ok && meta.kind === 'cluster') return meta.entry.record;
@@ -110,7 +110,7 @@ function viewOfMeta(meta: ParsedEntry | undefined): StoreView['meta'] {
   return format === undefined ? 'invalid' : { format };
 }
 
-/** The format that a meta record names; of an invalid record, only an unsupported one. */
+/** Returns the format that a meta record names; of an invalid record, only an unsupported one. */
 export function formatOf(meta: ParsedEntry | undefined): number | undefined {
   if (!meta?.ok) return meta?.invalid.unsupportedFormat;
   return meta.kind === 'cluster' ? meta.entry.record.format : undefined;

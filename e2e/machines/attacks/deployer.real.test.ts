@@ -107,7 +107,7 @@ test('a deployer mounts no directory of Docker, the store or the controller', as
 
 test('a deployer writes no grant and no node', async () => {
   const records = [
-    { kind: 'Grant', service: 'plant', access: ['privileged'], later_revisions: true },
+    { kind: 'Grant', service: 'evil', access: ['privileged'], later_revisions: true },
     { kind: 'Node', node_id: 'node-9', ip: '10.0.0.9' },
   ];
   for (const record of records) {
@@ -115,10 +115,7 @@ test('a deployer writes no grant and no node', async () => {
     assert.notEqual(code, 0);
     assert.match(stderr, /operator/);
   }
-  assert.deepEqual(
-    [(await readRecord(cluster, 'grants/plant'))?.['access'], await readRecord(cluster, 'nodes/node-9')],
-    [['write:/usr/local/bin'], undefined],
-  );
+  for (const path of ['grants/evil', 'nodes/node-9']) assert.equal(await readRecord(cluster, path), undefined);
 });
 
 test('a deployer publishes no loopback port of the machine', async () => {

@@ -88,7 +88,7 @@ const documentsOf = (text: string): Document[] => parseAllDocuments(text).map((o
 /** Adds what the pages take for granted: these services, secrets, and a database server. */
 async function furnish(cluster: Cluster): Promise<void> {
   await apply(cluster, ...['back', 'db', 'shop', 'vault'].map((name) => ({ ...app, name })));
-  for (const name of ['admins', 'db-password', 'dns-token', 'config.toml', 'prod-ca.crt', 'prod.crt', 'prod.key', 'oidc-client'])
+  for (const name of ['admins', 'db-password', 'dns-token', 'api-token', 'ca.crt', 'oidc-client'])
     await ops.setSecret(cluster, { name, value: btoa('a value') });
   await ops.createDatabaseServer(cluster, {
     image: 'postgres:17',
